@@ -10,6 +10,7 @@ from connectors.countries import country_code
 from connectors.errors import ConfigurationError
 from connectors.imports.options import Options
 from connectors.imports.people.columns import ALL_COLUMNS
+from connectors.imports.people.decisions import WITH_WORDS, Decisions, word_of
 from connectors.imports.people.reading import Reading
 from connectors.imports.tables.encodings import named_encoding
 from connectors.imports.tables.table import Layout
@@ -47,6 +48,12 @@ def load_configuration(path: Path) -> Configuration:
                 country_code(options.country),
                 options.welcome,
                 Layout(options.separator, options.header_line, options.sheet),
+                decisions=Decisions(
+                    {
+                        name: {word_of(word): meant for word, meant in words.items()}
+                        for name, words in options.values.items()
+                    }
+                ),
             ),
             Opening(
                 {name: header for name, header in headers.items() if name in TOKEN_COLUMNS},
@@ -84,4 +91,8 @@ def _check(options: Options) -> None:
     if unknown:
         raise ConfigurationError(
             f"columns.{min(unknown)}: there is no such column", advice=f"{MANUAL} lists all columns"
+        )
+    if unknown := options.values.keys() - {*WITH_WORDS}:
+        raise ConfigurationError(
+            f"values.{min(unknown)}: this column has no words", advice=f"write one of {', '.join(WITH_WORDS)}"
         )

@@ -20,7 +20,10 @@ from watchword.v1.people_pb2 import HeldLease
 
 def in_configuration(text: str) -> str:
     """Advice on a command's options, as advice on the options in the connector's configuration."""
-    text = text.replace("--disable-leavers for all, or ", "")  # only a person who has looked at them should say so
+    # These options are for a person who has looked at one file.
+    text = text.replace("say --disable-leavers for all, or --disable-lines for some", "write no in a column enabled")
+    text = text.replace("say --skip-lines", "delete them")
+    text = re.sub(r"--value (\w+):WORD=(\w+)", r'WORD = "\2" under [values.\1] in the configuration', text)
     text = re.sub(r"--column (\w+)=HEADING", r'--column \1="HEADING"', text)
     text = re.sub(r'--column (\w+)=("[^"]*") (?=--column)', r"\1 = \2 and ", text)
     text = re.sub(r'--column (\w+)=("[^"]*")', r"\1 = \2 under [columns] in the configuration", text)

@@ -20,12 +20,14 @@ class TokenOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The options at the top of the file.
 
-    `columns`: Watchword's column names, and the headers of the files. `users`: a file that assigns tokens to users.
+    `columns`: Watchword's column names, and the headers of the files. `values`: for some columns of people, the
+    files' words with Watchword's. `users`: a file that assigns tokens to users.
     `key` (in hexadecimal digits) and `password`: for encrypted token files.
     """
 
     folder: Annotated[str, Meta(min_length=1)]
     columns: dict[str, str] = field(default_factory=dict)
+    values: dict[str, dict[str, str]] = field(default_factory=dict)
     ignore_columns: bool = False
     ignore_remarks: bool = False
     without_domain: str = ""

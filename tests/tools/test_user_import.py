@@ -1,6 +1,7 @@
 """`user import` against a fake node: what it says about rows, and when it asks."""
 
 import json
+import shlex
 from collections.abc import Callable
 from functools import partial
 
@@ -93,3 +94,60 @@ def test_a_dry_run_says_that_empty_cells_remove_nothing(watchword: Run, node: Fa
         node.answers["CheckPeople"] = [people.PutPeopleResponse(results=[result])]
         _, out, err = watchword("user,phone\nanna,\n", "--dry-run")
         assert ("unchanged" in out, "write - to remove it" in err) == (exists, exists)
+
+
+def states(watchword: Run, text: str, *options: str) -> dict[str, bool | None]:
+    found = json.loads(watchword(text, "--dry-run", "--json", *options)[1])
+    assert found["problems"] == []
+    return {person["user"]: person.get("enabled") for person in found["people"]}
+
+
+def test_one_command_has_all_columns_that_a_list_needs(watchword: Run) -> None:
+    text = "Work Email,Position Status,Personal Mobile\nanna@x.test,Active,+49 171 2233441\nben@x.test,Leave,\n"
+    code, _, err = watchword(text, "--value", "enabled:Leave=no", "--skip-lines", "3", "--dry-run")
+    options = shlex.split(err.partition("list.csv")[2])
+    assert (code, options[:6:2], options[-5:]) == (
+        2,
+        ["--column"] * 3,
+        ["--value", "enabled:Leave=no", "--skip-lines", "3", "--dry-run"],
+    )
+    assert states(watchword, text, *options) == {"anna@x.test": True}
+
+
+def test_the_operator_says_what_a_word_means(watchword: Run) -> None:
+    text = "user,enabled\nanna,active\nben,Bypass\ncarl,on  HOLD\ndora,\n"
+    assert "lines 3, 4: enabled: write yes or no, or say what the word means, such as --value " in watchword(text)[2]
+    values = ("--value", "enabled:bypass=yes", "--value", "enabled:On hold=no", "--value", "enabled:=no")
+    assert states(watchword, text, *values) == {"anna": True, "ben": True, "carl": False, "dora": False}
+
+
+def test_a_meaning_without_effect_is_named(watchword: Run) -> None:
+    text = "user,group,Zustand\nanna,Sales,A\nben,Sales,X\n"
+    assert 'group: no row has "sles"' in watchword(text, "--value", "group:Sles=sales")[2]
+    assert "no row has" not in watchword(text, "--value", "group:Sales=sales")[2]
+    assert "no column is used for enabled" in watchword(text, "--value", "enabled:X=no")[2]
+
+
+def test_lines_are_left_out_or_disabled_as_notes_name_them(watchword: Run) -> None:
+    text = "user,phone,enabled\nanna,,yes\nkrbtgt,,yes\n,12,yes\nben,,yes\ncarl,,yes\ndora,,yes\n"
+    options = ("--skip-lines", "3-4", "--skip-lines", "3", "--disable-lines", "7, 5")
+    assert states(watchword, text, *options) == {"anna": True, "ben": False, "carl": True, "dora": False}
+    assert watchword(text, *options)[2].splitlines() == [
+        "lines 3, 4: left out, because of --skip-lines",
+        "lines 5, 7: may not sign in, because of --disable-lines",
+    ]
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        *(("--disable-lines", lines) for lines in ("2,9", "1", "3-2", "two", "2-")),
+        ("--skip-lines", "4-999999999"),
+        *(("--value", value) for value in ("Leave=no", "enabled:Leave", "phone:1=2")),
+        ("--value", "enabled:a=no", "--value", "enabled:A=yes"),
+    ],
+)
+def test_a_mistyped_decision_changes_nothing(watchword: Run, node: FakeNode, options: tuple[str, ...]) -> None:
+    for further in ((), ("--partial",)):
+        code, _, err = watchword("user\nanna\nben\n", *options, *further)
+        assert (code, options[0] in err, node.asked("PutPeople")) == (2, True, [])

@@ -1,6 +1,7 @@
 """`watchword user import` and `connector imports`: people from files, and both people and tokens from a folder."""
 
 from contextlib import contextmanager
+from dataclasses import asdict, replace
 from hashlib import sha256
 from pathlib import Path
 from types import TracebackType
@@ -16,11 +17,12 @@ from tools.prompt import confirmed, is_interactive
 from tools.session import Session, command
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 
     from connectors.imports.errors import Problem
     from connectors.imports.people.import_run import Outcome, PeopleImport
     from connectors.imports.people.reading import Reading
+    from connectors.imports.tables.source import SourceFile
     from tools.output import Output
     from tools.progress import Progress
     from watchword.client import Client
@@ -75,6 +77,21 @@ WelcomeOption = Annotated[
 LeaversOption = Annotated[
     bool, typer.Option("--disable-leavers", help="Disable people whom a remark, date, title or sheet calls leavers.")
 ]
+ValueOption = Annotated[
+    list[str],
+    typer.Option(
+        "--value",
+        help="What a word of the file means, such as enabled:Leave=no. May be repeated.",
+        metavar="NAME:WORD=VALUE",
+    ),
+]
+SkipOption = Annotated[
+    list[str], typer.Option("--skip-lines", help="Leave out these rows, such as 5,7-9.", metavar="LINES")
+]
+DisableOption = Annotated[
+    list[str], typer.Option("--disable-lines", help="Disable the people in these rows.", metavar="LINES")
+]
+YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask about doubtful rows. Only a terminal is asked.")]
 PartialOption = Annotated[bool, typer.Option("--partial", help="Import the correct rows even if others are wrong.")]
 
 
@@ -97,6 +114,16 @@ def named_columns(given: list[str], known: "Collection[str]") -> dict[str, str]:
     return found
 
 
+def option_words(options: "Mapping[str, object]") -> "Iterator[str]":
+    """As they are typed. Options that were not given are left out."""
+    for name, value in options.items():
+        for each in value if isinstance(value, list) else [value]:
+            if each:
+                yield f"--{name.replace('_', '-')}"
+                if each is not True:
+                    yield str(each)
+
+
 async def import_users(
     session: Session,
     file: FileArgument,
@@ -104,6 +131,9 @@ async def import_users(
     ignore_columns: IgnoreOption = False,
     country: CountryOption = "",
     welcome: WelcomeOption = False,
+    value: ValueOption = [],  # noqa: B006  # typer's way
+    skip_lines: SkipOption = [],  # noqa: B006  # typer's way
+    disable_lines: DisableOption = [],  # noqa: B006  # typer's way
     disable_leavers: LeaversOption = False,
     encoding: EncodingOption = "",
     separator: SeparatorOption = "",
@@ -111,9 +141,7 @@ async def import_users(
     sheet: SheetOption = "",
     dry_run: CheckOption = False,
     partial: PartialOption = False,
-    yes: Annotated[
-        bool, typer.Option("--yes", help="Do not ask about doubtful rows. Only a terminal is asked.")
-    ] = False,
+    yes: YesOption = False,
 ) -> ExitCode:
     """Add and change users from a table: a CSV or Excel file.
 
@@ -128,6 +156,7 @@ async def import_users(
     """
     from connectors.imports.people.column_choice import country_of
     from connectors.imports.people.columns import ALL_COLUMNS
+    from connectors.imports.people.decisions import Decisions, lines_in, values_in
     from connectors.imports.people.import_run import PeopleImport
     from connectors.imports.people.reading import Reading
     from connectors.imports.tables.source import SourceFile
@@ -136,10 +165,15 @@ async def import_users(
     from tools.progress import Progress
 
     columns, country = named_columns(column, ALL_COLUMNS), country and known_country(country)
-    reading = Reading(columns, ignore_columns, country, welcome, Layout(separator, header_line, sheet), disable_leavers)
+    decisions = Decisions(
+        values_in(value), lines_in(skip_lines, "--skip-lines"), lines_in(disable_lines, "--disable-lines")
+    )
+    layout = Layout(separator, header_line, sheet)
+    reading = Reading(columns, ignore_columns, country, welcome, layout, disable_leavers, decisions)
+    others = {"value": value, "skip-lines": skip_lines, "disable-lines": disable_lines, "encoding": encoding}
     with (
-        _finished_command(session, file, reading, encoding, dry_run=dry_run, partial=partial) as written,
         SourceFile(file, encoding, reading.country) as source,
+        _finished_command(session, source, reading, {**others, "partial": partial, "dry-run": dry_run}) as written,
         RowNotes(session.output) as notes,
         Progress(file.name) as shown,
     ):
@@ -156,47 +190,44 @@ async def import_users(
                 outcome = await _change_users(session, work, client, file, shown, notes, partial=partial, yes=yes)
     notes.tell(work.notes + understood.notes + work.doubts)
     if not country and any("--country" in each.what for each in notes.problems) and (there := country_of(table)):
-        session.output.note(f"other numbers and addresses are of {there}; if all are, run: {written({}, there)}")
-    document = outcome_document(outcome, notes.problems) | {
-        "file": table.description,
-        "doubts": table.doubts_about_form + work.notes + understood.notes + work.doubts,
-    }
+        session.output.note(
+            f"other numbers and addresses are of {there}; if all are, run: {written(replace(reading, country=there))}"
+        )
+    doubts = table.doubts_about_form + work.notes + understood.notes + work.doubts
+    document = outcome_document(outcome, notes.problems) | {"file": table.description, "doubts": doubts}
     if dry_run:
         document["people"] = understood.documents
-    session.output.answer(document, outcome_line(outcome, dry_run=dry_run))
-    is_complete = outcome.done == outcome.rows or (dry_run and not outcome.wrong)
-    return ExitCode.OK if is_complete else ExitCode.REJECTED
+    return answer(session.output, outcome, document, dry_run=dry_run)
 
 
 @contextmanager
 def _finished_command(
-    session: Session, file: Path, reading: "Reading", encoding: str, *, dry_run: bool, partial: bool
-) -> "Generator[Callable[..., str]]":
-    """A function that writes this command with other columns or another country.
+    session: Session, file: "SourceFile", reading: "Reading", others: "Mapping[str, Sequence[str] | bool]"
+) -> "Generator[Callable[[Reading], str]]":
+    """A function that writes this command for another reading. `others`: the options that it doesn't change.
 
     The error about columns that a person must choose ends with such a command.
     """
     from connectors.imports.errors import ColumnsNeeded
-    from connectors.imports.tables.code_pages import country_in
+    from connectors.imports.people.proposal import proposed
 
-    def written(columns: "Mapping[str, str]", country: str = reading.country) -> str:
-        layout = reading.layout
-        texts = {"country": country, "encoding": encoding, "separator": layout.separator, "sheet": layout.sheet}
-        flags = {"ignore-columns": reading.ignore_others, "welcome": reading.welcome, "partial": partial}
-        flags["disable-leavers"] = reading.disable_leavers
-        chosen = {**reading.columns, **columns}
-        words = [word for name, heading in chosen.items() for word in ("--column", f"{name}={heading}")]
-        words += [word for name, text in texts.items() if text for word in (f"--{name}", text)]
-        words += ["--header-line", str(layout.header_line)] if layout.header_line else []
-        words += [f"--{name}" for name, is_given in {**flags, "dry-run": dry_run}.items() if is_given]
-        return session.command_line("user", "import", str(file), *words)
+    def written(reading: "Reading") -> str:
+        options = {
+            "column": [f"{name}={heading}" for name, heading in reading.columns.items()],
+            "country": reading.country,
+            **asdict(reading.layout),
+            "ignore-columns": reading.ignore_others,
+            "welcome": reading.welcome,
+            "disable-leavers": reading.disable_leavers,
+            **others,
+        }
+        return session.command_line("user", "import", str(file.path), *option_words(options))
 
     try:
         yield written
     except ColumnsNeeded as error:
         if error.columns:
-            country = reading.country or country_in(error.text.encode())
-            error.advice = f"if that is right, run: {written(error.columns, country)}"
+            error.advice = f"if that is right, run: {written(proposed(file, reading, error))}"
         raise
 
 
@@ -292,7 +323,13 @@ def outcome_document(outcome: "Outcome", problems: list["Problem"]) -> dict[str,
     return {"rows": outcome.rows, "wrong": outcome.wrong, "done": outcome.done, "problems": wrong}
 
 
-def outcome_line(outcome: "Outcome", *, dry_run: bool) -> str:
+def answer(output: "Output", outcome: "Outcome", document: dict[str, Any], *, dry_run: bool) -> ExitCode:
+    output.answer(document, _outcome_line(outcome, dry_run=dry_run))
+    is_complete = outcome.done == outcome.rows or (dry_run and not outcome.wrong)
+    return ExitCode.OK if is_complete else ExitCode.REJECTED
+
+
+def _outcome_line(outcome: "Outcome", *, dry_run: bool) -> str:
     if dry_run:
         return f"{outcome.rows:,} rows, {outcome.wrong:,} of them wrong; nothing was changed"
     if outcome.wrong and not outcome.done:

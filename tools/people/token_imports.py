@@ -22,9 +22,11 @@ from tools.people.imports import (
     RowNotes,
     SeparatorOption,
     SheetOption,
+    YesOption,
+    answer,
     named_columns,
+    option_words,
     outcome_document,
-    outcome_line,
 )
 from tools.people.token_exports import is_sealed, sealed_lines
 from tools.people.tokens import Algorithm, Type, tokens
@@ -32,7 +34,7 @@ from tools.prompt import read_secret
 from tools.session import Session, command
 
 if TYPE_CHECKING:
-    from collections.abc import Generator, Iterator, Mapping
+    from collections.abc import Generator, Mapping
 
     from connectors.imports.people.import_run import Outcome
     from connectors.imports.tokens.assignments import Assignments
@@ -110,7 +112,6 @@ DomainOption = Annotated[
         "--without-domain", help="Take this domain or realm off the users' names.", metavar="DOMAIN", show_default=False
     ),
 ]
-YesOption = Annotated[bool, typer.Option("--yes", help="Do not ask about doubtful rows. Only a terminal is asked.")]
 
 
 def register(_app: typer.Typer) -> None:
@@ -178,9 +179,7 @@ async def import_tokens(
     with _finished_command(session, file, opening, options):
         found = tokens_of(session, file, encoding, opening, kek)
     outcome, document = await _add(session, file, found, assigned, domain, partial=partial, dry_run=dry_run, yes=yes)
-    session.output.answer(document, outcome_line(outcome, dry_run=dry_run))
-    is_complete = outcome.done == outcome.rows or (dry_run and not outcome.wrong)
-    return ExitCode.OK if is_complete else ExitCode.REJECTED
+    return answer(session.output, outcome, document, dry_run=dry_run)
 
 
 def _assignments(
@@ -212,20 +211,10 @@ def _finished_command(
     except ColumnsNeeded as error:
         if error.columns:
             columns = [f"{name}={heading}" for name, heading in {**opening.columns, **error.columns}.items()]
-            words = _words({**asdict(opening.given), **asdict(opening.layout), **options, "column": columns})
+            words = option_words({**asdict(opening.given), **asdict(opening.layout), **options, "column": columns})
             finished = session.command_line("token", "import", str(file), *words)
             error.advice = f"if that is right, run: {finished}; if not, add --ignore-columns instead of these columns"
         raise
-
-
-def _words(options: "Mapping[str, object]") -> "Iterator[str]":
-    """As they are typed. Options that were not given are left out."""
-    for name, value in options.items():
-        for each in value if isinstance(value, list) else [value]:
-            if each:
-                yield f"--{name.replace('_', '-')}"
-                if each is not True:
-                    yield str(each)
 
 
 async def _add(

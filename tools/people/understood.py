@@ -4,7 +4,8 @@ from collections.abc import Collection, Sequence
 from typing import Any
 
 from connectors.imports.people.columns import COLUMNS
-from connectors.imports.people.reading import METHODS, PersonRow, Reading, signs_in_by_mail
+from connectors.imports.people.fields import METHODS
+from connectors.imports.people.reading import PersonRow, Reading, signs_in_by_mail
 from connectors.imports.tables.table import Table
 from tools.output import Output
 from tools.progress import Progress
@@ -49,7 +50,7 @@ class UnderstoodRows(ShownRows):
     def __init__(self, output: Output, shown: Progress, table: Table, reading: Reading) -> None:
         there = {"enabled" if name in ("disabled", "account_control") else name for name in table.columns}
         there ^= {"user", "mail"} if signs_in_by_mail(table, reading) else {"user"}
-        there |= {"enabled"} if reading.disable_leavers else set()
+        there |= {"enabled"} if reading.disable_leavers or reading.decisions.disabled else set()
         self._fields = [name for name in COLUMNS if name in there]
         columns = ("LINE", "USER", *(name.upper().replace("_", " ") for name in self._fields), "CHANGE")
         super().__init__(output, shown, columns, CORE)

@@ -32,6 +32,9 @@ _RECORD: Final = re.compile(r"(?:id|number|nr|nummer)$", re.IGNORECASE)
 _LOGIN: Final = re.compile(r"log.?[io]n|sign.?in|anmeld", re.IGNORECASE)
 _MAIL: Final = re.compile(r"mail|courriel|correo|posta?\b", re.IGNORECASE)
 _TAG: Final = re.compile(r"[A-Za-z]{2}(?:[-_][A-Za-z]{2})?")
+_LOCALE: Final = re.compile(
+    r"(?:locale|(?:call|message|display|account|user|communication)\W?language)$", re.IGNORECASE
+)
 _STATES: Final = ("enabled", "disabled", "account_control")
 
 
@@ -67,6 +70,9 @@ class ColumnChooser:
                 found[best] = name
         for place in self._logins_beside(found, headings, cells, len(rows)):
             found[place] = "user"  # so that the operator is asked
+        locales = (place for place, heading in enumerate(headings) if not found[place] and _LOCALE.search(heading))
+        if "language" not in found and (tags := [place for place in locales if _are_tags(cells[place])]):
+            found[tags[0]] = "language"
         if not set(_STATES).intersection(found):
             states = [
                 (place, name)
@@ -154,6 +160,10 @@ class ColumnChooser:
         if len(places) > 1:
             places = [place for place in places if _WORK.search(headings[place])]
         return places[0] if len(places) == 1 else None
+
+
+def _are_tags(cells: Sequence[str]) -> bool:
+    return bool(cells) and all(map(_TAG.fullmatch, cells))
 
 
 def _is_record(heading: str, cells: Sequence[str]) -> bool:

@@ -32,6 +32,7 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
         *("användare", "användarnamn", "bruker", "brukernavn", "bruger", "brugernavn", "käyttäjätunnus", "käyttäjä"),
         *("uživatel", "uživatelské jméno", "přihlašovací jméno", "používateľ", "používateľské meno", "felhasználó"),
         *("user logon name", "pre-windows 2000 logon name", "benutzeranmeldename", "benutzerkennung"),
+        "benutzerprinzipalname",
         *("felhasználónév", "utilizator", "nume de utilizator", "korisnik", "korisničko ime", "uporabnik"),
         *("uporabniško ime", "kullanıcı", "kullanıcı adı", "kasutaja", "kasutajanimi", "lietotājs", "lietotājvārds"),
         *("vartotojas", "vartotojo vardas", "пользователь", "имя пользователя", "логин", "користувач", "логін"),

@@ -6,11 +6,14 @@ from typing import Final
 from connectors.imports.errors import FileRefused, LeftOut, Problem
 from connectors.imports.people.column_choice import doubts_about_columns
 from connectors.imports.people.columns import ALL_COLUMNS, is_our_export
+from connectors.imports.people.decisions import word_of
+from connectors.imports.people.doubtful_rows import NO_PERSON
 from connectors.imports.people.leaver_sheets import about_titles
 from connectors.imports.people.phone_columns import PhoneColumns
 from connectors.imports.people.reading import PersonRow, Reading, signs_in_by_mail
 from connectors.imports.people.unused_phones import UnusedPhones
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, Leaver, LineList
+from connectors.imports.tables.cells import plain
 from connectors.imports.tables.column_summary import ColumnSummary, without_private
 from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.rows import Row
@@ -18,9 +21,11 @@ from connectors.imports.tables.table import UNFINISHED, Table
 
 SECTIONS_MAX: Final = 200
 AS_LEAVERS: Final = "may not sign in, because of --disable-leavers"
+BY_LINES: Final = "may not sign in, because of --disable-lines"
 FOR_LEAVERS: Final = (
-    "people who seem to have left may still sign in: say --disable-leavers for all, or no in a column enabled for some"
+    "people who seem to have left may still sign in: say --disable-leavers for all, or --disable-lines for some"
 )
+FOR_OTHERS: Final = "to leave out rows that are no person, say --skip-lines"
 
 
 class Findings:
@@ -30,8 +35,11 @@ class Findings:
         self._columns = doubts_about_columns(table, reading.columns, reading.country)
         self._titles = [*about_titles(table)]
         self._without_mail = _without_mail(table, reading)
-        self._has_leavers = False
+        self._has_leavers = self._has_others = False
         self._disables = reading.disable_leavers
+        self._decisions = reading.decisions
+        self._places = {name: table.columns.index(name) for name in reading.decisions.values if name in table.columns}
+        self._unmet = {name: {*words} for name, words in reading.decisions.values.items()}  # words that no row had yet
         self._sheets = table.source.others.notes()
         phones = PhoneColumns.of(table, reading.country, ignore_others=reading.ignore_others)
         self._unused = ColumnSummary(table, phones.unused_places(table))
@@ -56,6 +64,8 @@ class Findings:
     def see(self, row: Row) -> None:
         self._unused.add(row)
         self._last_line = row.line
+        for name, place in self._places.items():
+            self._unmet[name].discard(word_of(plain(row.all_cells[place])))
         for doubt in self._phones.later(row):
             self._doubts.add(row.line, doubt)
         for note in self._phones.about(row):
@@ -72,9 +82,11 @@ class Findings:
             self._with_group += each.change.person.group != ""
             for doubt in each.doubts:
                 self._doubts.add(each.line, doubt)
+            self._has_others = self._has_others or NO_PERSON in each.doubts
             is_leaver = any(isinstance(doubt, Leaver) for doubt in each.doubts)
             if each.change.person.HasField("enabled") and not each.change.person.enabled:
-                self._disabled.add(each.line, AS_LEAVERS if is_leaver and self._disables else self._by_states)
+                why = AS_LEAVERS if is_leaver and self._disables else self._by_states
+                self._disabled.add(each.line, BY_LINES if self._decisions.disables(each.line) else why)
             elif is_leaver:
                 self._has_leavers = True
 
@@ -105,8 +117,17 @@ class Findings:
             *self._columns,
             *self._doubts.texts(self._rows),
             *cut,
+            *self._about_values(),
             *[FOR_LEAVERS] * self._has_leavers,
+            *[FOR_OTHERS] * self._has_others,
         ]
+
+    def _about_values(self) -> Iterator[str]:
+        for name, words in self._unmet.items():
+            if name not in self._places:
+                yield f"no column is used for {name}, so its values mean nothing; say --column {name}=HEADING"
+            elif words:
+                yield f"{name}: no row has {' or '.join(map(quoted, sorted(words)))}; is it spelt as in the file?"
 
     def _about_sections(self) -> list[str]:
         titles = ", ".join(f"line {line} ({text})" for line, text in self._sections.items() if line < self._last_line)

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from connectors.imports.people.columns import COLUMNS
-from connectors.imports.people.reading import METHODS
+from connectors.imports.people.fields import METHODS
 from connectors.imports.tables.cells import marked
 from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
 

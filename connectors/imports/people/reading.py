@@ -6,24 +6,18 @@ The limits are those of the gRPC contract, so the cluster accepts each row that 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import lru_cache
 from itertools import chain, pairwise
 from typing import Any, Final
 
 from connectors.imports.errors import FileRefused, LeftOut, Problem
 from connectors.imports.people.column_chooser import ColumnChooser
 from connectors.imports.people.columns import ALL_COLUMNS, BESIDE, COLUMNS, is_our_export
+from connectors.imports.people.decisions import Decisions
 from connectors.imports.people.doubtful_rows import DoubtfulRows
+from connectors.imports.people.fields import MAIL, READERS, UnknownWord, advice_on_words
 from connectors.imports.people.leaver_sheets import LeaverSheets
 from connectors.imports.people.phone_columns import PhoneColumns, is_no_phone
 from connectors.imports.people.unused_columns import check_unused
-from connectors.imports.people.values import (
-    COUNTRIES_OF_LANGUAGES,
-    COUNTRIES_WITH_SEVERAL,
-    FLAGS,
-    LANGUAGES,
-    STATE_WORDS,
-)
 from connectors.imports.problem_list import Leaver
 from connectors.imports.tables.cells import (
     CORRECT,
@@ -32,12 +26,8 @@ from connectors.imports.tables.cells import (
     MarkedText,
     is_ditto,
     is_total,
-    plain_name,
-    plain_text,
-    unformatted,
     user_name,
 )
-from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left, says_only_away
 from connectors.imports.tables.ditto_marks import without_marks
 from connectors.imports.tables.headings import Headings, folded, quoted
@@ -46,24 +36,8 @@ from connectors.imports.tables.table import FOUND_OUT, Layout, Table
 from watchword.names import is_visible, normalised_name
 from watchword.v1 import people_pb2 as people
 
-METHODS: Final = {
-    "oath-token": people.METHOD_OATH_TOKEN,
-    "phone-call": people.METHOD_PHONE_CALL,
-    "text-message": people.METHOD_TEXT_MESSAGE,
-    "app": people.METHOD_APP,
-    "passkey": people.METHOD_PASSKEY,
-}
 REMOVED: Final = frozenset("-‐‑‒–—−")  # Word makes a dash of a hyphen
 USER_BYTES_MAX: Final = 256
-MAIL_BYTES_MAX: Final = 254
-GROUP_BYTES_MAX: Final = 128
-LANGUAGE_CHARACTERS_MAX: Final = 35
-_MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*")
-# What directories, mail programs and spreadsheets put around an address.
-_MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
-_PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
-_NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
-_AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 _NUMBER: Final = re.compile(r"[\d.,\s]*")
 _COUNT: Final = re.compile(rf"{_NUMBER.pattern}|\d+ [^\W\d]+")  # such as 24 members
 _FRACTION: Final = re.compile(r"\d+[.,]\d+")
@@ -76,7 +50,6 @@ BELOW_LEAVERS: Final = Leaver("a title above seems to say that these people have
 BELOW_AWAY: Final = "a title above seems to say that these people are away"
 SECOND_HEADINGS: Final = "a second line of headings; if it is a person, correct the names above it"
 _USER_HEADINGS: Final = frozenset(("user", *COLUMNS["user"]))
-_LANGUAGE: Final = re.compile(r"[A-Za-z]{2,3}(?:-[A-Za-z0-9]{1,8})*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +66,7 @@ class Reading:
     welcome: bool = False
     layout: Layout = FOUND_OUT
     disable_leavers: bool = False
+    decisions: Decisions = field(default_factory=Decisions)
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +99,7 @@ def signs_in_by_mail(table: Table, reading: Reading) -> bool:
     if (known := Headings(COLUMNS).columns([heading])) != ("",):
         return known == ("mail",)
     names = [row.cells["user"] for row in table.first_rows()]
-    return 2 * sum(map(bool, map(_MAIL.fullmatch, names))) > len(names)
+    return 2 * sum(map(bool, map(MAIL.fullmatch, names))) > len(names)
 
 
 def people_in(
@@ -144,9 +118,10 @@ def people_in(
         raise FileRefused("the first column has headings", advice="turn the table, so that each person has a row")
     if not reading.ignore_others:
         check_unused(table, reading.country, has_mail=has_mail)
+    rows = reading.decisions.applied(without_marks(table.rows()))
     above: tuple[str, ...] = ()  # what the last title says
-    for count, (row, following) in enumerate(pairwise(chain(without_marks(table.rows()), (None,)))):
-        if isinstance(row, Problem):
+    for count, (row, following) in enumerate(pairwise(chain(rows, (None,)))):
+        if isinstance(row, Problem | LeftOut):
             yield row
         elif row is not None:
             if row.cells["user"].casefold() in _USER_HEADINGS and _is_header(row, headings):
@@ -162,13 +137,17 @@ def people_in(
             elif what := usual.wrong_name(row.cells["user"]):
                 yield Problem(row.line, f"user: {what}; {CORRECT}")
             elif row.cells.get("enabled", "").lower() in letters:
-                yield Problem(row.line, f"{labels['enabled']}: this letter may stand for anything; write yes or no")
+                yield Problem(
+                    row.line, f"{labels['enabled']}: this letter may stand for anything; {advice_on_words('enabled')}"
+                )
             else:
                 cells = {**row.cells, "mail": row.cells["user"]} if has_mail else row.cells
                 found = person_row(row._replace(cells=cells), reading, phones, labels)
                 if isinstance(found, PersonRow):
                     see(row)
                     person = found.change.person
+                    if reading.decisions.disables(row.line):
+                        person.enabled = False
                     doubts = (*above, *doubtful.about(row, person), *sheets.about(row), *phones.doubts(row, person))
                     if reading.disable_leavers and any(isinstance(doubt, Leaver) for doubt in doubts):
                         person.enabled = False
@@ -305,6 +284,8 @@ def person_row(row: Row, reading: Reading, phones: PhoneColumns, labels: Mapping
                     given[name] = phones.number(name, row, reading.country)
             else:
                 given[name] = READERS[name](cell)
+        except UnknownWord:
+            errors.append(f"{labels[name]}: {advice_on_words(name)}")
         except ValueError as error:
             errors.append(f"{labels[name]}: {error}")
     for disabled in (given.pop("disabled", None), given.pop("account_control", None)):
@@ -344,94 +325,6 @@ def is_user_name(name: str) -> bool:
     return max(len(name.encode()), len(normalised_name(name).encode())) <= USER_BYTES_MAX
 
 
-def _mail(cell: str) -> str:
-    if (primary := _PRIMARY.search(cell)) and cell.count("SMTP:") == 1:  # of several, as Exchange lists them
-        cell = primary[1]
-    if cell.isascii() and cell.isprintable() and len(cell) <= MAIL_BYTES_MAX and _MAIL.fullmatch(cell):
-        return cell
-    address = _address_in(plain_name(cell))
-    if not _MAIL.fullmatch(address) or len(address.encode()) > MAIL_BYTES_MAX or not is_visible(address):
-        raise ValueError("this is no mail address; write it like user@example.org")
-    return address
-
-
-def _address_in(cell: str) -> str:
-    """The address, without what is around it. Raises ValueError if there are two."""
-    if "<" in cell:
-        cell = _NAMED_MAIL.sub(r"\1", cell.strip(" \"';,"))
-    address = _MAIL_BEGINS.sub("", cell.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)
-    if address[:1] == address[-1:] == "'":
-        address = address[1:-1]
-    if address.count("@") > 1:
-        raise ValueError("are these two addresses? Write one")
-    return address
-
-
-@lru_cache
-def _language(cell: str) -> str:
-    tag = plain_name(cell).rstrip(".").replace("_", "-")
-    if tag in COUNTRIES_WITH_SEVERAL:
-        raise ValueError("this country has several languages; write one, such as de or fr")
-    tag = COUNTRIES_OF_LANGUAGES.get(tag) or LANGUAGES.get(tag.casefold(), tag)
-    if not _LANGUAGE.fullmatch(tag) or len(tag) > LANGUAGE_CHARACTERS_MAX:
-        raise ValueError("this is no language tag like de or pt-BR")
-    return tag
-
-
-@lru_cache(typed=True)  # a cell that is marked as text is of another type
-def _group(cell: str) -> str:
-    name = unformatted(plain_text(cell))
-    if is_ditto(cell):
-        raise ValueError("this stands for the cell above it; write that again")
-    if not is_visible(name):
-        raise ValueError("the name has a line break or invisible characters")
-    if len(name.encode()) > GROUP_BYTES_MAX:
-        raise ValueError(f"the name is longer than {GROUP_BYTES_MAX} bytes")
-    return name
-
-
-def _flag(cell: str) -> bool:
-    if (value := FLAGS.get(cell.lower())) is None:
-        raise ValueError("write yes or no")
-    return value
-
-
-def _state(cell: str) -> bool:
-    value = STATE_WORDS.get(cell.lower())
-    return (not says_left(cell) and _flag(cell)) if value is None else value
-
-
-def _is_disabled(cell: str) -> bool:
-    """A date means yes: since that day the person may not sign in."""
-    return bool(dates_in(cell)) or _flag(cell)
-
-
-def _is_disabled_account(cell: str) -> bool:
-    """Of Active Directory's userAccountControl, whose second bit says it."""
-    cell = unformatted(cell)
-    if not (cell.isascii() and cell.isdecimal()):
-        raise ValueError("this is no number of Active Directory")
-    return bool(int(cell) & 2)
-
-
-def _method(cell: str) -> people.Method.ValueType:
-    if (method := METHODS.get(cell.lower().replace("_", "-").replace(" ", "-"))) is None:
-        raise ValueError(f"write one of {', '.join(METHODS)}")
-    return method
-
-
 PHONES: Final = frozenset({"phone", "backup_phone"})
 NO_VALUES: Final = frozenset({"user", *BESIDE}) - {"disabled", "account_control"}
 TEXTS: Final = frozenset({"phone", "backup_phone", "mail", "language", "group"})
-# How to read the other cells. They raise ValueError with a text that doesn't quote the cell.
-READERS: Final[Mapping[str, Callable[[str], Any]]] = {
-    "mail": _mail,
-    "language": _language,
-    "method": _method,
-    "pin_mode": _flag,
-    "group": _group,
-    "notify": _flag,
-    "enabled": _state,
-    "disabled": _is_disabled,
-    "account_control": _is_disabled_account,
-}

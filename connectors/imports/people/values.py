@@ -1,4 +1,4 @@
-"""The words in columns of yes and no, of states, and of languages, as programs and people write them."""
+"""The words in columns of yes and no, of states, methods and languages, as programs and people write them."""
 
 from typing import Final
 
@@ -34,6 +34,16 @@ STATE_WORDS: Final = {
     ),
     **dict.fromkeys(_MAY_NOT.split(), False),
 }
+# Without spaces and signs. The others are those of Azure MFA Server and Entra ID.
+_METHODS: Final = {
+    "oath-token": "oathtoken oath token totp hotp hardwaretoken softwareoath phoneappotp",
+    "phone-call": "phonecall call voice voicecall twowayvoicemobile twowayvoiceoffice",
+    "text-message": "textmessage text sms onewaysms",
+    "app": "app mobileapp push phoneappnotification",
+    "passkey": "passkey fido2",
+}
+METHOD_WORDS: Final = {word: method for method, words in _METHODS.items() for word in words.split()}
+PIN_MODES: Final = {"standard": False, "otp": False, "pin": True, "otppin": True}  # of Azure MFA Server
 # Languages as people and older standards (ISO 639-2) write them, and countries whose code is no language's.
 _LANGUAGES: Final = {
     "bg": "български bulgarian bulgarisch bul",

@@ -39,7 +39,7 @@ class SourceFile:
     """
 
     def __init__(self, path: Path, encoding: str = "", country: str = "") -> None:
-        self._path = path
+        self.path = path
         self._country = country
         self._named_encoding = named_encoding(encoding) if encoding else ""
         if self._named_encoding is None:
@@ -92,7 +92,7 @@ class SourceFile:
         self._raw.seek(0)
         data = self._raw.read(bytes_max + 1)
         if len(data) > bytes_max:
-            raise FileRefused(f"{self._path.name} is larger than {bytes_max:,} bytes", advice="split it")
+            raise FileRefused(f"{self.path.name} is larger than {bytes_max:,} bytes", advice="split it")
         return data
 
     def lines(self) -> Generator[str]:
@@ -104,7 +104,7 @@ class SourceFile:
             while line := text.readline(LINE_CHARACTERS_MAX + 1):
                 if len(line) > LINE_CHARACTERS_MAX:
                     raise FileRefused(
-                        f"{self._path.name} has a line of more than {LINE_CHARACTERS_MAX:,} characters",
+                        f"{self.path.name} has a line of more than {LINE_CHARACTERS_MAX:,} characters",
                         advice="check that it is a text file",
                     )
                 yield line
@@ -135,9 +135,7 @@ class SourceFile:
         """Raise FileRefused if the file has changed since it was opened."""
         now = os.fstat(self._raw.fileno())
         if (now.st_size, now.st_mtime_ns) != (self._before.st_size, self._before.st_mtime_ns):
-            raise FileRefused(
-                f"{self._path.name} was changed while it was read", advice="try again when it is complete"
-            )
+            raise FileRefused(f"{self.path.name} was changed while it was read", advice="try again when it is complete")
 
     @cached_property
     def encoding(self) -> str:
@@ -145,7 +143,7 @@ class SourceFile:
         head = self._head(HEAD_BYTES)
         what = "a ZIP archive" if self.is_zip else next((OTHERS[each] for each in OTHERS if head.startswith(each)), "")
         if what:
-            raise FileRefused(f"{self._path.name} is {what}", advice="save it as CSV or .xlsx")
+            raise FileRefused(f"{self.path.name} is {what}", advice="save it as CSV or .xlsx")
         if self._named_encoding:
             # A byte-order mark is certain, and Python's UTF-16 without an order needs one.
             marked = next((encoding for mark, encoding in MARKS if head.startswith(mark)), None)
@@ -155,7 +153,7 @@ class SourceFile:
             found = encoding_of(head, iter(partial(_lines_of, again), b""), self._country)
         if found is None:
             raise EncodingUnclear(
-                f"{self._path.name} is not UTF-8, and its letters could be of several encodings",
+                f"{self.path.name} is not UTF-8, and its letters could be of several encodings",
                 advice="save it as UTF-8, or name its encoding with --encoding, such as cp1252, cp1250 or cp1251",
             )
         return found

@@ -10,8 +10,10 @@ import pytest
 from connectors.errors import ConfigurationError
 from connectors.imports.configuration import load_configuration
 from connectors.imports.import_file import import_file, in_configuration
+from connectors.imports.people.fields import advice_on_words
+from tests.connectors.imports.test_people import only
 from tests.connectors.imports.test_tokens import BASE32, SECRET, Cluster, container
-from watchword.v1.people_pb2 import HeldLease
+from watchword.v1.people_pb2 import HeldLease, Person
 
 KEY = bytes(range(16))
 
@@ -62,4 +64,16 @@ def test_options_that_no_file_could_be_read_with_are_refused_at_the_start(tmp_pa
     path = configured(tmp_path, "ab" * 16)
     path.write_text(f"{line}\n{path.read_text()}")
     with pytest.raises(ConfigurationError, match=line.partition(" ")[0]):
+        load_configuration(path)
+
+
+def test_the_configuration_says_what_words_mean(tmp_path: Path) -> None:
+    advice = in_configuration(advice_on_words("enabled"))
+    assert advice.endswith('WORD = "no" under [values.enabled] in the configuration')
+    path = configured(tmp_path, KEY.hex())
+    text = path.read_text()
+    path.write_text(f'{text}[values.enabled]\n"On Hold" = "no"\n')
+    assert only("user,enabled\nanna,on hold\n", load_configuration(path).reading).person == Person(enabled=False)
+    path.write_text(f'{text}[values.phone]\n1 = "2"\n')
+    with pytest.raises(ConfigurationError, match=r"values\.phone"):
         load_configuration(path)

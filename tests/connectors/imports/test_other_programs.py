@@ -6,6 +6,7 @@ from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.people import listing
 from connectors.imports.people.reading import PersonRow, Reading
 from tests.connectors.imports.test_people import only, read
+from watchword.v1 import people_pb2 as people
 
 
 def test_exports_of_workday_and_microsoft_365() -> None:
@@ -58,3 +59,22 @@ def test_the_country_code_beside_a_number() -> None:
     text = "Username,{},Primary Phone\nanna,44,7728654415\n"
     assert only(text.format("Primary Country Code"), Reading(country="US")).person.phone == "+447728654415"
     assert type(read(text.format("Work dial code"), Reading(country="US"))[0]) is Problem
+
+
+def test_methods_and_modes_in_the_words_of_azure_mfa_server() -> None:
+    rows = read("user,method,PIN Mode\nanna,Mobile App,Standard\nben,Text Message,OTP + PIN\ncarl,Pigeon,PIN\n")
+    assert [row.change.person for row in rows if isinstance(row, PersonRow)] == [
+        people.Person(method=people.METHOD_APP, pin_mode=False),
+        people.Person(method=people.METHOD_TEXT_MESSAGE, pin_mode=True),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("heading", "cell", "language"),
+    [
+        *(("profile.locale", "de_DE", "de-DE"), ("Text Message Language", "fr", "fr")),
+        *(("locale", "Floor 2", ""), ("Programming Language", "Go", "")),
+    ],
+)
+def test_languages_in_columns_of_other_programs(heading: str, cell: str, language: str) -> None:
+    assert only(f"user,{heading}\nanna,{cell}\n").person.language == language

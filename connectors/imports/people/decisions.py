@@ -1,0 +1,89 @@
+"""What an operator says about words and lines of a list, so that the file itself need not be changed."""
+
+import re
+from bisect import bisect
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from operator import attrgetter
+from typing import Final
+
+from connectors.imports.errors import FileRefused, LeftOut, Problem
+from connectors.imports.tables.cells import plain_text
+from connectors.imports.tables.rows import Row
+from watchword.errors import InvalidArgument
+
+WITH_WORDS: Final = ("enabled", "disabled", "method", "pin_mode", "notify", "language", "group")
+SKIPPED: Final = "left out, because of --skip-lines"
+_RANGE: Final = re.compile(r"([0-9]{1,9})(?:-([0-9]{1,9}))?")
+
+Lines = tuple[range, ...]  # in order, and no line is in two of them
+
+
+@dataclass(frozen=True, slots=True)
+class Decisions:
+    """`values`: for some columns, the file's words with Watchword's. `disabled`: people who may not sign in."""
+
+    values: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    skipped: Lines = ()
+    disabled: Lines = ()
+
+    def applied(self, rows: Iterable[Row | Problem]) -> Iterator[Row | Problem | LeftOut]:
+        """The rows with Watchword's words. Raises FileRefused at the end if lines were named that have no row."""
+        unmet = {*self.skipped, *self.disabled}
+        for row in rows:
+            if unmet:
+                unmet -= {_around(row.line, self.skipped), _around(row.line, self.disabled)}
+            if _around(row.line, self.skipped):
+                yield LeftOut(row.line, SKIPPED)
+            elif self.values and isinstance(row, Row):
+                yield row._replace(cells={name: self._meant(name, cell) for name, cell in row.cells.items()})
+            else:
+                yield row
+        if unmet:
+            first = min(lines.start for lines in unmet)
+            raise FileRefused(f"no row begins in line {first}", advice="correct --skip-lines or --disable-lines")
+
+    def disables(self, line: int) -> bool:
+        return bool(_around(line, self.disabled))
+
+    def _meant(self, name: str, cell: str) -> str:
+        return self.values[name].get(word_of(cell), cell) if name in self.values else cell
+
+
+def _around(line: int, lines: Lines) -> range | None:
+    place = bisect(lines, line, key=attrgetter("start")) if lines else 0
+    return lines[place - 1] if place and line in lines[place - 1] else None
+
+
+def word_of(cell: str) -> str:
+    return plain_text(cell).casefold()
+
+
+def values_in(texts: Iterable[str]) -> dict[str, dict[str, str]]:
+    """`enabled:Leave=no` as {"enabled": {"leave": "no"}}. Raises InvalidArgument."""
+    found: dict[str, dict[str, str]] = {}
+    for text in texts:
+        name, _, rest = text.partition(":")
+        word, is_whole, meant = rest.rpartition("=")
+        if name not in WITH_WORDS or not is_whole:
+            raise InvalidArgument(
+                "--value is not like enabled:Leave=no", advice=f"begin it with one of {', '.join(WITH_WORDS)}"
+            )
+        if found.setdefault(name, {}).setdefault(word_of(word), meant.strip()) != meant.strip():
+            raise InvalidArgument(f"--value gives a word of {name} two meanings", advice="remove one")
+    return found
+
+
+def lines_in(texts: Iterable[str], option: str) -> Lines:
+    """`5, 7-9` as ranges. Raises InvalidArgument."""
+    parts = [_RANGE.fullmatch(part) for text in texts for part in text.replace(",", " ").split()]
+    named = [range(int(part[1]), int(part[2] or part[1]) + 1) for part in parts if part]
+    if len(named) < len(parts) or not all(named):
+        raise InvalidArgument(f"{option} has something else than lines", advice="write them like 5,7-9")
+    found: list[range] = []
+    for lines in sorted(named, key=attrgetter("start")):
+        if found and lines.start in found[-1]:
+            found[-1] = range(found[-1].start, max(found[-1].stop, lines.stop))
+        else:
+            found.append(lines)
+    return tuple(found)

@@ -1,0 +1,145 @@
+"""Reads the cells of a person beside the name and the phone numbers. No error quotes a cell."""
+
+import re
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from typing import Any, Final
+
+from connectors.imports.people.values import (
+    COUNTRIES_OF_LANGUAGES,
+    COUNTRIES_WITH_SEVERAL,
+    FLAGS,
+    LANGUAGES,
+    METHOD_WORDS,
+    PIN_MODES,
+    STATE_WORDS,
+)
+from connectors.imports.tables.cells import is_ditto, plain_name, plain_text, unformatted
+from connectors.imports.tables.dates import dates_in
+from connectors.imports.tables.departure_words import says_left
+from connectors.imports.tables.headings import folded
+from watchword.names import is_visible
+from watchword.v1 import people_pb2 as people
+
+METHODS: Final = {
+    "oath-token": people.METHOD_OATH_TOKEN,
+    "phone-call": people.METHOD_PHONE_CALL,
+    "text-message": people.METHOD_TEXT_MESSAGE,
+    "app": people.METHOD_APP,
+    "passkey": people.METHOD_PASSKEY,
+}
+MAIL_BYTES_MAX: Final = 254
+GROUP_BYTES_MAX: Final = 128
+LANGUAGE_CHARACTERS_MAX: Final = 35
+MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*")
+# What directories, mail programs and spreadsheets put around an address.
+_MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
+_PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
+_NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
+_AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
+_LANGUAGE: Final = re.compile(r"[A-Za-z]{2,3}(?:-[A-Za-z0-9]{1,8})*")
+
+
+class UnknownWord(ValueError):
+    """Of a column with few words, such as yes and no. `advice_on_words` says what to do."""
+
+
+def _mail(cell: str) -> str:
+    if (primary := _PRIMARY.search(cell)) and cell.count("SMTP:") == 1:  # of several, as Exchange lists them
+        cell = primary[1]
+    if cell.isascii() and cell.isprintable() and len(cell) <= MAIL_BYTES_MAX and MAIL.fullmatch(cell):
+        return cell
+    address = _address_in(plain_name(cell))
+    if not MAIL.fullmatch(address) or len(address.encode()) > MAIL_BYTES_MAX or not is_visible(address):
+        raise ValueError("this is no mail address; write it like user@example.org")
+    return address
+
+
+def _address_in(cell: str) -> str:
+    """The address, without what is around it. Raises ValueError if there are two."""
+    if "<" in cell:
+        cell = _NAMED_MAIL.sub(r"\1", cell.strip(" \"';,"))
+    address = _MAIL_BEGINS.sub("", cell.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)
+    if address[:1] == address[-1:] == "'":
+        address = address[1:-1]
+    if address.count("@") > 1:
+        raise ValueError("are these two addresses? Write one")
+    return address
+
+
+@lru_cache
+def _language(cell: str) -> str:
+    tag = plain_name(cell).rstrip(".").replace("_", "-")
+    if tag in COUNTRIES_WITH_SEVERAL:
+        raise ValueError("this country has several languages; write one, such as de or fr")
+    tag = COUNTRIES_OF_LANGUAGES.get(tag) or LANGUAGES.get(tag.casefold(), tag)
+    if not _LANGUAGE.fullmatch(tag) or len(tag) > LANGUAGE_CHARACTERS_MAX:
+        raise ValueError("this is no language tag like de or pt-BR")
+    return tag
+
+
+@lru_cache(typed=True)  # a cell that is marked as text is of another type
+def _group(cell: str) -> str:
+    name = unformatted(plain_text(cell))
+    if is_ditto(cell):
+        raise ValueError("this stands for the cell above it; write that again")
+    if not is_visible(name):
+        raise ValueError("the name has a line break or invisible characters")
+    if len(name.encode()) > GROUP_BYTES_MAX:
+        raise ValueError(f"the name is longer than {GROUP_BYTES_MAX} bytes")
+    return name
+
+
+def _flag(cell: str) -> bool:
+    if (value := FLAGS.get(cell.lower())) is None:
+        raise UnknownWord
+    return value
+
+
+def _state(cell: str) -> bool:
+    value = STATE_WORDS.get(cell.lower())
+    return (not says_left(cell) and _flag(cell)) if value is None else value
+
+
+def _is_disabled(cell: str) -> bool:
+    """A date means yes: since that day the person may not sign in."""
+    return bool(dates_in(cell)) or _flag(cell)
+
+
+def _is_disabled_account(cell: str) -> bool:
+    """Of Active Directory's userAccountControl, whose second bit says it."""
+    cell = unformatted(cell)
+    if not (cell.isascii() and cell.isdecimal()):
+        raise ValueError("this is no number of Active Directory")
+    return bool(int(cell) & 2)
+
+
+def _method(cell: str) -> people.Method.ValueType:
+    if (method := METHOD_WORDS.get(folded(cell))) is None:
+        raise UnknownWord
+    return METHODS[method]
+
+
+def _pin_mode(cell: str) -> bool:
+    value = PIN_MODES.get(folded(cell))
+    return _flag(cell) if value is None else value
+
+
+def advice_on_words(name: str) -> str:
+    """What to do about a word that is not known in a column."""
+    known, example = (f"one of {', '.join(METHODS)}", "app") if name == "method" else ("yes or no", "no")
+    return f"write {known}, or say what the word means, such as --value {name}:WORD={example}"
+
+
+# They raise ValueError.
+READERS: Final[Mapping[str, Callable[[str], Any]]] = {
+    "mail": _mail,
+    "language": _language,
+    "method": _method,
+    "pin_mode": _pin_mode,
+    "group": _group,
+    "notify": _flag,
+    "enabled": _state,
+    "disabled": _is_disabled,
+    "account_control": _is_disabled_account,
+}
