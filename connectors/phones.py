@@ -25,6 +25,8 @@ KINDS: Final = (
 )
 _USUAL: Final = re.compile(r"\+[1-9][0-9 -]{6,24}")
 _INVISIBLE: Final = re.compile(r"[\0\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]")
+# As East Asian keyboards write them. Other forms of digits, such as those of footnotes, are none.
+_WIDE: Final = str.maketrans({"\u30fc": "-", **{chr(0xFEE0 + code): chr(code) for code in b"()+-./0123456789"}})
 _LABEL: Final = re.compile(
     r"(?:tel|telefon|telephone|phone|mobil|mobile|mobiltelefon|handy|cell|callto)\b[\s.:]*", re.IGNORECASE
 )
@@ -73,7 +75,7 @@ def phone_number(text: str, country: str) -> str:
             return digits
     if len(text) > CHARACTERS_MAX:
         raise NoPhoneNumber(f"this is no phone number; {HOW}")
-    text = _INVISIBLE.sub("", text).strip(" \t\n\r\"',;")
+    text = _INVISIBLE.sub("", text).translate(_WIDE).strip(" \t\n\r\"',;")
     if text.endswith("+") and "+" not in text[:-1]:
         text = f"+{text[:-1]}"  # as it is shown among Arabic or Hebrew words
     if _EXPONENT.fullmatch(text):
@@ -131,6 +133,8 @@ def _number(text: str, country: str) -> PhoneNumber:
         raise NoPhoneNumber("is its area code missing? Write the number with its first 0")
     is_doubtful = has_zero and _may_lack_digits(digits, code)
     if home is not None and abroad is None and not text.strip().isdecimal() and _lacks_zero(home, digits):
+        if country == "AR":  # where people leave out both the 0 and the 15 of mobile numbers
+            raise NoPhoneNumber("is this a mobile number? Write +54 9 before it, and otherwise its first 0")
         raise NoPhoneNumber("is this a number of another country? Write it with +, or with its first 0")
     if abroad == home or (abroad is None and not is_doubtful):
         return _existing(home, country)

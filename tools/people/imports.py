@@ -156,7 +156,7 @@ async def import_users(
     """
     from connectors.imports.people.column_choice import country_of
     from connectors.imports.people.columns import ALL_COLUMNS
-    from connectors.imports.people.decisions import Decisions, lines_in, values_in
+    from connectors.imports.people.decisions import Decisions
     from connectors.imports.people.import_run import PeopleImport
     from connectors.imports.people.reading import Reading
     from connectors.imports.tables.source import SourceFile
@@ -165,9 +165,7 @@ async def import_users(
     from tools.progress import Progress
 
     columns, country = named_columns(column, ALL_COLUMNS), country and known_country(country)
-    decisions = Decisions(
-        values_in(value), lines_in(skip_lines, "--skip-lines"), lines_in(disable_lines, "--disable-lines")
-    )
+    decisions = Decisions.of(value, skip_lines, disable_lines)
     layout = Layout(separator, header_line, sheet)
     reading = Reading(columns, ignore_columns, country, welcome, layout, disable_leavers, decisions)
     others = {"value": value, "skip-lines": skip_lines, "disable-lines": disable_lines, "encoding": encoding}
@@ -190,14 +188,12 @@ async def import_users(
                 outcome = await _change_users(session, work, client, file, shown, notes, partial=partial, yes=yes)
     notes.tell(work.notes + understood.notes + work.doubts)
     if not country and any("--country" in each.what for each in notes.problems) and (there := country_of(table)):
-        session.output.note(
-            f"other numbers and addresses are of {there}; if all are, run: {written(replace(reading, country=there))}"
-        )
+        again = written(replace(reading, country=there))
+        session.output.note(f"other numbers and addresses are of {there}; if all are, run: {again}")
     doubts = table.doubts_about_form + work.notes + understood.notes + work.doubts
     document = outcome_document(outcome, notes.problems) | {"file": table.description, "doubts": doubts}
-    if dry_run:
-        document["people"] = understood.documents
-    return answer(session.output, outcome, document, dry_run=dry_run)
+    rows = {"people": understood.documents} if dry_run else {}
+    return answer(session.output, outcome, document | rows, dry_run=dry_run)
 
 
 @contextmanager

@@ -6,14 +6,18 @@ from typing import Final
 
 import phonenumbers
 
+from connectors.imports.people.columns import COLUMNS
 from connectors.imports.tables.code_pages import country_in
+from connectors.imports.tables.heading_groups import groups_of
 from connectors.imports.tables.heading_words import NAME_HEADING
-from connectors.imports.tables.headings import OF_OTHERS, quoted
+from connectors.imports.tables.headings import OF_KIN, OF_OTHERS, Headings, quoted
 from connectors.imports.tables.table import Table
 from connectors.phones import e164
 
 PRIVATE: Final = re.compile(r"priv|home|personal|domic|casa|thuis|自宅|个人|個人|家庭|住宅|자택|บ้าน", re.IGNORECASE)
 LOGIN: Final = re.compile(r"(?=.*[^\W\d_])[\w.@\\-]+")
+_NEAR: Final = 3  # columns: another person's name, what that person is, and a number
+_OF_NO_PERSON: Final = re.compile(r"fax|phone|tel|mobil|handy|mail", re.IGNORECASE)
 _MOBILE: Final = (phonenumbers.PhoneNumberType.MOBILE, phonenumbers.PhoneNumberType.FIXED_LINE_OR_MOBILE)
 
 
@@ -38,7 +42,26 @@ def doubts_about_columns(table: Table, named: Collection[str], country: str) -> 
             and len({*cells[place]}) == len(cells[place])
         ]
         found += _advice(table, "phone", used["phone"], mobile, "landlines", "mobile numbers")
-    return found
+    return found + [doubt for name in ("phone", "mail") if name in used and (doubt := _whose(table, name, used[name]))]
+
+
+def _whose(table: Table, name: str, place: int) -> str:
+    """A question if the columns around a number or an address may make it another person's; "" otherwise."""
+    headings, user = table.headings, table.columns.index("user")
+    groups = groups_of(table.source.head, table.header_line, len(headings))
+    has_another = Headings(COLUMNS).columns(headings).count(name) > 1
+    before = [
+        heading for heading in headings[max(user + 1, place - _NEAR) : place] if not _OF_NO_PERSON.search(heading)
+    ]
+    other = next(filter((OF_OTHERS if has_another else OF_KIN).search, before), "")
+    if has_another and groups[place] not in ("", groups[user], headings[place]):
+        where = f"below {quoted(groups[place])}"
+    elif other and groups[place] in ("", groups[user]):
+        where = f"behind {quoted(other)}"
+    else:
+        return ""
+    how = f"choose another with --column {name}=HEADING" if has_another else "delete it"
+    return f"{name}: {quoted(headings[place])} is {where}; if it is not people's own, {how}"
 
 
 def _advice(table: Table, name: str, place: int, better: Sequence[int], has: str, others: str) -> list[str]:

@@ -176,7 +176,9 @@ def _cells_of(rows: Sequence[Sequence[str]], width: int) -> list[list[str]]:
 
 
 def _are_in_addresses(cells: Sequence[str], rows: Sequence[Sequence[str]]) -> bool:
-    """Whether most are what stands before the @ of an address, in any column."""
+    """Whether most are what stands before the @ of an address, in any column, and not just first or last names."""
+    if all(cell.isalpha() and cell.istitle() for cell in cells):
+        return False
     local = {cell.partition("@")[0].strip().casefold() for row in rows for cell in row if "@" in cell}
     return 2 * sum("@" not in cell and cell.casefold() in local for cell in cells) > len(cells)
 

@@ -103,7 +103,7 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
     "group": ("gruppe", "groupe", "gruppo", "grupo", "groep", "grupa", "grupp", "skupina", "csoport", "группа"),
     "notify": (),
     "enabled": (
-        *("is active", "is enabled"),
+        *("is active", "is enabled", "active status", "פעיל"),
         *("account enabled", "active", "aktiv", "aktiviert", "activé", "actif", "attivo", "activo", "ativo"),
         *("actief", "aktywny"),
     ),

@@ -5,7 +5,7 @@ from bisect import bisect
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter
-from typing import Final
+from typing import Final, Self
 
 from connectors.imports.errors import FileRefused, LeftOut, Problem
 from connectors.imports.tables.cells import plain_text
@@ -26,6 +26,11 @@ class Decisions:
     values: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     skipped: Lines = ()
     disabled: Lines = ()
+
+    @classmethod
+    def of(cls, values: Iterable[str], skipped: Iterable[str], disabled: Iterable[str]) -> Self:
+        """From the options of a command. Raises InvalidArgument."""
+        return cls(_values_in(values), _lines_in(skipped, "--skip-lines"), _lines_in(disabled, "--disable-lines"))
 
     def applied(self, rows: Iterable[Row | Problem]) -> Iterator[Row | Problem | LeftOut]:
         """The rows with Watchword's words. Raises FileRefused at the end if lines were named that have no row."""
@@ -59,7 +64,7 @@ def word_of(cell: str) -> str:
     return plain_text(cell).casefold()
 
 
-def values_in(texts: Iterable[str]) -> dict[str, dict[str, str]]:
+def _values_in(texts: Iterable[str]) -> dict[str, dict[str, str]]:
     """`enabled:Leave=no` as {"enabled": {"leave": "no"}}. Raises InvalidArgument."""
     found: dict[str, dict[str, str]] = {}
     for text in texts:
@@ -74,7 +79,7 @@ def values_in(texts: Iterable[str]) -> dict[str, dict[str, str]]:
     return found
 
 
-def lines_in(texts: Iterable[str], option: str) -> Lines:
+def _lines_in(texts: Iterable[str], option: str) -> Lines:
     """`5, 7-9` as ranges. Raises InvalidArgument."""
     parts = [_RANGE.fullmatch(part) for text in texts for part in text.replace(",", " ").split()]
     named = [range(int(part[1]), int(part[2] or part[1]) + 1) for part in parts if part]

@@ -38,6 +38,10 @@ _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe",
 _OTHER_LETTERS: Final = str.maketrans("øłđðəı", "olddei")  # which have no accent that could be taken off
 _WORD: Final = re.compile(r"[^\W\d_]+")
 _DATE: Final = re.compile(r"\d{1,4}[-./]\d{1,2}[-./]\d{2,4}(?:[ T].*)?")
+_MADE_UP_NUMBER: Final = re.compile(r"(\d)\1{5}$")
+_MADE_UP_MAIL: Final = re.compile(
+    r"(?:keine?|none|no[._-]?e?-?mail|no[._-]?reply|unknown|unbekannt|dummy|xxx+)@", re.IGNORECASE
+)
 _INITIALS_MAX: Final = 3
 _SAME_LETTERS: Final = 3  # at the beginning of a name, and in the address
 _SEVERAL: Final = re.compile("[,;|]")
@@ -80,8 +84,8 @@ class DoubtfulRows:
         self._places = Places(table)
         self._states = StateColumns(table, rows, self._names)
 
-    def about(self, row: Row, person: Person) -> Iterator[str]:
-        """What is doubtful in a row. `person`: as it was understood."""
+    def about(self, row: Row, person: Person, title: str = "") -> Iterator[str]:
+        """What is doubtful in a row. `person`: as it was understood. `title`: of its section."""
         cells = row.all_cells
         if STRUCK_OUT in cells:
             is_name = any(cells[place] == STRUCK_OUT for place in self._names)
@@ -99,10 +103,12 @@ class DoubtfulRows:
         elif 2 * sum(not cells[place].strip() for place in self._usual) > len(self._usual):
             yield LACKS_CELLS
         if row.cells.get("enabled") == "":
-            yield "enabled: an empty cell changes nothing, so new people may sign in; if they may not, write no"
+            yield "enabled: an empty cell changes nothing, so new people may sign in; for no, say --value enabled:=no"
         if "locked" in row.cells.get("enabled", "").lower() and person.enabled:
             yield "enabled: these people may sign in, since a lockout ends by itself; if they may not, write no"
-        yield from self._places.about(row, person)
+        yield from self._places.about(row, person, title)
+        if _MADE_UP_NUMBER.search(person.phone) or _MADE_UP_MAIL.match(person.mail):
+            yield "a number or an address seems to stand for none; if so, remove it"
         if mark := self._marked.get(row.line):
             yield mark
         if _SEVERAL.search(person.group):

@@ -3,24 +3,36 @@
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Final
 
 import phonenumbers
 
-from connectors.imports.tables.headings import quoted
+from connectors.countries import country_code
+from connectors.imports.people.cities import country_of_city
+from connectors.imports.people.phone_columns import COUNTRY
+from connectors.imports.tables.code_pages import COUNTRIES_OF_ALL
+from connectors.imports.tables.heading_words import NAME_HEADING
+from connectors.imports.tables.headings import folded, quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
+from connectors.phones import e164
 from watchword.v1.people_pb2 import Person
 
 _PLACE: Final = re.compile(
     r"locat|office|\bsite\b|city|branch|region|standort|\bort\b|stadt|niederlass|ville|sede|ciudad|cidade|vestiging",
     re.I,
 )
+_ORIGIN: Final = re.compile(r"nation|citizen|staats|birth|geburt|passport", re.IGNORECASE)
+_PARTS: Final = re.compile(r"[,;/()=]| [-–] |\b(?:office|büro|bureau|kontor|standort|site|hq)\b", re.IGNORECASE)
+_CODE_LETTERS_MAX: Final = 3  # IT and HR are departments, too
+_NAME_CHARACTERS_MAX: Final = 200
+_ASK: Final = "write these with +, or add a column Country"
 _ABROAD: Final = re.compile(r"[\s'(\[]*(?:\+|00)([\d ()./-]{4})")
 
 
 class Places:
-    """The countries of the numbers with a `+` at each place that the first rows name."""
+    """What says where people work: addresses, names of countries and cities, and colleagues' numbers with a `+`."""
 
     def __init__(self, table: Table) -> None:
         self._headings = {
@@ -28,18 +40,56 @@ class Places:
             for place, heading in enumerate(table.headings)
             if not table.columns[place] and "phone" in table.columns and _PLACE.search(heading)
         }
+        self._others = {
+            place: quoted(heading)
+            for place, heading in enumerate(table.headings)
+            if not table.columns[place]
+            and folded(heading) not in COUNTRY
+            and (place in self._headings or not (NAME_HEADING.search(heading) or _ORIGIN.search(heading)))
+        }
+        self._has_countries = "country_code" in table.columns or not COUNTRY.isdisjoint(map(folded, table.unused))
+        self._sheet = table.source.sheet
         self._codes: defaultdict[tuple[int, str], set[int]] = defaultdict(set)
         for row in table.first_rows() if self._headings else ():
             for place in self._headings:
                 if (code := _code_of(row.cells["phone"])) and (name := row.all_cells[place].strip()):
                     self._codes[place, name].add(code)
 
-    def about(self, row: Row, person: Person) -> Iterator[str]:
-        if self._codes and person.phone and not _code_of(row.cells["phone"]):
-            for place, heading in self._headings.items():
-                codes = self._codes.get((place, row.all_cells[place].strip()), set())
-                if codes - {_code_of(person.phone)}:
-                    yield f"phone: others with the same {heading} have numbers of another country; write these with +"
+    def about(self, row: Row, person: Person, title: str) -> Iterator[str]:
+        """`title`: of the section that the row is in."""
+        if not person.phone or _code_of(cell := row.cells["phone"]):
+            return
+        for place, heading in self._headings.items():
+            if self._codes.get((place, row.all_cells[place].strip()), set()) - {_code_of(person.phone)}:
+                yield f"phone: others with the same {heading} have numbers of another country; write these with +"
+                return
+        for country, what in () if self._has_countries else self._countries(row, person, title):
+            is_other = country and phonenumbers.country_code_for_region(country) not in (0, _code_of(person.phone))
+            if is_other and e164(cell, country) not in (None, person.phone):
+                yield f"phone: these may be numbers of {country}, as {what} says; if so, {_ASK}"
+                return
+
+    def _countries(self, row: Row, person: Person, title: str) -> Iterator[tuple[str, str]]:
+        """The countries that the person may be in, each with what says so."""
+        for place, heading in self._others.items():
+            cell = row.all_cells[place].strip()
+            yield country_at(cell, may_be_code=place in self._headings), heading
+        yield country_at(title), "the title above"
+        yield country_at(self._sheet), "the sheet's name"
+        for address in (person.mail, row.cells["user"]):
+            ending = address.rpartition("@")[2].rpartition(".")[2].upper() if "@" in address else ""
+            yield "" if ending in COUNTRIES_OF_ALL else "GB" if ending == "UK" else ending, "the address"
+
+
+@lru_cache(maxsize=1_000)
+def country_at(place: str, *, may_be_code: bool = False) -> str:
+    """The country of a place such as `Norge`, `Oslo office` or `Linz, Austria`; "" if it isn't known."""
+    for part in reversed(_PARTS.split(place[:_NAME_CHARACTERS_MAX])):
+        name = part.strip(" -–:*")
+        is_name = len(name) > _CODE_LETTERS_MAX or (may_be_code and len(name) > 1) or name in ("UK", "USA")
+        if found := country_of_city(name) or (country_code(name) if is_name and name[0].isalpha() else ""):
+            return found
+    return ""
 
 
 def _code_of(number: str) -> int:

@@ -16,7 +16,9 @@ from connectors.imports.people.decisions import Decisions
 from connectors.imports.people.doubtful_rows import DoubtfulRows
 from connectors.imports.people.fields import MAIL, READERS, UnknownWord, advice_on_words
 from connectors.imports.people.leaver_sheets import LeaverSheets
+from connectors.imports.people.not_people import is_no_person
 from connectors.imports.people.phone_columns import PhoneColumns, is_no_phone
+from connectors.imports.people.places import country_at
 from connectors.imports.people.unused_columns import check_unused
 from connectors.imports.problem_list import Leaver
 from connectors.imports.tables.cells import (
@@ -120,6 +122,7 @@ def people_in(
         check_unused(table, reading.country, has_mail=has_mail)
     rows = reading.decisions.applied(without_marks(table.rows()))
     above: tuple[str, ...] = ()  # what the last title says
+    title = " ".join(table.above[-1][1]) if table.above else ""
     for count, (row, following) in enumerate(pairwise(chain(rows, (None,)))):
         if isinstance(row, Problem | LeftOut):
             yield row
@@ -148,7 +151,12 @@ def people_in(
                     person = found.change.person
                     if reading.decisions.disables(row.line):
                         person.enabled = False
-                    doubts = (*above, *doubtful.about(row, person), *sheets.about(row), *phones.doubts(row, person))
+                    doubts = (
+                        *above,
+                        *doubtful.about(row, person, title),
+                        *sheets.about(row),
+                        *phones.doubts(row, person),
+                    )
                     if reading.disable_leavers and any(isinstance(doubt, Leaver) for doubt in doubts):
                         person.enabled = False
                     found = replace(found, doubts=doubts)
@@ -191,13 +199,15 @@ class _Usual:
 
     `has_spaces`: at least every tenth name has one. `has_others`: values in columns that are not used, such as the last
     name. `digits`: of names that begin with 0; 0 if there is none, or if they differ. `are_grouped`: all are numbers,
-    and a spreadsheet has grouped the digits of the long ones, as in 983 and 1.056.
+    and a spreadsheet has grouped the digits of the long ones, as in 983 and 1.056. `has_capitals`: a name has
+    one.
     """
 
     has_spaces: bool
     has_others: bool
     digits: int
     are_grouped: bool
+    has_capitals: bool
 
     @classmethod
     def of(cls, table: Table) -> "_Usual":
@@ -211,6 +221,7 @@ class _Usual:
             len(rows) > 1 and all(any(map(str.strip, cells)) for cells in others),
             next(iter(sizes)) if len(sizes) == 1 else 0,
             1 < len(long) < len(names) and all(map(GROUPED.fullmatch, long)),
+            len(rows) <= 1 or any(not row.cells["user"].islower() for row in rows if not _is_total(row)),
         )
 
     def wrong_name(self, name: str) -> str:
@@ -241,6 +252,8 @@ class _Usual:
         if name.isdecimal() and any(map(is_total, " ".join(row.all_cells).split())):
             return True  # "Sales total", and the number of people there
         if _REMARK.fullmatch(name) or (" " in name and not self.has_spaces):
+            return True
+        if not self.has_capitals and not name.islower() and (country_at(name) or is_no_person(name, is_whole=True)):
             return True
         return self.has_others and _filled(row) == 1
 

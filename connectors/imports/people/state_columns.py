@@ -41,6 +41,7 @@ LEFT: Final = "but seems to say that these people have left, or may not sign in"
 AWAY: Final = "but seems to say that these people are away, or will leave"
 LATER: Final = "but seems to say when these people leave; disable them then"
 SPECIAL: Final = "and says something special here; may these people sign in?"
+EMPTY: Final = "and says yes for most people, but nothing here; may these people sign in?"
 
 
 class _Column(NamedTuple):
@@ -52,6 +53,7 @@ class _Column(NamedTuple):
     is_about_leaving: bool
     common: Collection[str]  # descriptions that several people have, such as their jobs
     is_special: bool  # whether each unusual value with letters may say something of the person's state
+    is_yes: bool  # whether an empty cell may mean no
 
 
 class StateColumns:
@@ -71,7 +73,7 @@ class StateColumns:
         """What a person should look at."""
         for column in self._columns:
             cell = row.all_cells[column.place].strip()
-            if cell and (doubt := self._doubt(cell, column)):
+            if doubt := self._doubt(cell, column) if cell else EMPTY * column.is_yes:
                 text = f"{quoted(column.heading)} is not used, {doubt}"
                 is_back = any(row.all_cells[place].strip() for place in self._rehired)
                 yield Leaver(text) if doubt == LEFT and not is_back else text
@@ -109,7 +111,7 @@ def _column(place: int, heading: str, cells: Sequence[str], *, has_states: bool)
     is_special = is_special and not has_states and not (usual and says_left(usual))
     is_flag = all(cell.lower() in FLAGS for cell in cells if cell)
     is_about_leaving = bool(LEAVING_HEADING.search(heading)) or (is_flag and not says_yes and says_left(heading))
-    return _Column(place, heading, usual, is_about_leaving, common, is_special)
+    return _Column(place, heading, usual, is_about_leaving, common, is_special, is_special and says_yes)
 
 
 def _usual_value(cells: Sequence[str]) -> str | None:

@@ -55,6 +55,7 @@ LETTERS: Final = {
 _SLAVIC: Final = frozenset("áéíóúýšž")  # as far as Western Europe's code page has them
 SAME_LETTERS: Final = {"AT": "DE", "AZ": "TR", "BA": "HR", "ME": "HR", "SI": "HR"}
 _WORD: Final = re.compile(r"[^\x00-\x40\x5b-\x60\x7b-\x7f\s]+")
+_WIDE: Final = re.compile("[\uff08-\uff19\uff20\u2212\u2010]")  # digits and signs of East Asian keyboards
 _JOINED: Final = re.compile("[a-z]\u00a0[a-z]")  # á of DOS is this space in Windows
 _TWO_SCRIPTS: Final = re.compile("[a-zß-ɏ][Ͱ-ۿ]|[Ͱ-ۿ][a-zß-ɏ]", re.IGNORECASE)
 _AROUND: Final = "“”„‟«»‘’–—…€§°·•²½µ©®"
@@ -63,7 +64,7 @@ _WITHIN: Final = str.maketrans("", "", "’–・")  # d’Arcy
 _NO_NAME: Final = re.compile("ń[aeiouyó]|[^aeiouyäöü]ß", re.IGNORECASE)
 _OTHER_SCRIPT: Final = re.compile(rb"(?<![a-z\x80-\xff])[\x80-\xff]{3,}(?![a-z\x80-\xff])", re.IGNORECASE)
 _COUNTRY: Final = re.compile(rb"@[\w.-]+\.([a-z]{2})(?![\w.-])|\+([1-9][\d ()-]{3})", re.IGNORECASE)
-_ANYWHERE: Final = frozenset({"AI", "CC", "CO", "EU", "FM", "IO", "ME", "TV"})  # companies of all countries have these
+COUNTRIES_OF_ALL: Final = frozenset({"AI", "CC", "CO", "EU", "FM", "IO", "ME", "TV"})  # in addresses anywhere
 VOTES_MIN: Final = 2 / 3
 
 
@@ -76,7 +77,7 @@ def country_in(sample: bytes) -> str:
         if number:
             digits = bytes(filter(b"0123456789".__contains__, number))
             votes.update(REGIONS[code][0] for size in (1, 2, 3) if (code := int(digits[:size])) in REGIONS)
-        elif (country := domain.decode().upper()) not in _ANYWHERE:
+        elif (country := domain.decode().upper()) not in COUNTRIES_OF_ALL:
             votes["GB" if country == "UK" else country] += 1
     country, count = next(iter(votes.most_common(1)), ("", 0))
     return country if count >= VOTES_MIN * votes.total() else ""
@@ -99,7 +100,7 @@ def is_western(sample: bytes, page: str) -> bool:
 
 def has_words(text: str) -> bool:
     """Whether no word has a sign among its letters, as in ¶ννα."""
-    return all(map(str.isalpha, _words(text)))
+    return all(map(str.isalpha, _words(_WIDE.sub(" ", text))))
 
 
 def has_mixed_words(text: str) -> bool:

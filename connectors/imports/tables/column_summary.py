@@ -30,7 +30,7 @@ _OF_PERSON: Final = re.compile(
 # What no message may quote.
 _SECRET: Final = re.compile(
     r"pass|pwd|kennw|contras|senha|parol|hasł|heslo|jelsz|şifre|lösen|geheim|secret|token|seed|hash|\bpin\b|\bpuk\b|\botp\b"
-    r"|code|key|frage|question|answer|antwort|iban|konto|bank|ssn|sozial|steuer|tax|salar|gehalt|lohn",
+    r"|code|key|frage|question|answer|antwort|iban|konto(?!r)|bank|ssn|sozial|steuer|tax|salar|gehalt|lohn",
     re.IGNORECASE,
 )
 _PRIVATE: Final = re.compile(  # an address, a number, or a password

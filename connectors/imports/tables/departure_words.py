@@ -30,7 +30,7 @@ sygemeldt izinli concediu porodilj porodnišk декрет відпустк
 _WHOLE: Final = """
 left leaving quit gone fired dead delete rente weg raus verst ehem parti partie baja saiu
 fost bivši były była keluar radiation radié مستقيل
-退職 退職済 離職
+退職 退職済 離職 离职 已离职 퇴사 퇴직
 """
 _AWAY_WHOLE: Final = "ruht ruhend ziek gyes notice"
 _PHRASES: Final = re.compile(

@@ -16,14 +16,16 @@ JOB_HEADING: Final = re.compile(
     r"|dep|abteil|team|bereich|addr|adress|stra[sß]|street|city|\bort\b|company|firma",
     re.IGNORECASE,
 )
-STATE_HEADING: Final = re.compile(r"stat(?!ion)|estado|zustand|stav|durum|стат|[aá][ck]t[ií]v", re.IGNORECASE)
+STATE_HEADING: Final = re.compile(
+    r"stat(?!ion)|estado|zustand|stav|durum|стат|状态|狀態|状態|在籍|상태|[aá][ck]t[ií]v", re.IGNORECASE
+)
 LEAVING_HEADING: Final = re.compile(
     r"^(?!.*(?:pass|pwd|kennwort|lizenz|licen[cs]e|prob|trial|vis[au]|ausweis|zertif|certif|führer|garant|schul|train|review"
     r"|check|untersuch|impf|medic)).*"
     r"(?:^(?:end|ende|fine?|slut|koniec|einde|loppu|vége|son|sfârșit)$|austritt|leav|exit|terminat|end.?dat|until|expir|\bbis\b|\bbaja|sortie|départ|uscita|cessa|uit.?dienst|ausgesch|t\.?o\.?m\b|\bvége|término|demissa|resign|\bsorti|vyřazen"
     r"|vertragsende|befrist|\bleft|last.?(?:work.*)?day|letzte.*tag|\bfin\b|cese|\bkonec|odchod|ayrıl|çıkış|slut+.?dat|fratr"
     r"|slutat|sluttet|saída|deslig|demiss|rescis|zwoln|výstup|ukonč|kilép|megszűn|încet|plecar|увол|звільн|напуск|αποχώρ"
-    r"|λήξη|退職|contract.?end|einde|poistu|päätty|lähtö|kündig|entlass|prestan|prenehan|off.?board|separation)",
+    r"|λήξη|退職|離職|离职|퇴사|퇴직|gltgb|valid.?to|contract.?end|einde|poistu|päätty|lähtö|kündig|entlass|prestan|prenehan|off.?board|separation)",
     re.IGNORECASE,
 )
 REMARK_HEADING: Final = re.compile(

@@ -14,12 +14,18 @@ from connectors.imports.tables.cells import plain
 _BRACKETS: Final = re.compile(
     r"\([^()]*\)|\[[^\[\]]*\]|\brequired$", re.IGNORECASE
 )  # and a word of Entra ID's template
+# People who are called in an emergency.
+OF_KIN: Final = re.compile(
+    r"emergen[cz]|emergência|notfall|urgence|noodcontact|next.?of.?kin|\bnok\b|\bice\b|kontaktperson|spouse|guardian|relationship"
+    r"|angehörig|ehepartner|anhörig|pårør|lähiomai|conjoint|cónyuge|coniuge"
+    r"|緊急|紧急|비상|긴급|ฉุกเฉิน|khẩn|طوارئ|חירום|экстрен|保証人|家族",
+    re.IGNORECASE,
+)
 # These words make another device or person's number or address of it.
 OF_OTHERS: Final = re.compile(
-    r"fax|manager|supervisor|boss|assist|emergency|old|former|vorgesetzt|leit|chef|notfall|alt\b|bisher|vertret|ancien"
-    r"|urgence|responsable|vecchio|antiguo|leidinggev|supérieur|superior|jefe|przełoż|nadříz|esimie|yönetici|főnök|gestor"
-    r"|recover|secondary|next.?of.?kin|kontaktperson"
-    r"|緊急|紧急|비상|긴급|ฉุกเฉิน|khẩn|طوارئ|חירום|экстрен|ファ.?ック?ス|传真|傳真|팩스|โทรสาร|فاكس|факс|上司|保証人|家族",
+    rf"{OF_KIN.pattern}|fax|manager|supervisor|boss|assist|(?<![hg])old|former|previous|vorgesetzt|leit|chef|alt\b|bisher|vertret"
+    r"|ancien|responsable|vecchio|antiguo|leidinggev|supérieur|superior|jefe|przełoż|nadříz|esimie|yönetici|főnök|gestor"
+    r"|recover|secondary|deputy|sponsor|approver|reports.?to|ファ.?ック?ス|传真|傳真|팩스|โทรสาร|فاكس|факс|上司",
     re.IGNORECASE,
 )
 _SECRET: Final = re.compile(r"(?=(?:\D*\d){3})[A-Za-z0-9+/=]{16,}")

@@ -13,6 +13,7 @@ from types import TracebackType
 from typing import Any, BinaryIO, Final, Self, cast
 
 from connectors.imports.errors import EncodingUnclear, FileRefused
+from connectors.imports.tables.code_pages import USUAL_IN
 from connectors.imports.tables.encodings import HEAD_BYTES, MARKS, encoding_of, named_encoding, page_with_words
 from watchword.errors import InvalidArgument
 
@@ -152,9 +153,10 @@ class SourceFile:
         with open(os.dup(self._raw.fileno()), "rb") as again:
             found = encoding_of(head, iter(partial(_lines_of, again), b""), self._country)
         if found is None:
+            examples = USUAL_IN.get(self._country, "cp1252, cp1250 or cp1251")
             raise EncodingUnclear(
                 f"{self.path.name} is not UTF-8, and its letters could be of several encodings",
-                advice="save it as UTF-8, or name its encoding with --encoding, such as cp1252, cp1250 or cp1251",
+                advice=f"save it as UTF-8, or name its encoding with --encoding, such as {examples}",
             )
         return found
 

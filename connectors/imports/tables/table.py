@@ -16,6 +16,7 @@ from typing import Final
 from connectors.imports.errors import ColumnsNeeded, FileRefused, Problem
 from connectors.imports.tables.cells import plain
 from connectors.imports.tables.encodings import name_of
+from connectors.imports.tables.heading_groups import groups_of, with_groups
 from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.other_sheets import OtherSheets
 from connectors.imports.tables.printed import EXPORT, as_csv, is_printed
@@ -293,6 +294,7 @@ def _table_of(source: Source, headings: Headings, layout: Layout, without_header
     cells = [*map(plain, cells)]
     while not cells[-1]:
         del cells[-1]
+    cells = with_groups(cells, groups_of(source.head, line, len(cells)))
     below = [row for other, row in source.head if other > line]
     columns = headings.check(line, cells, below)
     for place, (name, heading) in enumerate(zip(columns, cells, strict=True)):

@@ -1,0 +1,109 @@
+"""Numbers that may be another person's: those of relatives and managers, and those of another country."""
+
+from pathlib import Path
+
+import pytest
+
+from connectors.imports.errors import ColumnsNeeded, LeftOut
+from connectors.imports.people.column_choice import doubts_about_columns
+from connectors.imports.people.reading import PersonRow, Reading, headings_of
+from connectors.imports.tables.source import SourceFile
+from connectors.imports.tables.table import table_in_lines
+from connectors.phones import NoPhoneNumber, phone_number
+from tests.connectors.imports.test_people import only, read
+
+OWN, OTHER = "+447400121274", "+447400120448"
+
+
+def questions(text: str) -> list[str]:
+    return doubts_about_columns(table_in_lines(text.splitlines, headings_of(Reading())), (), "")
+
+
+def doubted(text: str, country: str) -> dict[int, str]:
+    rows = (row for row in read(text, Reading(country=country)) if isinstance(row, PersonRow))
+    return {row.line: doubt for row in rows for doubt in row.doubts if doubt.startswith("phone")}
+
+
+@pytest.mark.parametrize("group", ["Next of kin", "Line manager", "Notfallkontakt", "Previous"])
+@pytest.mark.parametrize("own", ["Phone", "Mobile"])
+def test_columns_below_another_person_are_not_used(group: str, own: str) -> None:
+    person = only(f"Employee,,{group},,\nUsername,{own},Name,Mobile,Email\nanna,{OWN},Pat,{OTHER},pat@x.test\n").person
+    assert (person.phone, person.mail) == (OWN, "")
+
+
+@pytest.mark.parametrize("title", ["Former staff,", "Manager:,Pat Chef", "List,Acme Holding"])
+def test_a_title_is_no_group_of_columns(title: str) -> None:
+    assert only(f"{title}\nUsername,Mobile\nanna,{OWN}\n").person.phone == OWN
+
+
+@pytest.mark.parametrize(
+    ("header", "where"),
+    [
+        ("Çalışan,,Yakını,\nuser,Phone,Name,Mobile", 'below "Yakını"'),
+        ("user,Phone,Manager,Mobile", 'behind "Manager"'),
+        ("user,Desk,Emergency contact,Mobile", 'behind "Emergency contact"'),
+        ("user,Desk,Manager,Mobile", ""),
+        ("user,Phone,Fax,Mobile", ""),
+        ("Staff,,,\nuser,Phone,Name,Mobile", ""),
+    ],
+)
+def test_a_number_beside_another_person_is_asked_about(header: str, where: str) -> None:
+    found = questions(f"{header}\nanna,{OWN},Pat,{OTHER}\n")
+    assert [question.partition(";")[0] for question in found] == [f'phone: "Mobile" is {where}'] * bool(where)
+
+
+@pytest.mark.parametrize(
+    ("heading", "home", "abroad", "says"),
+    [
+        ("Kontor", "Danmark", "Norge", '"Kontor"'),
+        ("Afd.", "Aarhus", "Oslo office", '"Afd."'),
+        ("Site", "DK", "NO", '"Site"'),
+        ("Path", "OU=Odense", "OU=Bergen", '"Path"'),
+        ("mail", "anna@x.dk", "ben@x.no", "the address"),
+        ("Nationality", "Denmark", "Norway", ""),
+        ("Last name", "Berg", "Bergen", ""),
+        ("Paid", "YES", "NO", ""),
+        ("Office", "Aarhus", "Berlin", ""),  # where there is no such number
+    ],
+)
+def test_a_number_that_the_persons_country_has_too(heading: str, home: str, abroad: str, says: str) -> None:
+    text = f"user,mobile,{heading}\nanna,34 41 73 05,{home}\nben,20 61 97 69,{abroad}\ncarl,+45 20619768,{abroad}\n"
+    found = doubted(text.replace("20 61", "40 61") if abroad != "Berlin" else text, "DK")
+    assert [*found] == [3] * bool(says)
+    assert all(f"numbers of NO, as {says} says" in doubt for doubt in found.values())
+
+
+def test_countries_as_titles_of_sections() -> None:
+    text = "user,mobile\nFrance,\nanna,06 12 34 72 33\nNetherlands,\nben,06 12348727\nadmin,\n"
+    assert [row.line for row in read(text, Reading(country="FR")) if isinstance(row, LeftOut)] == [2, 4]
+    assert [*doubted(text, "FR")] == [5]
+
+
+@pytest.mark.parametrize("cells", ["0664/0000000,", "0664 9999999,", ",keine@keine.at", ",no-email@x.test"])
+def test_what_stands_for_no_number_or_address(cells: str) -> None:
+    (row,) = read(f"user,phone,mail\nanna,{cells}\n", Reading(country="AT"))
+    assert isinstance(row, PersonRow)
+    assert any("stand for none" in doubt for doubt in row.doubts)
+
+
+def test_a_japanese_list_with_wide_digits(tmp_path: Path) -> None:
+    wide = "090-1234-0998".translate({code: code + 0xFEE0 for code in b"-0123456789"})
+    (tmp_path / "list").write_bytes(f"氏名,ユーザーID,携帯電話\n山田 太郎,taro,{wide}\n".encode("cp932"))
+    with SourceFile(tmp_path / "list", "", "JP") as file:
+        assert only("".join(file.lines()), Reading(country="JP")).person.phone == "+819012340998"
+
+
+def test_argentine_mobile_numbers_need_their_9() -> None:
+    with pytest.raises(NoPhoneNumber, match=r"\+54 9"):
+        phone_number("11 23457311", "AR")
+
+
+def test_first_names_are_not_proposed_for_signing_in() -> None:
+    with pytest.raises(ColumnsNeeded) as raised:
+        read("First Name,Work Email,Recovery Email\nLars,l.novak@x.test,lars@y.test\nTina,t.berg@x.test,tina@y.test\n")
+    assert raised.value.columns == {"user": "Work Email"}
+
+
+def test_an_empty_cell_among_those_that_say_yes() -> None:
+    rows = read("user,group,On board\nanna,a,Yes\nben,a,\ncarl,a,Yes\n")
+    assert [row.line for row in rows if isinstance(row, PersonRow) and "nothing here" in "".join(row.doubts)] == [3]
