@@ -48,6 +48,9 @@ _DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})", re.DOTALL)
 _PUNCTUATED: Final = re.compile(r"\+?[\d\s()\[\]/.,;|+\u2010-\u2015\u2212-]+")
 # Between two numbers, or the ends of a range such as 030 12345-10 - 19.
 _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d\d)) [-\u2010-\u2015] ")
+# Until 2019, Mexico's mobile numbers had a 1 from abroad, and 044 or 045 at home.
+_FORMER_MEXICAN: Final = re.compile(r"^521(?=\d{10}$)")
+_FORMER_IN_MEXICO: Final = re.compile(r"^04[45](?=\d{10}$)")
 
 HOW: Final = "write it like +493012345678"
 
@@ -113,6 +116,7 @@ def _number(text: str, country: str) -> PhoneNumber:
     """The number that the text can only be."""
     digits = _digits(text)
     if text.lstrip("([ ").startswith("+"):
+        digits = _FORMER_MEXICAN.sub("52", digits)
         number = _valid(f"+{digits}", "")
         if "(0)" in text and (other := _valid(f"+{_digits(text.replace('(0)', ''))}", "")) != number and other:
             raise NoPhoneNumber("does the (0) belong to the number? Write it without brackets, or leave it out")
@@ -124,6 +128,10 @@ def _number(text: str, country: str) -> PhoneNumber:
     code = phonenumbers.country_code_for_region(country)
     if not code:
         raise NoPhoneNumber(f"there is no country {country}; write --country with two letters, such as DE or GB")
+    if country == "MX":
+        digits = _FORMER_IN_MEXICO.sub("", _FORMER_MEXICAN.sub("52", digits))
+    if country == "HU" and digits.startswith("6") and _valid(f"0{digits}", country) and not _valid(f"+{digits}", ""):
+        digits = f"0{digits}"  # what is left of its prefix 06
     if digits.startswith("0"):
         return _existing(_valid(digits, country), country)
     # A spreadsheet removes a plus, and zeros at the beginning. So these digits may begin with a country's code.
@@ -190,7 +198,12 @@ def _may_lack_digits(digits: str, code: int) -> bool:
 def _existing(number: PhoneNumber | None, country: str) -> PhoneNumber:
     if number is None:
         where = f" in {country}" if country else ""
-        raise NoPhoneNumber(f"there is no such phone number{where}; {HOW}")
+        example = (
+            phonenumbers.example_number_for_type(country, phonenumbers.PhoneNumberType.MOBILE) if country else None
+        )
+        raise NoPhoneNumber(
+            f"there is no such phone number{where}; {f'write it like {_e164(example)}' if example else HOW}"
+        )
     return number
 
 

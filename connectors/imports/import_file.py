@@ -95,7 +95,7 @@ async def _tokens(client: Client, configuration: Configuration, source: SourceFi
         except FileRefused as refused:
             raise FileRefused(f"{configuration.users.name}, which assigns the tokens to users: {refused}") from None
     partial = configuration.options.partial
-    return await import_tokens(
+    outcome = await import_tokens(
         client,
         found.found,
         assigned,
@@ -104,3 +104,5 @@ async def _tokens(client: Client, configuration: Configuration, source: SourceFi
         partial=partial,
         domain=configuration.options.without_domain,
     )
+    report.lines += map(in_configuration, assigned.findings(source.name))
+    return outcome

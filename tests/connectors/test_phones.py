@@ -103,7 +103,7 @@ def test_the_quick_way_gives_what_the_library_does(kind: int) -> None:
             continue
         national = str(sample.national_number)
         for text in (f"+{sample.country_code}{prefix}{national}" for prefix in ("", "0", "1", "8")):
-            number = phonenumbers.parse(text, None)
+            number = phonenumbers.parse(text.replace("+521", "+52"), None)  # Mexico's former prefix
             written = phonenumbers.format_number(number, phonenumbers.PhoneNumberFormat.E164)
             is_usable = phonenumbers.is_valid_number(number) and 7 <= len(written) - 1 <= 15
             assert e164(text, "") == (written if is_usable else None), text

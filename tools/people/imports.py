@@ -223,7 +223,8 @@ def _finished_command(
         yield written
     except ColumnsNeeded as error:
         if error.columns:
-            error.advice = f"if that is right, run: {written(proposed(file, reading, error))}"
+            otherwise = "if that is wrong, say --ignore-columns; " * ("--ignore-columns" in error.advice)
+            error.advice = f"{otherwise}if that is right, run: {written(proposed(file, reading, error))}"
         raise
 
 

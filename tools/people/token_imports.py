@@ -249,7 +249,7 @@ async def _add(
 
         def confirm() -> bool:
             shown.clear()
-            return notes.confirm(questions, yes=yes)
+            return notes.confirm(questions + assigned.findings(file.name), yes=yes)
 
         async with session.client(timeout_s=TIMEOUT_S) as client:
             outcome = await run(
@@ -265,16 +265,13 @@ async def _add(
                 confirm=confirm,
             )
         rows.print_waiting()
-        notes.tell(questions)
+        notes.tell(questions + assigned.findings(file.name))
     if unassigned and not (outcome.wrong and not partial):
         listed = "" if dry_run else f": {session.command_line('token', 'list', '--unassigned')}"
         session.output.note(f"{unassigned:,} tokens have no user yet{listed}")
-    for line in assigned.findings(file.name):
-        found.doubts.append(line)
-        session.output.note(line)
     document = outcome_document(outcome, notes.problems) | {
         "file": found.description,
-        "doubts": found.doubts + questions,
+        "doubts": found.doubts + assigned.findings(file.name) + questions,
     }
     return outcome, document | ({"tokens": rows.documents} if dry_run else {})
 

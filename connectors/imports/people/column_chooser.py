@@ -11,11 +11,12 @@ from typing import Final
 from connectors.imports.people.column_choice import LOGIN, PRIVATE, are_mobile
 from connectors.imports.people.columns import MOBILE_WORDS
 from connectors.imports.people.unused_columns import meant
-from connectors.imports.people.values import FLAGS, LANGUAGES, STATE_WORDS
+from connectors.imports.people.values import FLAGS, STATE_WORDS
 from connectors.imports.tables.code_pages import country_in
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.headings import OF_OTHERS
+from connectors.language_names import LANGUAGES
 
 _MOBILE: Final = re.compile(
     rf"mob|handy|cel|portable|móvil|komór|gsm|natel|\bcep\b|\bhp\b|{MOBILE_WORDS}", re.IGNORECASE
@@ -101,6 +102,7 @@ class ColumnChooser:
 
     def user(self, headings: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
         """The heading of the column that people seem to sign in with; "" if there is none."""
+        rows = [row for row in rows if sum(map(bool, map(str.strip, row))) > 1] or rows  # without titles and totals
         cells = _cells_of(rows, len(headings))
         own = [place for place, each in enumerate(cells) if each and len({*each}) == len(each) and headings[place]]
         logins = [

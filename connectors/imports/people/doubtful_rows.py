@@ -16,7 +16,7 @@ from connectors.imports.people.state_columns import StateColumns
 from connectors.imports.problem_list import Leaver, Rare
 from connectors.imports.tables.cells import STRUCK_OUT
 from connectors.imports.tables.departure_words import says_left, says_only_away
-from connectors.imports.tables.heading_words import JOB_HEADING, NAME_HEADING
+from connectors.imports.tables.heading_words import JOB_HEADING, NAME_HEADING, REMARK_HEADING
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
@@ -125,7 +125,8 @@ def _name_columns(table: Table, columns: Sequence[Sequence[str]]) -> list[int]:
     unused = [
         place
         for place in unused
-        if not JOB_HEADING.search(table.headings[place]) and table.headings[place].lower() != "dn"
+        if not any(words.search(table.headings[place]) for words in (JOB_HEADING, REMARK_HEADING))
+        and table.headings[place].lower() != "dn"
     ]
     return [place for place in unused if _has_words(columns[place]) and _are_mostly_different(columns[place])]
 

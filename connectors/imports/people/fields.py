@@ -6,10 +6,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from connectors.imports.people.values import (
-    COUNTRIES_OF_LANGUAGES,
-    COUNTRIES_WITH_SEVERAL,
     FLAGS,
-    LANGUAGES,
     METHOD_WORDS,
     PIN_MODES,
     STATE_WORDS,
@@ -18,6 +15,8 @@ from connectors.imports.tables.cells import is_ditto, plain_name, plain_text, un
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.headings import folded
+from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, LANGUAGES
+from connectors.mail_addresses import mail_address
 from watchword.names import is_visible
 from watchword.v1 import people_pb2 as people
 
@@ -28,43 +27,13 @@ METHODS: Final = {
     "app": people.METHOD_APP,
     "passkey": people.METHOD_PASSKEY,
 }
-MAIL_BYTES_MAX: Final = 254
 GROUP_BYTES_MAX: Final = 128
 LANGUAGE_CHARACTERS_MAX: Final = 35
-MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*")
-# What directories, mail programs and spreadsheets put around an address.
-_MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
-_PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
-_NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
-_AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 _LANGUAGE: Final = re.compile(r"[A-Za-z]{2,3}(?:-[A-Za-z0-9]{1,8})*")
 
 
 class UnknownWord(ValueError):
     """Of a column with few words, such as yes and no. `advice_on_words` says what to do."""
-
-
-def _mail(cell: str) -> str:
-    if (primary := _PRIMARY.search(cell)) and cell.count("SMTP:") == 1:  # of several, as Exchange lists them
-        cell = primary[1]
-    if cell.isascii() and cell.isprintable() and len(cell) <= MAIL_BYTES_MAX and MAIL.fullmatch(cell):
-        return cell
-    address = _address_in(plain_name(cell))
-    if not MAIL.fullmatch(address) or len(address.encode()) > MAIL_BYTES_MAX or not is_visible(address):
-        raise ValueError("this is no mail address; write it like user@example.org")
-    return address
-
-
-def _address_in(cell: str) -> str:
-    """The address, without what is around it. Raises ValueError if there are two."""
-    if "<" in cell:
-        cell = _NAMED_MAIL.sub(r"\1", cell.strip(" \"';,"))
-    address = _MAIL_BEGINS.sub("", cell.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)
-    if address[:1] == address[-1:] == "'":
-        address = address[1:-1]
-    if address.count("@") > 1:
-        raise ValueError("are these two addresses? Write one")
-    return address
 
 
 @lru_cache
@@ -133,7 +102,7 @@ def advice_on_words(name: str) -> str:
 
 # They raise ValueError.
 READERS: Final[Mapping[str, Callable[[str], Any]]] = {
-    "mail": _mail,
+    "mail": lambda cell: mail_address(plain_name(cell)),
     "language": _language,
     "method": _method,
     "pin_mode": _pin_mode,

@@ -23,7 +23,7 @@ COUNTRY: Final = frozenset(
 ) | {"ländercode", "pays", "paese", "país", "kraj"}
 _COUNTRY_CODE: Final = re.compile("countrycode|dial(?:l?ing)?code|callingcode|landcode")
 NUMBER_OF_COUNTRY: Final = "countryCode"  # in Active Directory, where 40 is Austria (ISO 3166), and not Romania's +40
-_MOBILE: Final = re.compile(r"mobil|cell|celul|handy|portable|móvil|komór|gsm|mobiel|natel", re.IGNORECASE)
+_MOBILE: Final = re.compile(r"mobil|cell|celul|handy|portable|móvil|komór|gsm|mobiel|natel|\bcep\b", re.IGNORECASE)
 _CALLED_MOBILE: Final = re.compile(rf"{_MOBILE.pattern}|iphone|android", re.IGNORECASE)
 _OF_NO_OFFICE: Final = re.compile(rf"{_MOBILE.pattern}|home|priv|personal|domic|casa|thuis", re.IGNORECASE)
 _NUMBERS_MIN: Final = 4  # by which a column's kind is known
@@ -147,7 +147,8 @@ class PhoneColumns:
             raise ValueError("another column calls this a fax or pager; remove it, or write a phone's number")
         if self.area is not None and (area := row.all_cells[self.area].strip()) and not _ABROAD.match(number):
             return _joined(area, number, country)
-        if name in self.national and number[:1] in "123456789":
+        is_national = name in self.national or (name in self.mobile and _is_mobile_only_here(number, country))
+        if is_national and number[:1] in "123456789":
             number = _with_zero(number, country)
         if not self.parts:
             if self.apart and not _ABROAD.match(number):
@@ -231,6 +232,14 @@ def _lost_zeros(table: Table, name: str, country: str) -> bool:
     if not all(e164(f"0{cell}", country) for cell in cells):
         return False
     return 2 * sum(e164(f"+{cell}", "") is None for cell in cells) >= len(cells)
+
+
+def _is_mobile_only_here(number: str, country: str) -> bool:
+    """Whether digits that could be two numbers are a mobile one that has lost its 0, or else a landline abroad."""
+    if not (country and number.isdecimal()) or e164(number, country):
+        return False
+    here, abroad = e164(f"0{number}", country), e164(f"+{number}", "")
+    return bool(here and abroad and here[:3] != abroad[:3] and _is_mobile(here) and _is_landline(abroad))
 
 
 def _with_zero(number: str, country: str) -> str:

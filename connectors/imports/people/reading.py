@@ -14,7 +14,7 @@ from connectors.imports.people.column_chooser import ColumnChooser
 from connectors.imports.people.columns import ALL_COLUMNS, BESIDE, COLUMNS, is_our_export
 from connectors.imports.people.decisions import Decisions
 from connectors.imports.people.doubtful_rows import DoubtfulRows
-from connectors.imports.people.fields import MAIL, READERS, UnknownWord, advice_on_words
+from connectors.imports.people.fields import READERS, UnknownWord, advice_on_words
 from connectors.imports.people.leaver_sheets import LeaverSheets
 from connectors.imports.people.not_people import is_no_person
 from connectors.imports.people.phone_columns import PhoneColumns, is_no_phone
@@ -35,6 +35,7 @@ from connectors.imports.tables.ditto_marks import without_marks
 from connectors.imports.tables.headings import Headings, folded, quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import FOUND_OUT, Layout, Table
+from connectors.mail_addresses import MAIL
 from watchword.names import is_visible, normalised_name
 from watchword.v1 import people_pb2 as people
 
@@ -215,7 +216,9 @@ class _Usual:
         others = [[cell for cell, name in zip(row.all_cells, table.columns, strict=True) if not name] for row in rows]
         names = [row.cells["user"] for row in table.first_rows()]
         long = [name for name in names if not (name.isdecimal() and len(name) <= _GROUP_DIGITS)]
-        sizes = {len(name) for name in names if name.startswith("0") and name.isdecimal()}
+        sizes = {
+            len(name) for name in names if name[:1] == "0" and name.isdecimal() and not isinstance(name, MarkedText)
+        }
         return cls(
             is_our_export(table) or _MANY * sum(" " in row.cells["user"] for row in rows) >= len(rows),
             len(rows) > 1 and all(any(map(str.strip, cells)) for cells in others),
@@ -304,6 +307,10 @@ def person_row(row: Row, reading: Reading, phones: PhoneColumns, labels: Mapping
     for disabled in (given.pop("disabled", None), given.pop("account_control", None)):
         if disabled is not None and given.setdefault("enabled", not disabled) is disabled:
             errors.append("enabled: one column says yes, and another one no")
+    if len(errors) > 1 and "@" in row.cells.get("phone", ""):
+        return Problem(
+            row.line, "its cells seem to be shifted; if one has the separator in it, put it in quotation marks"
+        )
     if errors:
         return Problem(row.line, "; ".join(errors))
     return PersonRow(

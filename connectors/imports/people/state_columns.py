@@ -34,6 +34,14 @@ _HARMLESS_VALUE: Final = re.compile(
 )
 _DESCRIPTION: Final = re.compile(r"descri[pcz]\w*|beschreibung|omschrijving", re.IGNORECASE)
 _REHIRED: Final = re.compile("re-?hire.?date|wiedereintritt", re.IGNORECASE)
+_KIND: Final = re.compile(r"object.?(?:class|categ|type)|(?:recipient|mailbox|account).?type", re.IGNORECASE)
+# What has left may be another person.
+_OF_ANOTHER: Final = re.compile(
+    r"\b(?:who|cover\w*|replac\w*|succe\w*|took over|vertret\w*|vertritt|nachfolge\w*|ersatz|ersetzt"
+    r"|rempla\w*|sostitu\w*|sustitu\w*)\b",
+    re.IGNORECASE,
+)
+_STATES_MAX: Final = 3
 _NEVER: Final = re.compile(r"0|\d{9,}")  # in Active Directory
 _REGION: Final = re.compile("[A-Z]{2}")
 
@@ -87,6 +95,8 @@ class StateColumns:
         if (column.is_about_leaving and column.usual is not None and cell != column.usual) or (
             says_left(cell) and (" " not in cell or not JOB_HEADING.search(column.heading))
         ):
+            if (other := _OF_ANOTHER.search(cell)) and not says_left(cell[: other.start()]):
+                return SPECIAL
             if says_only_away(cell) or says_only_away(column.heading):
                 return AWAY
             return LATER if any(min(dates_in(word), default=date.min) >= self._today for word in cell.split()) else LEFT
@@ -106,9 +116,12 @@ def _column(place: int, heading: str, cells: Sequence[str], *, has_states: bool)
     says_yes = usual is not None and not is_number and {**FLAGS, **STATE_WORDS}.get(usual.lower(), False)
     is_region = all(map(_REGION.fullmatch, filter(None, cells)))  # as in addresses, which have a State, too
     has_states_too = is_state and usual is not None and not is_region
-    has_few_dates = usual == "" and any(cells) and all(map(dates_in, filter(None, cells)))
-    is_special = not is_harmless and (says_yes or is_remark or has_states_too or has_few_dates)
+    has_some_dates = any(cells) and not all(cells) and all(map(dates_in, filter(None, cells)))
+    # Whatever the language of the heading: few have a text there, or all but a few have the same.
+    has_exceptions = any(map(str.isalpha, "".join(cells))) if usual == "" else usual and len({*cells}) <= _STATES_MAX
+    is_special = not is_harmless and bool(says_yes or is_remark or has_states_too or has_some_dates or has_exceptions)
     is_special = is_special and not has_states and not (usual and says_left(usual))
+    is_special = is_special or bool(usual and _KIND.search(heading))
     is_flag = all(cell.lower() in FLAGS for cell in cells if cell)
     is_about_leaving = bool(LEAVING_HEADING.search(heading)) or (is_flag and not says_yes and says_left(heading))
     return _Column(place, heading, usual, is_about_leaving, common, is_special, is_special and says_yes)

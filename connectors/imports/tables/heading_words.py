@@ -49,11 +49,12 @@ HARMLESS_HEADING: Final = re.compile(
     r"|pronoun|vehic|véhic|voiture|coche|bike|locker|spind|schrank|uniform|kleid|cloth|marital|famil|kind\b|kinder|child"
     r"|relig|nation|staats|blood|union|iban|impf|farbe|colou?r|bank|steuer|tax|salar|gehalt|lohn|wage|educat|ausbild|schul|school"
     r"|degree|abschluss|training|certif|zertif|kurs|course|zoom|slack|github|twitter"
-    r"|hobby|verein|projekt|project|license|lizenz|führerschein|vorwahl|prefix|personal.?n|employee.?(?:id|n)|\bid\b|nr\b",
+    r"|hobby|verein|projekt|project|license|lizenz|führerschein|vorwahl|\bddd\b|area.?code|prefix"
+    r"|person(?:al)?.?n|employee.?(?:id|n)|\bid\b|nr\b",
     re.IGNORECASE,
 )
 # The state of something else than the person.
-FEATURE_HEADING: Final = re.compile(r"(?:mfa|2fa|2sv|licen[cs]e).?(?:stat|enab|disab)", re.IGNORECASE)
+FEATURE_HEADING: Final = re.compile(r"(?:mfa|2fa|2sv|otp|token|licen[cs]e).?(?:stat|enab|disab)", re.IGNORECASE)
 # A later value than that of another column.
 CHANGE_HEADING: Final = re.compile(
     r"(?<![a-z])(?:new(?!s)|neu|nouve|nuev|nuov|nieuw|nov[aoáéý]|now[aey]|ny[ta]?\b|uusi|új|yeni|нов|updated?\b|correct|korrig)"

@@ -55,6 +55,9 @@ NO_TABLES: Final = (
     ),
 )
 _IN_WIDTHS: Final = re.compile(r"\s*-{3,}(?:\s+-{3,})+\s*")  # below the headings, as PowerShell and SQL Server show it
+_NAMED_VALUE: Final = re.compile(r"\s*([^\W\d][\w .]{0,40})[:=] ?\S")
+# A spreadsheet that expects semicolons had each row in one cell, and has added empty ones.
+_PADDED: Final = re.compile(r"[^;]*;+\s*")
 _SPACED: Final = re.compile(r"^[^,;|\t]*\S {2,}\S")
 # An address or a number, which no heading has. A date is none.
 _PERSONAL: Final = re.compile(r"\S@\S|(?<![\d./-])(?!\d\d?[./-]\d\d?[./-]\d{4}\b|\d{4}-\d\d-\d\d\b)(?:\d[\s()/.-]*){7}")
@@ -215,6 +218,9 @@ def table_in_lines(
     if not layout.separator and is_printed(head):
         printed, lines, layout = lines, lambda: as_csv(printed()), replace(layout, separator="pipe")
         head = list(islice(lines(), HEAD_LINES))
+    elif not layout.separator and head and "," in head[0] and all(map(_PADDED.fullmatch, filter(str.strip, head))):
+        padded, lines = lines, lambda: (line.rstrip("; \r\n") + "\n" for line in padded())
+        head = list(islice(lines(), HEAD_LINES))
     separator, word = _separator_of(head, headings, layout)
     source = Source(
         f"{name_of(encoding)}, separator {word}",
@@ -334,6 +340,9 @@ def _no_header(head: Sequence[tuple[int, Cells]], headings: Headings) -> FileRef
         return FileRefused(
             "the columns are separated by spaces only", advice="export it as CSV, in PowerShell with Export-Csv"
         )
+    names = [found[1] for _, cells in head if (found := _NAMED_VALUE.match(" ".join(cells)))]
+    if 2 * len(names) > len(head) and len({*names}) < len(names):
+        return FileRefused("this is a list with one value on each line", advice="make a table of it, with headings")
     line, cells = max(head, key=lambda each: len([cell for cell in each[1] if cell.strip()]))
     needed = next(iter(headings.needed), next(iter(headings.known)))
     if any(map(_VALUE.search, cells)) or all(map(str.isdigit, filter(None, cells))):
@@ -400,6 +409,11 @@ def _parsed(
                 yield line, cells
             line = skipped + reader.line_num + 1
     except csv.Error as error:
+        if "end of data" in str(error) and line == skipped + reader.line_num:
+            raise FileRefused(
+                f"line {line}, the last one, ends within quotation marks: the file is cut, or still being written",
+                advice="take the whole file, or remove that line",
+            ) from error
         raise FileRefused(
             f"line {line} has a quotation mark too many or too few ({error})", advice="correct it there"
         ) from error

@@ -8,7 +8,7 @@ from operator import attrgetter
 from typing import Final
 
 from connectors.imports.errors import FileRefused, Problem
-from connectors.imports.problem_list import lines_in_words
+from connectors.imports.problem_list import LineList, lines_in_words
 from connectors.imports.tables.cells import plain_name, serial_number, unformatted
 from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.other_sheets import SHEETS_MAX, OtherSheets
@@ -19,6 +19,8 @@ from connectors.imports.tables.workbooks import Workbook
 from connectors.imports.tokens.column_choice import only_place_for
 from connectors.imports.tokens.columns import COLUMNS, is_heading
 from connectors.imports.tokens.fates import Fate, Verdict, fate_in_title
+from connectors.imports.tokens.found import FoundToken
+from connectors.imports.tokens.hints import contradictions
 from connectors.imports.tokens.lists import is_remark
 from connectors.imports.tokens.review import Review
 from connectors.imports.tokens.surroundings import comparable
@@ -27,6 +29,7 @@ from watchword.names import normalised_name
 ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"serial": COLUMNS["serial"], "user": COLUMNS["user"]}
 ALONE: Final = 'save that table alone, with "serial" and "user" above its columns'
 WRONG_SHOWN: Final = 20
+_GROUPS: Final = re.compile(r"\w{3,}(?:-\w{3,})+")
 _LABEL: Final = re.compile(
     r"(?:s/?n|serial(?: ?(?:no|nr|number))?|token)\b[.:#]*\s+(?=\S*\d)", re.IGNORECASE
 )  # "SN: 4711"
@@ -39,7 +42,7 @@ class Assignments:
     tokens that nobody should use.
     `doubts`: what the operator should check. `questions`: what an operator at a terminal is asked about. `sheet`: of a
     workbook. `replaced`: the lines that give a token to another user than its file does.
-    `renamed`: those that were found by a name.
+    `renamed`: those that were found by a name. `codes`: what a model or a remark says of a token's codes.
     """
 
     def __init__(
@@ -52,7 +55,10 @@ class Assignments:
         *,
         lost: Collection[str] = (),
         sheet: str = "",
+        codes: Mapping[str, Mapping[str, str]] | None = None,
     ) -> None:
+        self._codes = codes or {}
+        self._contradicted = LineList()
         self._lost = frozenset(map(comparable, lost))
         self.sheet = sheet
         self.replaced: list[int] = []
@@ -63,6 +69,11 @@ class Assignments:
         self._lines = {normalised_name(serial): line for serial, line in (lines or {}).items()}
         self._taken_back = frozenset(map(normalised_name, taken_back)) - self._users.keys()
         self._without_zeros = {serial.lstrip("0"): serial for serial in self._users}
+        self._grouped = {
+            serial.replace("-", ""): serial
+            for serial in (*self._users, *self._taken_back, *lost)
+            if _GROUPS.fullmatch(serial)
+        }
         self._names = frozenset(map(normalised_name, self._users.values()))
         self._used: set[str] = set()
 
@@ -72,8 +83,8 @@ class Assignments:
         Raises ValueError if the token is lost; if its serial number lacks its first zeros, here or in the file; or if
         that number is a user's name.
         """
-        number = normalised_name(serial)
-        if serial and comparable(serial) in self._lost:
+        number = self._number(serial)
+        if serial and comparable(number) in self._lost:
             raise ValueError("the list of users says that nobody should use it: leave it out with --partial")
         if number in self._taken_back:
             return ""
@@ -95,6 +106,17 @@ class Assignments:
             raise ValueError("the list of users has its serial number in the place of a user: swap the columns")
         return user
 
+    def _number(self, serial: str) -> str:
+        """As this list writes it, perhaps in groups as on the label."""
+        number = normalised_name(serial)
+        return number if number in self._users else self._grouped.get(number, number)
+
+    def compare(self, token: FoundToken) -> None:
+        """Note whether this list says something else of a token's codes than its file."""
+        number = self._number(token.serial) if self._codes else ""
+        for what in contradictions(self._codes.get(number, {}), token) if number in self._lines else ():
+            self._contradicted.add(self._lines[number], f"a remark or model {what}")
+
     @property
     def unused(self) -> int:
         """How many serial numbers were not asked for."""
@@ -110,7 +132,8 @@ class Assignments:
             (self.replaced, f"{name} names another user, which is not taken"),
             (self.renamed, f"{name} has this as the name of a user, so the token gets no serial number"),
         )
-        return [f"list of users, {lines_in_words(sorted(lines))}: {what}" for lines, what in found if lines]
+        texts = [f"{lines_in_words(sorted(lines))}: {what}" for lines, what in found if lines]
+        return [f"list of users, {text}" for text in texts + self._contradicted.texts()]
 
     @property
     def unused_lines(self) -> list[int]:
@@ -125,18 +148,20 @@ class _Assigned:
         self.lines: dict[str, int] = {}
         self.lost: dict[str, int] = {}
         self.returned: set[tuple[str, str]] = set()  # serial numbers, with who returned the token
+        self.codes: dict[str, Mapping[str, str]] = {}
         self.wrong: list[Problem] = []
         self._numbers: dict[str, str] = {}  # serial numbers, by what is left without zeros at the beginning
         self.unclear: set[str] = set()
         self._given: list[tuple[int, str, str]] = []  # line, serial number, user
 
-    def add(self, row: Row) -> None:
+    def add(self, row: Row, codes: Mapping[str, str]) -> None:
         try:
             serial, user = _assignment(row)
         except ValueError as error:
             self.wrong.append(Problem(row.line, str(error)))
         else:
             self._given.append((row.line, normalised_name(serial), user))
+            self.codes |= {normalised_name(serial): codes} if codes else {}
 
     def finish(self) -> list[int]:
         """Call it after the last row. Returns the lines whose users have lost or returned the token, by others."""
@@ -203,7 +228,7 @@ def assignments_in(
         elif verdict := review.verdict(row):
             found.take_back(row, verdict)
         elif row.cells["user"] not in ("", "-") or not table.header_line:  # otherwise nobody has it
-            found.add(row)
+            found.add(row, review.codes_of(row))
     ended = found.finish()
     if found.wrong and not partial:
         first, more = found.wrong[0], len(found.wrong) - 1
@@ -230,6 +255,7 @@ def assignments_in(
         [f"{file.name}, {question}" for question in review.questions()],
         lost={*found.lost, *review.lost_elsewhere},
         sheet=table.source.sheet if has_tokens else "",
+        codes=found.codes,
     )
 
 

@@ -30,7 +30,7 @@ from connectors.imports.tokens.found import (
     without_zeros,
 )
 from connectors.imports.tokens.headerless import columns_without_header
-from connectors.imports.tokens.hints import said_above
+from connectors.imports.tokens.hints import FILE_NAME, contradictions, said_above, said_in
 from connectors.imports.tokens.key_containers import FILE_BYTES_MAX, tokens_in_container
 from connectors.imports.tokens.lists import NEEDED, tokens_in_rows, tokens_in_table
 from connectors.imports.tokens.pam_oath import LINE, tokens_in_users
@@ -100,14 +100,24 @@ class TokenFile:
 def read_tokens(file: SourceFile, opening: Opening) -> TokenFile:
     """Raises FileRefused."""
     if _is_xml(file):
-        return _of_xml(file, opening)
+        return _with_name(_of_xml(file, opening), file.name)
     if not file.is_zip:
         file.find_encoding_by(is_heading)  # a wrong letter in a name can only keep its user from being found
         if tokens := _of_lines(file, opening):
-            return tokens
+            return _with_name(tokens, file.name)
     table = _table_in(file, opening)
     tokens = _of_table(table, opening, file.name)
     tokens.found = list(without_damage(tokens.found, is_unfinished=table.is_unfinished))
+    return tokens
+
+
+def _with_name(tokens: TokenFile, name: str) -> TokenFile:
+    """With a question if the name of a file that is no list speaks of other codes."""
+    said, lines = said_in(name.rpartition(".")[0] or name), LineList()
+    for each in tokens.found:
+        for what in contradictions(said, each) if isinstance(each, FoundToken) else ():
+            lines.add(each.line, f"{FILE_NAME} {what}")
+    tokens.questions += lines.texts()
     return tokens
 
 

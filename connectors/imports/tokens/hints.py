@@ -8,6 +8,7 @@ from typing import Final
 
 from connectors.imports.tables.headings import quoted
 from connectors.imports.tables.table import Table
+from connectors.imports.tokens.found import FoundToken, settings_of
 
 _SECONDS: Final = r"[ -]?(?:s|secs?|sek|sec?onds?|sekund\w*|secondes?|secondi|seg|segundos?|сек\w*|秒|초)(?![^\W\d_])"
 _DIGITS: Final = r"[ -]?(?:digits?|stellig\w*|stellen|ziffern|chiffres|cifre|dígitos|cyfr\w*|číslic\w*|桁|位)"
@@ -17,7 +18,7 @@ _INTERVAL: Final = r"(?:time[ _-]?(?:step|window)|interval\w*|p[ée]riod[eo]?|ze
 _LENGTH: Final = r"(?:digits|(?:otp|code)[ _-]?(?:len(?:gth)?|länge)|stellen|ziffern|chiffres|cifre|dígitos)"
 _IS: Final = r"(?: ?\(\w+\))?[\s:=]+"
 _ALONE: Final = r"(?!\w|[.,/-]\d| (?:or|oder|ou|o|days?|tage|months?|monate)\b)"
-_APART: Final = r"(?<![\d.,:/])(?<!\d-)"
+_APART: Final = r"(?<![\d.,:/])(?<!\b\d\d-)"
 # By column and value. Single words such as "event" may be the name of a department.
 _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
     "type": {
@@ -57,20 +58,29 @@ def said_in(text: str) -> Mapping[str, str]:
     return {name: values[0] for name, values in found.items() if len(values) == 1}
 
 
+def contradictions(said: Mapping[str, str], token: FoundToken) -> Iterator[str]:
+    """Where a text says something else than was understood of a token."""
+    for name, taken in settings_of(token).items() if said else ():
+        if taken not in ("", value := said.get(name, taken)):
+            yield f"says {name} {value}, but {taken} is taken; if that is wrong, say --{name} {value}"
+
+
 def known_by_columns(table: Table) -> set[str]:
     """What no text has to say. Tokens with an interval are of type TOTP."""
     return {*table.columns} | ({"type"} if "interval" in table.columns else set())
 
 
 def said_above(table: Table, file_name: str) -> dict[str, tuple[str, str]]:
-    """What the title or name of a list says of its tokens' codes, as far as it has no column for it.
+    """What the title, headings or name of a list say of its tokens' codes, as far as it has no column for it.
 
     Each value has the place where it stands.
     """
     known = known_by_columns(table)
     found: dict[str, set[str]] = {}
     places: dict[str, str] = {}
-    for where, text in chain(titles_of(table, file_name), _descriptions(table)):
+    named = zip(table.headings, table.columns, strict=True)
+    headings = [(f"the heading {quoted(text)}", text) for text, name in named if name in ("secret", "serial")]
+    for where, text in chain(titles_of(table, file_name), headings, _descriptions(table)):
         for name, value in said_in(text).items():
             found.setdefault(name, set()).add(value)
             places.setdefault(name, where)

@@ -218,6 +218,7 @@ def checked(token: FoundToken, users: Assignments, domain: str = "") -> FoundTok
         user = without_domain(users.user_of(token.serial, token.user), domain)
     except ValueError as error:
         return Problem(token.line, str(error))
+    users.compare(token)
     if wrong := "; ".join(_wrong(token, user)):
         return Problem(token.line, wrong)
     return token if user == token.user else replace(token, user=user)

@@ -175,7 +175,8 @@ def _token(number: int, key: Key, given: Given, now: datetime) -> FoundToken | P
         digits - IDENTIFIER_CHARACTERS if digits > IDENTIFIER_CHARACTERS else digits,
         (interval or UNKNOWN) if kind == TOKEN_TYPE_TOTP else 0,
         counter or 0,
-        remarks=(key.friendly_name or "", key.manufacturer or ""),  # privacyIDEA writes its description as the maker
+        # privacyIDEA writes its description as the maker.
+        remarks=(key.friendly_name or "", key.manufacturer or "", key.model or ""),
     )
     if kind != TOKEN_TYPE_TOTP or (interval or 0) < 0:
         return found

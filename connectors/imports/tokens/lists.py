@@ -55,6 +55,9 @@ _TYPE_WORDS: Final = {
 }
 _REMARK: Final = re.compile(r"[^\W\d_]{3}.*\s|\s.*[^\W\d_]{3}")
 _NUMBER: Final = re.compile(r"(\d{1,19})(?:[.,]0)?(?: ?(?:s|sec|seconds|digits))?")
+_MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
+_OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
+_OF_TIMES: Final = {f"{hours}:{rest}": s for hours in ("0", "00") for rest, s in (("01:00", "60"), ("00:30", "30"))}
 _COUNTERS: Final = ("counter", "interval_or_event", "slot_counter")
 _COUNTER_DIGITS_MAX: Final = 7  # of a YubiKey
 
@@ -81,7 +84,11 @@ def tokens_in_table(
     # The operator was asked for the algorithm because of the long secrets. LinOTP, for one, goes by the length.
     for_short = replace(for_all, algorithm=above.get("algorithm", "SHA1" if given.algorithm else ""))
 
+    in_minutes = "interval" in table.columns and _MINUTES.search(table.headings[table.columns.index("interval")])
+
     def read(row: Row) -> FoundToken:
+        if seconds := (_OF_MINUTES if in_minutes else _OF_TIMES).get(row.cells.get("interval", "")):
+            row = row._replace(cells={**row.cells, "interval": seconds})
         said = review.codes_of(row)
         is_short = usual.has_long_secrets and len(FORMS[usual.form](row.cells["secret"]) or "") == SHA1_SECRET_BYTES
         known = _completed(for_short if is_short else for_all, said, row.cells)
@@ -279,5 +286,5 @@ def _number(name: str, text: str) -> int:
     text = said_in(text).get(name, text)  # as in "60 seg"
     found = _NUMBER.fullmatch(text)
     if found is None or not text.isascii():
-        raise ValueError(f"its {name} is not a number")
+        raise ValueError(f"its {name} is not a number" + "; write seconds, such as 60" * (name == "interval"))
     return int(found[1])

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from connectors.imports.errors import Problem
+from connectors.imports.people.values import FLAGS
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, LINES_MAX, LineList, lines_in_words
 from connectors.imports.tables.cells import STRUCK_OUT
 from connectors.imports.tables.column_summary import ColumnSummary, without_private
@@ -22,7 +23,7 @@ from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
 from connectors.imports.tokens.fates import EMPTY_CELLS, IN_USE, fate_in_cell, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
-from connectors.imports.tokens.hints import known_by_columns, said_in
+from connectors.imports.tokens.hints import contradictions, known_by_columns, said_in
 
 STATES: Final = re.compile(
     rf"{STATE_HEADING.pattern}|[ée]tat\b|situa|condi[tc]|tila\b|állapot|stan\b|κατάσταση|состояние|状态|状態|狀態|상태",
@@ -44,6 +45,7 @@ _SECRET: Final = re.compile(
     r"|(?i:\b(?:pin|puk|pass\w*|pwd|pw|code|kennwort|seed|key)\b.*\d)"
 )
 _NORMAL: Final = IN_USE | EMPTY_CELLS
+STATES_MAX: Final = 3  # different values of a column that may have states, whatever its heading
 TEXTS_MAX: Final = 100  # of a column
 ADVICE: Final = "if such a token is lost, returned or the like, remove all its rows"
 _IN_CELL: Final = "if such a token is lost or returned, begin its cell with that word"
@@ -173,12 +175,18 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
         cells = [row.all_cells[place].strip() for row in rows]
         are_filled = [cell.lower() not in EMPTY_CELLS for cell in cells]
         value, count = Counter(cells).most_common(1)[0]
-        is_harmless = _HARMLESS_DATES.search(heading) or (_HARMLESS.search(heading) and not any(map(dates_in, cells)))
+        has_dates = _HARMLESS_DATES.search(heading) and not all(map(str.isalpha, cells))
+        is_harmless = has_dates or (_HARMLESS.search(heading) and not any(map(dates_in, cells)))
         is_harmless = is_harmless and not CHANGE_HEADING.search(heading)
         # What all tokens with a user have, such as the day when they were handed out, says nothing special.
         of_users = [is_filled for is_filled, has in zip(are_filled, have_users, strict=True) if has] or are_filled
         if STATES.search(heading) or REMARKS.search(heading) or (value.lower() in IN_USE and not is_harmless):
             yield _Column(place, quoted(heading), value if 2 * count >= len(cells) else "", is_open=True)
+        elif not is_harmless and all(cells) and len({*cells}) <= STATES_MAX and not JOB_HEADING.search(heading):
+            usual = next((cell for cell in cells if FLAGS.get(cell.lower())), value)
+            yield _Column(
+                place, quoted(heading), usual if 2 * cells.count(usual) >= len(cells) > 2 else None, is_open=True
+            )
         elif not is_harmless and 4 * sum(of_users) <= 3 * len(of_users):
             yield _Column(place, quoted(heading), "")
         elif not JOB_HEADING.search(heading):
@@ -188,13 +196,15 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
 def by_remarks(found: Iterable[FoundToken | Problem], lines: LineList) -> Iterator[FoundToken | Problem]:
     """The tokens of a file that is no table, with a Problem in place of each whose remark calls it lost or the like.
 
-    `lines` gets those whose remarks may say so.
+    `lines` gets those whose remarks may say so, or speak of other codes.
     """
     for each in found:
         remarks = each.remarks if isinstance(each, FoundToken) else ()
         if any(map(fate_in_cell, remarks)):
             yield refusal(each.line, "a remark")
             continue
+        for what in contradictions(said_in(" ".join(remarks)), each) if isinstance(each, FoundToken) else ():
+            lines.add(each.line, f"a remark or model {what}")
         if any(_is_special(remark, None) for remark in remarks):
             lines.add(each.line, "a remark speaks of what is lost, returned or the like; is it about this token?")
         yield each

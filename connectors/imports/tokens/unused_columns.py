@@ -15,7 +15,7 @@ from connectors.imports.tokens.headerless import no_oath_keys
 NEVER: Final = 9999
 _NO: Final = frozenset(word for word, value in FLAGS.items() if not value)
 _UNMARKED: Final = _NO | EMPTY_CELLS
-_ENABLED: Final = frozenset(map(folded, ("enabled", *PEOPLE["enabled"])))
+_ENABLED: Final = frozenset(map(folded, ("enabled", "confirmed", *PEOPLE["enabled"])))
 _DISABLED: Final = tuple(map(folded, BESIDE["disabled"]))
 _EXPIRY: Final = re.compile(
     "expir|expd|validu|validt|endof|battery|gültigb|ablauf|batterie|haltbar|scad|caduc|vencim|valida(?:de|té)|vervalt|ważn"

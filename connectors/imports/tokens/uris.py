@@ -13,6 +13,7 @@ from urllib.parse import unquote, urlsplit
 
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tokens.found import ALGORITHMS, TYPES, USUAL_SECRET_BYTES, FoundToken, Given, algorithm_of
+from connectors.imports.tokens.hints import said_in
 from connectors.imports.tokens.secrets import base32
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 
@@ -23,6 +24,7 @@ IGNORED: Final = frozenset(
     {"issuer", "creator", "image", "imageurl", "icon", "color", "codedisplay", "lock", "name", "pin", "source"}
 )
 KNOWN: Final = frozenset({"secret", "algorithm", "digits", "period", "counter"})
+TITLES_MAX: Final = 5
 _GIVEN: Final = re.compile(r"[?&](\w+)=[^&]")
 _CUT: Final = "the last line has no end, and fewer parameters than others, so the file may be cut"
 SCANNED: Final = "QR-Code:"  # as zbarimg writes it before a URI
@@ -40,11 +42,13 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
     """
     exports = Exports()
     above = ""  # the comment before this line
+    titles: list[str] = []  # the comments above the first URI that speak of codes
     usual: dict[str, frozenset[str]] = {}  # the parameters that all URIs of a type have
     for number, line in enumerate(lines, 1):
         uri = line.strip("\ufeff\0 \t\r\n\"',;").removeprefix(SCANNED)
         if not uri or uri.startswith("#"):
             above = "" if SCHEME in uri else uri.lstrip("# ")
+            titles += [above] if said_in(above) and not usual else []
         else:
             if not uri.lower().startswith(SCHEME):  # perhaps the rest of a secret, so the line before isn't certain
                 raise FileRefused(f"line {number} does not begin with {SCHEME}", advice="write each URI on one line")
@@ -55,11 +59,8 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
             usual[kind] &= names
             try:
                 for each in _tokens_of(number, uri, given, exports, services):
-                    yield (
-                        replace(each, remarks=(*each.remarks, above))
-                        if above and isinstance(each, FoundToken)
-                        else each
-                    )
+                    said = (*titles[:TITLES_MAX], above) if above else titles[:TITLES_MAX]
+                    yield replace(each, remarks=(*each.remarks, *said)) if isinstance(each, FoundToken) else each
             except ValueError as error:
                 yield Problem(number, str(error))
             above = ""

@@ -40,7 +40,8 @@ async def test_tokens_are_decrypted_and_assigned_by_serial_number(tmp_path: Path
     assert "who-has-which.csv" in missing.lines[0]
     (tmp_path / "who-has-which.csv").write_text("4711,berta\n")
     report = await import_file(client, configuration, dropped, HeldLease())
-    assert (report.good, report.lines) == (True, ["rows: 1, in the cluster: 1, wrong: 0"])
+    assert (report.good, report.lines[0]) == (True, "rows: 1, in the cluster: 1, wrong: 0")
+    assert ["names another user" in line for line in report.lines[1:]] == [True] * data.startswith(b"<")
     assert cluster.tokens == {"": [], "anna": [], "berta": [b"other", SECRET]}
 
 

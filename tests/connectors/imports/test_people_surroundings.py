@@ -7,11 +7,14 @@ import pytest
 from openpyxl import Workbook
 from openpyxl.styles import Color, Font
 
+from connectors.imports.people import listing
 from connectors.imports.people.findings import FOR_LEAVERS
 from connectors.imports.people.import_run import PeopleImport
-from connectors.imports.people.reading import BELOW_LEAVERS, Reading
+from connectors.imports.people.reading import BELOW_LEAVERS, PersonRow, Reading
 from connectors.imports.tables.source import SourceFile
+from tests.connectors.imports.test_people import read
 from tests.connectors.imports.test_token_surroundings import saved
+from watchword.v1.administration_pb2 import User
 
 STAFF = ["login;First name;Last name", "aberg;Anna;Berg", "bdahl;Ben;Dahl", "cek;Anna;Ek"]
 
@@ -158,3 +161,30 @@ def test_a_title_that_is_not_understood_is_asked_about(tmp_path: Path) -> None:
     assert doubts("Wafanyakazi wa zamani")[0].startswith('titles: line 3 ("Wafanyakazi wa zamani"); if')
     for title in ("Leavers Wafanyakazi wa zamani", "EX-STAFF"):
         assert doubts(title) == [f"line 4: {BELOW_LEAVERS}", FOR_LEAVERS]
+
+
+@pytest.mark.parametrize(
+    ("heading", "cells", "lines"),
+    [
+        ("Atbrīvošanas datums", ["", "", "11.03.2026", "12.03.2026"], "lines 4, 5"),
+        ("UFLAG", ["0", "0", "64", "0"], "line 4"),
+        ("Ghi chú", ["", "", "Đã nghỉ việc", ""], "line 4"),
+        ("Notes", ["", "Covers for Jim who left", "", ""], "line 3"),
+    ],
+)
+def test_exceptions_below_any_heading_are_asked_about(
+    tmp_path: Path, heading: str, cells: list[str], lines: str
+) -> None:
+    rows = [f"user{number};x;{cell}" for number, cell in enumerate(cells)]
+    (doubt,) = checked(tmp_path, [f"login;group;{heading}", *rows]).doubts
+    assert doubt.startswith(f'{lines}: "{heading}" is not used, and says something special')
+
+
+def test_a_group_among_the_users_of_a_directory_is_asked_about(tmp_path: Path) -> None:
+    rows = ["login;objectClass;userAccountControl", "anna;user;512", "ben;user;512", "vpn;group;"]
+    assert checked(tmp_path, rows).doubts[0].startswith('line 4: "objectClass"')
+
+
+def test_our_export_with_numbers_of_several_lengths_as_names() -> None:
+    text = listing.header() + listing.lines_of([User(user_id="000087"), User(user_id="987")])
+    assert [row.change.user_id for row in read(text[1:]) if isinstance(row, PersonRow)] == ["000087", "987"]

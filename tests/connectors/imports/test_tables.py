@@ -217,7 +217,7 @@ def test_other_columns_tell_the_country(tmp_path: Path, beside: str) -> None:
         (b"user,fone,mobile\n", None),
         (b"user,telephon\n", '"telephon", which may be meant for phone'),
         (b"sAMAccountName,UPN\n", 'columns for user: "sAMAccountName", "UPN": choose one with --column user='),
-        (b'user\n"anna\n', "line 2 has a quotation mark too many or too few"),
+        (b'user\n"anna\n', "line 2, the last one, ends within quotation marks"),
         (b'[{"user": "anna"}]', "this is JSON"),
         (b"dn: CN=anna\nuser: anna\n", "this is LDIF"),
         (b'ID;PWXL;N;E\r\nC;Y1;X1;K"Login"\r\n', "an old exchange format"),

@@ -1,14 +1,18 @@
 """The type, interval and length of codes, as the title, the name or a model in a list says them."""
 
+import io
 from pathlib import Path
 
 import pytest
+from pskc import PSKC
 
 from connectors.imports.errors import Problem
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.files import Opening, TokenFile, read_tokens
-from connectors.imports.tokens.found import FoundToken, Given
+from connectors.imports.tokens.found import FoundToken, Given, settings_of
 from connectors.imports.tokens.hints import said_in
+from connectors.imports.tokens.import_run import checked
+from tests.connectors.imports.test_token_surroundings import assigned
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 
 SEEDS = [f"c{number}" * 20 for number in range(4)]
@@ -72,3 +76,46 @@ def test_a_remark_that_contradicts_its_row_is_asked_about(tmp_path: Path) -> Non
     assert [each.type for each in found.found if isinstance(each, FoundToken)] == [TOKEN_TYPE_TOTP] * 2
     assert [question.partition(":")[0] for question in found.questions] == ["line 2", "line 3"]
     assert TOKEN_TYPE_HOTP not in [each.type for each in found.found if isinstance(each, FoundToken)]
+
+
+@pytest.mark.parametrize(
+    ("name", "header", "cell", "settings"),
+    [
+        ("list", "Seed (HEX SHA256 60s),Note", "", ("60", "6", "SHA256")),
+        ("list", "Seed (8 digit OTP),Interval", "30", ("30", "8", "SHA1")),
+        ("list", "Seed,Interval (min)", "1", ("60", "6", "SHA1")),
+        ("list", "Seed,Interval", "00:01:00", ("60", "6", "SHA1")),
+        ("c200-60s.txt", "Seed,Note", "", ("60", "6", "SHA1")),
+    ],
+)
+def test_what_headings_say_of_codes(
+    tmp_path: Path, name: str, header: str, cell: str, settings: tuple[str, ...]
+) -> None:
+    (token,) = read(tmp_path / name, f"Serial,{header}\n4711,{SEEDS[0]},{cell}\n").found
+    assert isinstance(token, FoundToken)
+    assert tuple(settings_of(token).values())[1:] == settings
+
+
+def test_a_comment_or_name_that_speaks_of_other_codes_than_uris(tmp_path: Path) -> None:
+    uris = "".join(f"otpauth://totp/user{number}?secret={'ABCDEFG' + 'HI'[number] * 25}\n" for number in range(2))
+    for name, text in (("keys.txt", f"# time step 60 seconds\n\n{uris}"), ("keys 60s.txt", f"#\n\n{uris}")):
+        (question,) = read(tmp_path / name, text).questions
+        assert question.startswith("lines 3, 4: ")
+        assert question.endswith("says interval 60, but 30 is taken; if that is wrong, say --interval 60")
+        assert read(tmp_path / name, text, Given(interval="60")).questions == []
+
+
+def test_a_model_that_speaks_of_other_codes_than_a_key_container(tmp_path: Path) -> None:
+    document, written = PSKC(), io.BytesIO()
+    document.add_key(serial="1", secret=bytes(range(20)), algorithm="totp", model="C202 SHA-256", time_interval=30)
+    document.write(written)
+    (question,) = read(tmp_path / "keys.xml", written.getvalue().decode()).questions
+    assert "model says algorithm SHA256, but SHA1 is taken" in question
+
+
+def test_a_list_of_users_with_models_and_serial_numbers_as_on_labels(tmp_path: Path) -> None:
+    who = assigned(tmp_path, ["Serial;User;Model", "2600-9530-001;anna;C202 SHA-256", "2600-9530-002;ben;C202"])
+    tokens = [checked(FoundToken(1, bytes(20), serial=f"2600953000{number}"), who) for number in (1, 2)]
+    assert [token.user for token in tokens if isinstance(token, FoundToken)] == ["anna", "ben"]
+    (finding,) = who.findings("tokens.csv")
+    assert finding.startswith("list of users, line 2: a remark or model says algorithm SHA256")

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from openpyxl import Workbook
 
-from connectors.imports.errors import Problem
+from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.assignments import Assignments, assignments_in
 from connectors.imports.tokens.files import Opening, TokenFile, read_tokens
@@ -193,3 +193,25 @@ def test_a_question_shows_the_remarks(tmp_path: Path) -> None:
 def test_a_remark_below_says_the_interval_that_the_list_lacks(tmp_path: Path) -> None:
     found = read(tmp_path, ["serial;secret", f"7001;{'c8' * 20}", "All tokens change every 60 seconds"])
     assert found.questions == ["line 3 says interval 60, but 30 is taken; if the line is right, say --interval 60"]
+
+
+@pytest.mark.parametrize(("heading", "usual", "other"), [("In/Out", "out", "in"), ("Still has it?", "yes", "no")])
+def test_exceptions_below_any_heading_are_asked_about(tmp_path: Path, heading: str, usual: str, other: str) -> None:
+    rows = [f"700{number};user{number};{cell}" for number, cell in enumerate((usual, other, usual, usual))]
+    (question,) = assigned(tmp_path, [f"serial;user;{heading}", *rows]).questions
+    assert f'line 3: "{heading}" is not used, and says "{other}"' in question
+
+
+def test_a_token_that_was_never_confirmed_is_refused(tmp_path: Path) -> None:
+    assert users(read(tmp_path, [f"{HEADER};confirmed", f"{ROWS[0]};True", f"{ROWS[1]};False"])) == ["user1", None]
+
+
+@pytest.mark.parametrize("quote", ["", '"'])
+def test_rows_that_a_spreadsheet_had_in_one_cell_beside_empty_ones(tmp_path: Path, quote: str) -> None:
+    lines = [f"{quote}{line.replace(';', ',')}{quote};;" for line in (HEADER, *ROWS[:2])]
+    assert users(read(tmp_path, lines)) == ["user1", "user2"]
+
+
+def test_blocks_are_no_table(tmp_path: Path) -> None:
+    with pytest.raises(FileRefused, match="one value on each line"):
+        read(tmp_path, [line for number in "12" for line in (f"Serial: 700{number}", f"Seed: {number * 40}", "")])

@@ -107,3 +107,24 @@ def test_first_names_are_not_proposed_for_signing_in() -> None:
 def test_an_empty_cell_among_those_that_say_yes() -> None:
     rows = read("user,group,On board\nanna,a,Yes\nben,a,\ncarl,a,Yes\n")
     assert [row.line for row in rows if isinstance(row, PersonRow) and "nothing here" in "".join(row.doubts)] == [3]
+
+
+@pytest.mark.parametrize(
+    ("country", "cell", "number"),
+    [
+        *(("MX", "+52 1 55 1234 5463", "+525512345463"), ("MX", "044 55 1234 5463", "+525512345463")),
+        ("HU", "6301234451", "+36301234451"),
+        ("TR", "5321234339", "+905321234339"),  # or a landline in Cuba
+    ],
+)
+def test_mobile_numbers_as_people_of_that_country_have_them(country: str, cell: str, number: str) -> None:
+    assert only(f"user,mobile\nanna,{cell}\n", Reading(country=country)).person.phone == number
+
+
+def test_parents_numbers_are_not_the_pupils() -> None:
+    assert only(f"Login,Handy Mutter\nanna,{OTHER}\n").person.phone == ""
+
+
+def test_a_shifted_row_is_called_so() -> None:
+    (row,) = read(f"user,name,mail,phone,room\nanna,Berg, Anna,anna@x.test,{OWN}\n")
+    assert "shifted" in str(row)

@@ -1,0 +1,38 @@
+"""Finds the mail address in what people type into lists and directories."""
+
+import re
+from typing import Final
+
+from watchword.names import is_visible
+
+MAIL_BYTES_MAX: Final = 254  # RFC 5321, section 4.5.3.1.3
+MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*")
+# What directories, mail programs and spreadsheets put around an address.
+_MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
+_PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
+_NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
+_AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
+
+
+def mail_address(text: str) -> str:
+    """Raises ValueError, which says why without quoting it."""
+    if (primary := _PRIMARY.search(text)) and text.count("SMTP:") == 1:  # of several, as Exchange lists them
+        text = primary[1]
+    if text.isascii() and text.isprintable() and len(text) <= MAIL_BYTES_MAX and MAIL.fullmatch(text):
+        return text
+    address = _address_in(text)
+    if not MAIL.fullmatch(address) or len(address.encode()) > MAIL_BYTES_MAX or not is_visible(address):
+        raise ValueError("this is no mail address; write it like user@example.org")
+    return address
+
+
+def _address_in(text: str) -> str:
+    """The address, without what is around it. Raises ValueError if there are two."""
+    if "<" in text:
+        text = _NAMED_MAIL.sub(r"\1", text.strip(" \"';,"))
+    address = _MAIL_BEGINS.sub("", text.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)
+    if address[:1] == address[-1:] == "'":
+        address = address[1:-1]
+    if address.count("@") > 1:
+        raise ValueError("are these two addresses? Write one")
+    return address
