@@ -52,6 +52,9 @@ def _folder_advice(path: Path, language: str) -> str:
         return ""
     if tag in _COUNTRIES:
         return f"the code of this language is {_COUNTRIES[tag]}; rename the folder"
+    parent, _, region = tag.partition("-")
+    if region and parent in (region, "en") and not path.with_name(parent).exists():
+        return f"at least not for people whose language is just {parent}; rename the folder to {parent}"
     if not _LANGUAGE.fullmatch(tag) and any(path.glob("*.txt")):
         return "rename the folder to the language's code, such as de or pt-BR"
     return ""

@@ -50,6 +50,8 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
 }
 # Placeholders of other programs, which this one would send as they are.
 _PLACEHOLDER: Final = re.compile(r"(?:%|\$\{?|\{|\[)(pin|user|url|organisation|contact)\b[%}\]]?")
+TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
+_HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block|extends|include)\b")
 _BETWEEN: Final = re.compile(r"<[^>]*>|\s|-")  # what may stand between the digits of a PIN
 
 
@@ -96,6 +98,8 @@ class Templates:
             raise ConfigurationError(
                 f"templates: there is no directory {own}", advice="create it, or correct the option"
             )
+        if own is not None and (layout := own / LAYOUT.name).is_file():
+            _check_layout(layout)
         files: set[Path] = set()
 
         def included(name: str) -> tuple[str, str, None] | None:
@@ -170,6 +174,12 @@ class Templates:
         given = {**self._known, **values}
         html = _fill(parts.html, given) if parts.html is not None else ""
         return Text(" ".join(_fill(parts.subject, given).split()), _fill(parts.plain, given).strip() + "\n", html)
+
+
+def _check_layout(path: Path) -> None:
+    """Otherwise the error would be about the first text in it, which may be a built-in one."""
+    if not _HAS_TEXT.search(_source(path)):
+        raise ConfigurationError(f"{path}: the mail's text has no place in it", advice=f"write {TEXT_BLOCK} there")
 
 
 def _parents(language: str) -> list[str]:

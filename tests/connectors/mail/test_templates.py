@@ -173,3 +173,16 @@ def test_folders_that_only_look_like_a_languages(tmp_path: Path) -> None:
     found = [notice.removeprefix(f"{tmp_path}/") for notice in template_notices(tmp_path, files, "en")]
     assert [each.split()[0] for each in found] == ["de/mail/new-user.txt", "de-old", "deu", "old"]
     assert "directly into the folder of its language" in found[0]
+
+
+def test_a_folder_for_a_languages_own_country_is_named(tmp_path: Path) -> None:
+    for folder in ("de_DE", "pt-BR"):
+        write(tmp_path, f"{folder}/new-user.txt", "Subject: x\n\n{{ pin }}")
+    (notice,) = template_notices(tmp_path, Templates.load(tmp_path, "en", KNOWN).files, "en")
+    assert notice.endswith("rename the folder to de")
+
+
+def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
+    write(tmp_path, "layout.html", "<p>Logo</p>")
+    with pytest.raises(ConfigurationError, match=r"layout\.html: the mail's text has no place"):
+        Templates.load(tmp_path, "en", KNOWN)
