@@ -28,6 +28,7 @@ _PEM: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----.*?-----END \1-----", re
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
 _DER: Final = b"\x30\x82"  # how a certificate in DER begins: a sequence with a length of two bytes
+_BUNDLE: Final = bytes.fromhex("06092a864886f70d010702")  # what follows in PKCS #7: the identifier of signed data
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _UNKNOWN_OPTION: Final = re.compile(r"unknown field `(.*)`")
 _PATTERN: Final = re.compile(r"expected `[^`]*` matching regex .*", re.DOTALL)
@@ -234,8 +235,12 @@ def pem_of(data: bytes) -> bytes:
     Libraries want each one on lines of its own, and some take no umlaut in a remark above it.
 
     Raises:
-        UnusableFile: one is cut off, or as `plain` does.
+        UnusableFile: one is cut off, they are in a bundle, or as `plain` does.
     """
+    if b"-----BEGIN PKCS7" in data or (data.startswith(_DER) and data.startswith(_BUNDLE, len(_DER) + 2)):
+        raise UnusableFile(
+            "it is a bundle in PKCS #7 (.p7b)", "export each certificate as Base-64 encoded X.509 (.cer)"
+        )
     if data.startswith(_DER):
         return b"-----BEGIN CERTIFICATE-----\n%s-----END CERTIFICATE-----\n" % encodebytes(data)
     data = plain(data)

@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from connectors.configuration import trusting
+from connectors.errors import ConfigurationError as UnusableOption
 from frontends.errors import ConfigurationError
 from frontends.files import read_secret
 from frontends.password.options import LdapOptions
@@ -26,6 +28,10 @@ def ldap_access(options: LdapOptions, base: Path) -> LdapAccess:
     path = base / options.ca_file
     if options.ca_file and not path.is_file():
         raise ConfigurationError(f"ldap.ca_file: there is no file {path}; put the directory's CA certificate there")
+    try:
+        trusting(options.ca_file, base, "ldap.ca_file")  # the LDAP library would not say what is wrong with it
+    except UnusableOption as error:
+        raise ConfigurationError(f"{error.message}; {error.advice}") from error
     if bool(options.bind_name) != (options.password is not None) or bool(options.bind_name) == bool(options.bind_as):
         raise ConfigurationError(f"ldap: set either bind_name and password, or bind_as; see {MANUAL}")
     if options.bind_name and not options.base:

@@ -41,9 +41,7 @@ async def run(
         server = Server(configuration, sign_in, log)
         sockets = listen_on_all(server.receive, configuration.listen)
         log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.clients))
-        for gateway in configuration.clients:
-            if gateway.secret != gateway.secret.strip(b" \t\"'") or b" = " in gateway.secret:
-                log.warning("secret_has_spaces", client=gateway.options.name)
+        warn_of_secrets(configuration, log)
         ready()
         await stop.wait()
         await server.drain()
@@ -74,3 +72,10 @@ def first_factors_of(configuration: Configuration) -> dict[str, FirstFactor]:
         found["radius"] = Upstream(upstream, configuration.upstream)
         found["relay"] = Relay(upstream, configuration.upstream)
     return found
+
+
+def warn_of_secrets(configuration: Configuration, log: FilteringBoundLogger) -> None:
+    """Of those that seem to have been copied with something around them."""
+    for gateway in configuration.clients:
+        if gateway.secret != gateway.secret.strip(b" \t\"'") or b" = " in gateway.secret:
+            log.warning("secret_has_spaces", client=gateway.options.name)

@@ -19,6 +19,7 @@ from frontends.radius.options import ClientOptions, Options, Prompts, UpstreamOp
 from tests.debian_packages import packages
 from tests.radius import manual
 from tests.radius.in_process import client, configured
+from tests.services.certificates import Authority
 
 UPSTREAM = '[upstream]\nservers = ["127.0.0.1:1812"]\nsecret = "file:secret"\n'
 LDAP = '[ldap]\nservers = ["ldaps://a"]\n'
@@ -213,7 +214,7 @@ def test_the_complete_example_of_the_manual_is_taken(tmp_path: Path, monkeypatch
     for name in re.findall(r"credential:([\w.]+)", text):
         (tmp_path / name).write_text("long enough for a secret")
     (tmp_path / "dictionary.example").write_text(manual.dictionary())
-    (tmp_path / "corp-ca.pem").touch()
+    (tmp_path / "corp-ca.pem").write_bytes(Authority().certificate_pem)
     path = tmp_path / "radius.toml"
     path.write_text(text)
     found = load_configuration(path)

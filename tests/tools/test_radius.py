@@ -40,3 +40,6 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert check("require_token = false\n") == 0
     node.stop()
     assert check("require_user_match = false\n") == 0, "the cluster may not run yet"
+    assert "secret_has_spaces" not in capsys.readouterr().err
+    (tmp_path / "secret").write_text("0123456789abcdef0123456789abcdef ")  # as cmd's echo writes it
+    assert (check(""), "secret_has_spaces" in capsys.readouterr().err) == (0, True)
