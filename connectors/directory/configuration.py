@@ -5,7 +5,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from connectors.configuration import load_options, read_secret
+from connectors.configuration import load_options, read_secret, trusting
 from connectors.directory.options import DirectoryOptions, Options
 from connectors.errors import ConfigurationError
 
@@ -55,6 +55,8 @@ def _access(options: DirectoryOptions, base: Path) -> Access:
         raise ConfigurationError(
             f"directory.ca_file: there is no file {base / options.ca_file}", advice="put the CA certificate there"
         )
+    if options.ca_file:
+        trusting(options.ca_file, base, "directory.ca_file")  # the LDAP library would not say what is wrong with it
     return Access(
         options.servers,
         options.bind_name,

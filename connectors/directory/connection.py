@@ -118,7 +118,10 @@ def converted_errors(server: str, what: str) -> Iterator[None]:
             "account in the directory",
         ) from error
     except bonsai.ConnectionError as error:
-        raise DirectoryUnavailable(f"{server} can't be reached ({error})") from error
+        raise DirectoryUnavailable(
+            f"{server} can't be reached ({error})",
+            advice="check that it runs, and that its certificate has this name and is signed by ca_file",
+        ) from error
     except (TimeoutError, bonsai.errors.TimeoutError) as error:
         raise DirectoryUnavailable(f"{server} doesn't answer in time") from error
     except bonsai.SizeLimitError as error:

@@ -1,5 +1,6 @@
 """Finds the members of groups on LDAP servers. These can't search nested groups, so they are followed here."""
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -7,18 +8,23 @@ from connectors.directory.connection import Connection, Scope, canonical_name
 from connectors.directory.people import LdapEntry
 from connectors.errors import DirectoryRefused
 
-GROUPS = "(|(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)(objectClass=posixGroup))"
+GROUPS = (
+    "(|(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)(objectClass=posixGroup)(objectClass=groupOfURLs))"
+)
 BY_NAME = ("member", "uniqueMember")
 BY_UID = "memberUid"  # RFC 2307
+BY_SEARCH = "memberURL"  # the server may list what it finds as members
 NESTED_MAX = 10_000
+_UNIQUE = re.compile(r"#'[01]*'B$")  # what may follow a name in uniqueMember (RFC 4517, section 3.3.21)
 
 
 @dataclass(frozen=True, slots=True)
 class Members:
-    """Members of groups, by canonical distinguished name or by uid."""
+    """Members of groups, by canonical distinguished name or by uid. `unlisted`: dynamic groups without any."""
 
     names: frozenset[str]
     uids: frozenset[str]
+    unlisted: tuple[str, ...] = ()
 
     def has(self, entry: LdapEntry) -> bool:
         return canonical_name(entry.name) in self.names or (bool(self.uids) and entry.text("uid") in self.uids)
@@ -37,6 +43,7 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
     """
     names: set[str] = set()
     uids: set[str] = set()
+    unlisted = []
     waiting = list(groups)
     followed: set[str] = set()
     while waiting:
@@ -48,14 +55,16 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
             raise DirectoryRefused(
                 f"there are more than {NESTED_MAX} nested groups", advice="name smaller groups in the items"
             )
-        group = await connection.read(name, [*BY_NAME, BY_UID])
+        group = await connection.read(name, [*BY_NAME, BY_UID, BY_SEARCH])
         if group is None:
             continue  # deleted since the search, with its members
         texts = group.texts()
         uids.update(texts.get(BY_UID.lower(), ()))
-        for member in (each for attribute in BY_NAME for each in texts.get(attribute.lower(), ())):
+        if group.value(BY_SEARCH) and not any(map(group.value, (*BY_NAME, BY_UID))):
+            unlisted.append(name)
+        for member in (_UNIQUE.sub("", each) for attribute in BY_NAME for each in texts.get(attribute.lower(), ())):
             form = canonical_name(member)
             names.add(form)
             if form in existing:
                 waiting.append(member)
-    return Members(frozenset(names), frozenset(uids))
+    return Members(frozenset(names), frozenset(uids), tuple(unlisted))

@@ -9,6 +9,8 @@ from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 
 from connectors.directory.options import AttributeOptions, ItemOptions
+from connectors.language_names import LANGUAGES
+from connectors.mail_addresses import mail_address
 from connectors.phones import e164
 from watchword.names import normalised_name
 from watchword.v1 import people_pb2
@@ -22,10 +24,9 @@ METHODS = {
 NAME_BYTES_MAX = 256  # the cluster's
 FURTHER_GROUPS_BYTES_MAX = 1_024  # the cluster's
 GROUP_SEPARATOR = "; "
-MAIL_BYTES_MAX = 254  # RFC 5321, section 4.5.3.1.3
-_MAIL = re.compile(r"[^\s@<>]+@[^\s@<>]+")
 # The first language in what may be a list with weights (RFC 2798, section 2.7).
 _LANGUAGE = re.compile(r"\s*([A-Za-z]{2,8}(?:-[A-Za-z0-9]{1,8})*)\s*(?:[,;].*)?")
+_CODE_LETTERS = 2
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,13 +52,14 @@ class LdapEntry:
 class Entry:
     """A person's entry. `id`: never changes; "" if it is missing. `values`: by the attribute's name in lower case.
 
-    `name`: the distinguished name.
+    `name`: the distinguished name. `marks`: attributes by which other programs may bar the person.
     """
 
     id: str
     values: Mapping[str, tuple[str, ...]] = field(repr=False)
     enabled: bool = True
     name: str = field(default="", repr=False)
+    marks: tuple[str, ...] = ()
 
     def first(self, names: Iterable[str]) -> str:
         """The first value of the first attribute that has one."""
@@ -104,6 +106,10 @@ class Trouble(StrEnum):
     NO_NUMBER = "no_number"
     NO_ADDRESS = "no_address"
     MANY_GROUPS = "many_groups"
+    MARKED = "marked"
+    NO_PERSON = "no_person"
+    NO_MEMBERS = "no_members"  # of a dynamic group
+    NOWHERE = "nowhere"  # an attribute of the configuration
     REFUSED = "refused"
     STAYS = "stays"  # the directory no longer has the person, but an operator has enabled the user again
 
@@ -203,15 +209,15 @@ def _person(
     entry: Entry, name: str, item: ItemOptions, attributes: AttributeOptions, problems: list[Problem]
 ) -> Person:
     phone, backup_phone = _phones(entry, name, item, attributes, problems)
-    mail: str | None = entry.first(attributes.mail).strip()
-    if mail and not (_MAIL.fullmatch(mail) and mail.isprintable() and len(mail.encode()) <= MAIL_BYTES_MAX):
-        problems.append(Problem(name, Trouble.NO_ADDRESS, _attribute_in_use(entry, attributes.mail)))
-        mail = None
-    language = _LANGUAGE.fullmatch(entry.first(attributes.language))
+    written = entry.first(attributes.language)
+    language = _LANGUAGE.fullmatch(
+        written if len(written) <= _CODE_LETTERS else LANGUAGES.get(written.casefold(), written)
+    )
+    problems += [Problem(name, Trouble.MARKED, mark) for mark in entry.marks if entry.enabled and item.enabled]
     return Person(
         phone=phone,
         backup_phone=backup_phone,
-        mail=mail,
+        mail=_mail(entry, name, attributes, problems),
         language=language[1] if language and len(language[1]) <= 35 else item.language or "",
         method=METHODS[item.method],
         pin_mode=item.pin_mode,
@@ -219,6 +225,17 @@ def _person(
         notify=item.mail,
         enabled=item.enabled and entry.enabled,
     )
+
+
+def _mail(entry: Entry, name: str, attributes: AttributeOptions, problems: list[Problem]) -> str | None:
+    """The address; None if it is invalid. Among several, Exchange marks the main one with capitals."""
+    attribute = _attribute_in_use(entry, attributes.mail)
+    main = (text for text in entry.values.get(attribute.lower(), ()) if text.startswith("SMTP:"))
+    try:
+        return mail_address(next(main, entry.first(attributes.mail)).strip()) if attribute else ""
+    except ValueError:
+        problems.append(Problem(name, Trouble.NO_ADDRESS, attribute))
+        return None
 
 
 def _phones(

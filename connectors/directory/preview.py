@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from connectors.directory.attributes import missing_attributes
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, escaped, read_from_any
 from connectors.directory.people import DirectoryPerson, LdapEntry, Problem, desired_people
@@ -33,11 +34,11 @@ async def check(configuration: Configuration) -> Preview:
     """Connect, log in and read the directory, as a run would."""
     options = configuration.options
 
-    async def read(connection: Connection) -> tuple[str, Selection]:
+    async def read(connection: Connection) -> tuple[str, Selection, list[Problem]]:
         reader = await reader_of_items(connection, configuration)
-        return connection.server, await reader.all_entries()
+        return connection.server, await reader.all_entries(), reader.problems
 
-    server, found = await read_from_any(configuration.access, asked_attributes(options), read)
+    server, found, problems = await read_from_any(configuration.access, asked_attributes(options), read)
     check_ids(found)
     desired = desired_people(found, options.attributes, {})
     items = []
@@ -46,7 +47,7 @@ async def check(configuration: Configuration) -> Preview:
         people = [desired.people[each.id] for each in entries if each.id in desired.people and each.id not in taken]
         taken.update(each.id for each in entries)
         items.append(ItemPreview(item.name, len(entries), len(people), tuple(people[:SAMPLE])))
-    return Preview(server, tuple(items), desired.problems)
+    return Preview(server, tuple(items), (*problems, *missing_attributes(found, options.attributes), *desired.problems))
 
 
 async def groups(configuration: Configuration, part: str) -> list[tuple[str, str]]:

@@ -2,34 +2,32 @@
 
 import hashlib
 import json
+import re
 import time
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Protocol
 
 from msgspec.structs import replace
 
-from connectors.directory import active_directory
+from connectors.directory import account_marks, active_directory
+from connectors.directory.account_marks import is_enabled, ldap_time, marks_of_others
 from connectors.directory.configuration import Configuration
-from connectors.directory.connection import Connection, Scope, escaped
-from connectors.directory.groups import BY_UID, GROUPS, all_groups, members_of
+from connectors.directory.connection import Connection, Scope, canonical_name, escaped
+from connectors.directory.groups import BY_UID, GROUPS, Members, all_groups, members_of
 from connectors.directory.options import ItemOptions, Options
-from connectors.directory.people import Entry, LdapEntry
+from connectors.directory.people import Entry, LdapEntry, Problem, Trouble
 from connectors.errors import DirectoryRefused
 
 LDAP_ID = "entryUUID"
 LDAP_PEOPLE = "(objectClass=person)"
-# The attributes with which servers mark a disabled account, and their values in lower case: 389 Directory Server and
-# FreeIPA; OpenLDAP's password policy (a time means locked for a while); PingDS and OpenDJ; eDirectory.
-LDAP_DISABLED = {
-    "nsAccountLock": "true",
-    "pwdAccountLockedTime": "000001010000z",
-    "ds-pwp-account-disabled": "true",
-    "loginDisabled": "true",
-}
-LDAP_EXPIRES = "krbPrincipalExpiration"  # FreeIPA's
 # Times of changes are read again for this long: clocks differ, and servers receive each other's changes late.
 OVERLAP_S = 300
+# Servers compute these from groups and roles. They change without a change of the person's entry.
+OF_GROUPS = re.compile(
+    r"\((?:(?:is)?memberOf|nsRole|groupMembership|ibm-allGroups|msds-memberOfTransitive)\b", re.IGNORECASE
+)
 SCOPES = {"subtree": Scope.SUBTREE, "one-level": Scope.ONE_LEVEL}
 
 Selection = list[tuple[ItemOptions, list[Entry]]]
@@ -45,7 +43,9 @@ class ChangedEntries:
 
 
 class Reader(Protocol):
-    """One connection's view of the directory, of one kind."""
+    """One connection's view of the directory, of one kind. `problems`: those of `all_entries` that no entry shows."""
+
+    problems: list[Problem]
 
     async def find_groups(self, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         """The groups that match the filter; all if it is empty."""
@@ -68,9 +68,14 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
     """The attributes to read: those in the configuration, and those that this kind of directory needs."""
     mapping = options.attributes
     is_domain = options.directory.kind == "active-directory"
-    own = active_directory.ATTRIBUTES if is_domain else (LDAP_ID, "uid", BY_UID, *LDAP_DISABLED, LDAP_EXPIRES)
+    own = active_directory.ATTRIBUTES if is_domain else (LDAP_ID, "uid", BY_UID, *account_marks.ATTRIBUTES)
     names = [*own, *mapping.user_name, *mapping.phones, *mapping.mail, *mapping.language]
     return tuple(dict.fromkeys(names))
+
+
+def has_traces(options: Options) -> bool:
+    """Whether each change in who is selected can be found among the directory's changes."""
+    return not any(OF_GROUPS.search(item.filter) for item in options.items)
 
 
 def reader_of(connection: Connection, options: Options) -> Reader:
@@ -120,6 +125,7 @@ class _Items:
         self._connection = connection
         self._options = options
         self._attributes = asked_attributes(options)
+        self.problems: list[Problem] = []
         self._all_groups = sorted({group for item in options.items for group in item.groups})
 
     async def base(self) -> str:
@@ -205,7 +211,7 @@ class ActiveDirectory(_Items):
             return None
         newer = active_directory.newer(int(since))
         people = f"(&{active_directory.PEOPLE}{newer})"
-        ids = await self._connection.search(await self.base(), Scope.SUBTREE, people, [active_directory.ID])
+        ids = await self._connection.search(await self._domain(), Scope.SUBTREE, people, [active_directory.ID])
         if not ids:
             return ChangedEntries([], frozenset())
         found = [(item, await self._people(item, newer)) for item in self._options.items]
@@ -253,13 +259,24 @@ class Ldap(_Items):
         if before != (await self.mark()).rpartition(":")[0]:
             return None
         newer = f"(modifyTimestamp>={since})"
-        if await self._any(await self.base(), f"(&{newer}(|(objectClass=organizationalUnit){GROUPS}))"):
+        top = await self._top()
+        if await self._any(top, f"(&{newer}(|(objectClass=organizationalUnit){GROUPS}))"):
             return None
-        ids = await self._connection.search(await self.base(), Scope.SUBTREE, newer, [LDAP_ID])
+        ids = await self._connection.search(top, Scope.SUBTREE, newer, [LDAP_ID])
         if not ids:
             return ChangedEntries([], frozenset())
         found = [(item, await self._people(item, newer)) for item in self._options.items]
         return ChangedEntries(found, frozenset(each.text(LDAP_ID) for each in ids))
+
+    async def _top(self) -> str:
+        """The whole tree, if the account may read it: people who leave are often moved out of `directory.base`."""
+        base = await self.base()
+        root = await self._connection.read("", ["namingContexts"])
+        for top in root.texts().get("namingcontexts", ()) if root else ():
+            is_above = top and canonical_name(base).endswith(f",{canonical_name(top)}")
+            if is_above and await self._connection.read(top, ["objectClass"]):
+                return top
+        return base
 
     async def _people(self, item: ItemOptions, newer: str) -> list[Entry]:
         base = await self._checked_base(item)
@@ -267,8 +284,22 @@ class Ldap(_Items):
         if item.groups and found:
             members = await members_of(self._connection, await self._groups(), item.groups)
             found = [each for each in found if members.has(each)]
+            if not newer:
+                await self._note_missing(item, base, members)
         now_s = time.time()
-        return [Entry(each.text(LDAP_ID), each.texts(), is_enabled(each, now_s), each.name) for each in found]
+        return [
+            Entry(each.text(LDAP_ID), each.texts(), is_enabled(each, now_s), each.name, marks_of_others(each, now_s))
+            for each in found
+        ]
+
+    async def _note_missing(self, item: ItemOptions, base: str, members: Members) -> None:
+        """Members whom the operator may expect, and who are not found."""
+        found = [Problem(name, Trouble.NO_MEMBERS) for name in members.unlisted]
+        if not item.filter:
+            with suppress(DirectoryRefused):  # there may be more of them than the account gets
+                others = await self._search(item, base, f"(&(uid=*)(!{LDAP_PEOPLE}))")
+                found += [Problem(each.text("uid"), Trouble.NO_PERSON) for each in others if members.has(each)]
+        self.problems += [each for each in found if each not in self.problems]
 
 
 def check_ids(found: Selection) -> None:
@@ -279,18 +310,6 @@ def check_ids(found: Selection) -> None:
             f"no entry has an {LDAP_ID} or {active_directory.ID}, which identifies it",
             advice="let the account read this attribute",
         )
-
-
-def is_enabled(entry: LdapEntry, now_s: float) -> bool:
-    """Whether an account is neither disabled nor, in FreeIPA, expired."""
-    expires = entry.text(LDAP_EXPIRES)
-    is_expired = len(expires) == len("20260101000000Z") and expires <= ldap_time(now_s)
-    return not is_expired and all(entry.text(name).lower() != value for name, value in LDAP_DISABLED.items())
-
-
-def ldap_time(time_s: float) -> str:
-    """A time in UTC, as LDAP servers write it (RFC 4517, section 3.3.13). Later ones are greater texts."""
-    return time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time_s))
 
 
 def digest(parts: Iterable[bytes]) -> str:

@@ -9,12 +9,20 @@ from dataclasses import dataclass, replace
 import msgspec
 
 from connectors.directory.approval import Waiting, departures_allowed, required_approval
+from connectors.directory.attributes import check_losses, missing_attributes
 from connectors.directory.cluster import apply, known_people
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.people import Problem, desired_people, with_further_groups
 from connectors.directory.plan import Change, plan, still_enabled
-from connectors.directory.reading import ChangedEntries, Selection, asked_attributes, check_ids, reader_of_items
+from connectors.directory.reading import (
+    ChangedEntries,
+    Selection,
+    asked_attributes,
+    check_ids,
+    has_traces,
+    reader_of_items,
+)
 from connectors.directory.run_state import ERROR_MAX, Memory, is_full, options_digest, packed, some_of, unpacked
 from connectors.errors import DirectoryRefused
 from connectors.lease import under_lease
@@ -59,17 +67,22 @@ async def compare(client: Client, configuration: Configuration, memory: Memory, 
             all people have left.
     """
     options = configuration.options
+    problems: list[Problem] = []
 
     async def read(connection: Connection) -> tuple[str, Selection, frozenset[str] | None]:
         """The mark, the selected entries, and the ids of the changed entries (None: all entries were read)."""
         reader = await reader_of_items(connection, configuration)
         mark = await reader.mark()
         changed: ChangedEntries | None = None
-        if not full:
+        if not full and has_traces(options):
             # If there are too many changes for one search, for example, everybody is read, item by item.
             with suppress(DirectoryRefused):
                 changed = await reader.changed(memory.mark)
-        return (mark, await reader.all_entries(), None) if changed is None else (mark, changed.found, changed.examined)
+        if changed is not None:
+            return mark, changed.found, changed.examined
+        found = await reader.all_entries()
+        problems.extend(reader.problems)
+        return mark, found, None
 
     mark, found, examined = await read_from_any(configuration.access, asked_attributes(options), read)
     if examined is not None and not examined and memory.waiting is None:
@@ -96,8 +109,11 @@ async def compare(client: Client, configuration: Configuration, memory: Memory, 
         examined=examined,
     )
     allowed = departures_allowed(options.departures_max, len(known))
-    problems = (*desired.problems, *(still_enabled(desired.people, known) if examined is None else ()))
-    return Comparison(changes, problems, len(desired.people), allowed, examined is None, mark)
+    if examined is None:
+        check_losses(found, options.attributes, changes, allowed)
+        problems += missing_attributes(found, options.attributes)
+    problems += (*desired.problems, *(still_enabled(desired.people, known) if examined is None else ()))
+    return Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark)
 
 
 async def planned(client: Client, configuration: Configuration) -> Comparison:

@@ -13,6 +13,7 @@ from tools.times import moment
 
 if TYPE_CHECKING:
     # These modules need the LDAP library, and `directory status` works without it.
+    from connectors.directory.plan import Change
     from connectors.directory.preview import Preview
     from connectors.directory.run import Comparison
 
@@ -24,6 +25,10 @@ TROUBLES = {
     "no_number": "has no valid phone number in",
     "no_address": "has no valid mail address in",
     "many_groups": "has only the first group, since the names of the others are too long together",
+    "marked": "may sign in, although the entry is marked as disabled or expired in",
+    "no_person": "is in a group, but left out, since it is no person (objectClass)",
+    "no_members": "is a dynamic group, and the server lists no members of it",
+    "nowhere": "is in no entry; correct it, or let the account read it:",
     "refused": "is refused by the cluster:",
     "stays": "has left the directory, and is still enabled in the cluster",
 }
@@ -91,9 +96,7 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
     summary = ", ".join(f"{action} {number}" for action, number in counts.items()) or "nothing to change"
     lines = [f"{compared.people} people {'compared' if compared.full else 'with changes'}: {summary}"]
     if not done or waiting:
-        lines += [
-            f"  {change['action']}\t{change['user_id']}\t{' '.join(change['fields'])}" for change in changes[:SHOWN_MAX]
-        ]
+        lines += map(_change_line, compared.changes[:SHOWN_MAX])
         lines += ["  …"] if len(changes) > SHOWN_MAX else []
     lines += problem_lines(problems_document(compared.problems), len(compared.problems))
     if waiting:
@@ -111,6 +114,14 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
         )
     session.output.answer(document, *lines)
     return ExitCode.REJECTED if waiting else ExitCode.OK
+
+
+def _change_line(change: "Change") -> str:
+    names = (
+        "disabled" if name == "enabled" and not value else name
+        for name, value in person_document(change.person).items()
+    )
+    return f"  {change.action.value}\t{change.user_id}\t{' '.join(sorted(names))}"
 
 
 def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str, Any]:

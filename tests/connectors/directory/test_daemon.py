@@ -16,6 +16,7 @@ from connectors.directory.configuration import load_configuration
 from tests.connectors.directory import openldap
 from tests.connectors.directory.servers import ldif
 from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
+from tests.services.certificates import Authority
 from watchword.people_calls import CHANGES_MAX
 
 pytest.importorskip("bonsai", reason="machine: no LDAP library; `make .venv/.connectors` says what it needs")
@@ -75,7 +76,7 @@ def for_the_test(text: str, slapd: openldap.Slapd, profile: Path) -> str:
 def test_the_manuals_configurations_are_valid(tmp_path: Path) -> None:
     for name in ("password", "ca-of-the-domain.pem", "ca-of-the-directory.pem"):
         (tmp_path / name).touch(0o600)
-        (tmp_path / name).write_text("x")
+        (tmp_path / name).write_bytes(b"x" if name == "password" else Authority().certificate_pem)
     kinds = []
     for text in pages("toml"):
         (tmp_path / "directory.toml").write_text(text)

@@ -180,3 +180,15 @@ def test_the_cluster_accepts_all_converted_values(values: dict[str, list[str]]) 
     message = change_message(Change(Action.ADD, anna.id, anna.user_id, anna.person))
     for name, text in person_values(message.person):
         assert FIELDS[name](text) is not None, (name, text)
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        *([text] for text in ("SMTP:a@x.test", "mailto:a@x.test", "a@x.test;", "'a@x.test'", "Anna <a@x.test>")),
+        ["X500:/o=First/cn=a", "smtp:old@x.test", "SMTP:a@x.test"],
+    ],
+)
+def test_what_is_around_an_address_is_taken_off(values: list[str]) -> None:
+    found = desired(Entry("1", {"samaccountname": ("anna",), "mail": (*values,), "preferredlanguage": ("Français",)}))
+    assert (found.people["1"].person.mail, found.people["1"].person.language, found.problems) == ("a@x.test", "fr", ())

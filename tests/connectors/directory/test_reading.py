@@ -9,9 +9,10 @@ import pytest
 
 pytest.importorskip("bonsai", reason="machine: no LDAP library; `make .venv/.connectors` says what it needs")
 
+from connectors.directory.account_marks import is_enabled, marks_of_others
 from connectors.directory.options import DirectoryOptions, ItemOptions, Options
 from connectors.directory.people import LdapEntry
-from connectors.directory.reading import ActiveDirectory, Ldap, check_ids, is_enabled
+from connectors.directory.reading import ActiveDirectory, Ldap, check_ids
 from connectors.errors import DirectoryRefused
 
 
@@ -47,9 +48,24 @@ async def test_entries_without_an_id_are_refused(kind: Any) -> None:
         ("loginDisabled", "TRUE", False),
         ("krbPrincipalExpiration", "20240703094639Z", False),
         ("krbPrincipalExpiration", "20240703094641Z", True),
+        ("pwdEndTime", "20200101000000Z", False),
+        ("ds-pwp-account-expiration-time", "20200101000000.000Z", False),
         ("cn", "x", True),
     ],
 )
 def test_accounts_that_ldap_servers_have_disabled(attribute: str, value: str, enabled: bool) -> None:
     entry = LdapEntry("uid=anna", {attribute.lower(): (value.encode(),)})
     assert is_enabled(entry, 1_720_000_000.0) is enabled
+
+
+@pytest.mark.parametrize(
+    ("attribute", "value", "is_marked"),
+    [
+        *(("shadowExpire", days, days == "1") for days in ("1", "0", "-1", "99999", "9" * 5_000)),
+        *(("sambaAcctFlags", "[DU         ]", True), ("sambaAcctFlags", "[UX         ]", False)),
+    ],
+    ids=lambda value: str(value)[:15],
+)
+def test_marks_of_other_programs_disable_nobody(attribute: str, value: str, is_marked: bool) -> None:
+    entry = LdapEntry("uid=anna", {attribute.lower(): (value.encode(),)})
+    assert (is_enabled(entry, 1e9), marks_of_others(entry, 1e9)) == (True, (attribute,) * is_marked)

@@ -1,0 +1,41 @@
+"""The attributes by which LDAP directories bar an account. Pure."""
+
+import time
+
+from connectors.directory.people import LdapEntry
+
+# With their values in lower case: 389 Directory Server and FreeIPA; OpenLDAP's password policy (a time means locked for
+# a while); PingDS and OpenDJ; eDirectory; Oracle Internet Directory.
+DISABLED = {
+    "nsAccountLock": "true",
+    "pwdAccountLockedTime": "000001010000z",
+    "ds-pwp-account-disabled": "true",
+    "loginDisabled": "true",
+    "orclIsEnabled": "disabled",
+}
+EXPIRES = ("krbPrincipalExpiration", "pwdEndTime", "ds-pwp-account-expiration-time", "loginExpirationTime")
+# The server itself ignores these, so they may be left over from a service that is gone.
+SHADOW, SAMBA = "shadowExpire", "sambaAcctFlags"
+ATTRIBUTES = (*DISABLED, *EXPIRES, SHADOW, SAMBA)
+DAY_S = 86_400
+_TIME_DIGITS = len("20260101000000")
+_DAYS_DIGITS_MAX = 9
+
+
+def is_enabled(entry: LdapEntry, now_s: float) -> bool:
+    """Whether an account is neither disabled nor expired."""
+    ends = (text[:_TIME_DIGITS] for name in EXPIRES if (text := entry.text(name)).endswith("Z"))
+    is_expired = any(len(end) == _TIME_DIGITS and end < ldap_time(now_s) for end in ends)
+    return not is_expired and all(entry.text(name).lower() != value for name, value in DISABLED.items())
+
+
+def marks_of_others(entry: LdapEntry, now_s: float) -> tuple[str, ...]:
+    """The attributes by which Unix logins or Samba would bar the account."""
+    days = entry.text(SHADOW)
+    is_expired = days.isdecimal() and len(days) <= _DAYS_DIGITS_MAX and 0 < int(days) * DAY_S <= now_s
+    return (SHADOW,) * is_expired + (SAMBA,) * ("D" in entry.text(SAMBA))
+
+
+def ldap_time(time_s: float) -> str:
+    """A time in UTC, as LDAP servers write it (RFC 4517, section 3.3.13). Later ones are greater texts."""
+    return time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time_s))

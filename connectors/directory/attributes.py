@@ -1,0 +1,45 @@
+"""Finds configured attributes that no entry has: they are misspelt, or the account may not read them. Pure."""
+
+from collections.abc import Iterable, Sequence
+
+from msgspec.structs import asdict
+
+from connectors.directory.options import AttributeOptions
+from connectors.directory.people import Entry, Problem, Trouble
+from connectors.directory.plan import Action, Change
+from connectors.errors import DirectoryRefused
+
+# Few directories have all of these.
+_USUAL = {name.lower() for names in asdict(AttributeOptions()).values() for name in names}
+_USUAL |= {"userprincipalname", "samaccountname", "uid"}
+_FIELDS = {"phones": "phone", "mail": "mail"}
+
+Found = Iterable[tuple[object, Iterable[Entry]]]
+
+
+def missing_attributes(found: Found, attributes: AttributeOptions) -> list[Problem]:
+    """`found`: all entries of the items."""
+    there = _attributes_in(found)
+    return [
+        Problem(name, Trouble.NOWHERE, f"attributes.{option}")
+        for option, names in asdict(attributes).items()
+        for name in names
+        if there and name.lower() not in there | _USUAL
+    ]
+
+
+def check_losses(found: Found, attributes: AttributeOptions, changes: Sequence[Change], allowed: int) -> None:
+    """Raises DirectoryRefused if more than `allowed` would lose their number or address, and nobody has one."""
+    there = _attributes_in(found)
+    for option, field in _FIELDS.items():
+        names = [name.lower() for name in getattr(attributes, option)]
+        losses = sum(change.action is Action.CHANGE and getattr(change.person, field) == "" for change in changes)
+        if names and there.isdisjoint(names) and losses > max(1, allowed):
+            raise DirectoryRefused(
+                f"no entry has any of attributes.{option}, so {losses} people would lose theirs; nothing is changed",
+                advice=f"correct them, or let the account read them; if nobody is to have any, write {option} = []",
+            )
+
+
+def _attributes_in(found: Found) -> set[str]:
+    return {name for _, entries in found for entry in entries for name, values in entry.values.items() if values}
