@@ -14,7 +14,7 @@ class TokenOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     interval: Literal[""] | Annotated[int, Meta(ge=15, le=300)] = ""
     digits: Literal["", 6, 8] = ""
     algorithm: Literal["", "sha1", "sha256", "sha512"] = ""
-    secrets: Literal["", "hex", "base32", "base64"] = ""
+    secrets: Literal["", "hex", "base32", "base64", "text"] = ""
 
 
 class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only=True):

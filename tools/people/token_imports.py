@@ -49,6 +49,7 @@ class Secrets(StrEnum):
     HEX = "hex"
     BASE32 = "base32"
     BASE64 = "base64"
+    TEXT = "text"
 
 
 UsersOption = Annotated[

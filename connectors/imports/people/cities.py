@@ -66,6 +66,7 @@ _CITIES: Final = {
     "VN": "Hanoi, Ho Chi Minh City",
     "ZA": "Johannesburg, Cape Town",
 }
+WITH_CITIES: Final = tuple(_CITIES)
 
 
 def country_of_city(name: str) -> str:

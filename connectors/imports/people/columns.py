@@ -105,13 +105,14 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
     "enabled": (
         *("is active", "is enabled", "active status", "פעיל"),
         *("account enabled", "active", "aktiv", "aktiviert", "activé", "actif", "attivo", "activo", "ativo"),
-        *("actief", "aktywny"),
+        *("actief", "in dienst", "aktywny"),
     ),
 }
 # Columns that say something about the others. The parts of a backup number are named like those of the first one.
 BESIDE: Final[Mapping[str, tuple[str, ...]]] = {
     "country_code": (
         "phone country code",
+        "country code number",
         "primary country code",
         "dialling code",
         "dialing code",

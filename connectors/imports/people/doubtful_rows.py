@@ -26,6 +26,7 @@ NO_PERSON: Final = "is each of these one person? Names, addresses or empty cells
 LEFT_BY_NAME: Final = Leaver("something in the names seems to say that these people have left")
 AWAY_BY_NAME: Final = "something in the names seems to say that these people are away"
 LACKS_CELLS: Final = Rare("an address or other cells are empty here, unlike those of the others; is each a person?")
+NOT_REACHED: Final = "these rows have neither a number nor an address, unlike most; is each a person?"
 _MOST: Final = 4  # three of four
 # Of columns with last names or first ones only, which may have several words, too.
 _PART_HEADING: Final = re.compile(
@@ -41,6 +42,9 @@ _DATE: Final = re.compile(r"\d{1,4}[-./]\d{1,2}[-./]\d{2,4}(?:[ T].*)?")
 _MADE_UP_NUMBER: Final = re.compile(r"(\d)\1{5}$")
 _MADE_UP_MAIL: Final = re.compile(
     r"(?:keine?|none|no[._-]?e?-?mail|no[._-]?reply|unknown|unbekannt|dummy|xxx+)@", re.IGNORECASE
+)
+_EXAMPLE: Final = re.compile(
+    r"@(?:example|contoso|beispiel|musterfirma|exemple|ejemplo|(?:your)?(?:domain|company))\.", re.I
 )
 _INITIALS_MAX: Final = 3
 _SAME_LETTERS: Final = 3  # at the beginning of a name, and in the address
@@ -79,6 +83,8 @@ class DoubtfulRows:
             if table.columns[place] in ("", "mail") and _MOST * sum(map(bool, cells)) >= (_MOST - 1) * len(cells) > 1
         ]
         self._has_named_mail = 2 * sum(_is_named(mail, names_of_all) for mail in mails) >= len(mails) > 1
+        self._are_reached = 2 * sum(map(_is_reached, rows)) > len(rows) and not is_our_export(table)
+        self._has_examples = 2 * sum(map(bool, map(_EXAMPLE.search, mails))) >= len(mails)
         if is_our_export(table):  # its users are of all kinds, so no form is the usual one
             self._forms, self._usual, self._has_named_mail, self._is_more_than_names = {}, [], False, False
         self._places = Places(table)
@@ -100,6 +106,8 @@ class DoubtfulRows:
             or (self._has_named_mail and row.cells["mail"] and not _is_named(row.cells["mail"], _beginnings(row)))
         ):
             yield NO_PERSON
+        elif self._are_reached and not _is_reached(row):
+            yield NOT_REACHED
         elif 2 * sum(not cells[place].strip() for place in self._usual) > len(self._usual):
             yield LACKS_CELLS
         if row.cells.get("enabled") == "":
@@ -107,8 +115,12 @@ class DoubtfulRows:
         if "locked" in row.cells.get("enabled", "").lower() and person.enabled:
             yield "enabled: these people may sign in, since a lockout ends by itself; if they may not, write no"
         yield from self._places.about(row, person, title)
-        if _MADE_UP_NUMBER.search(person.phone) or _MADE_UP_MAIL.match(person.mail):
-            yield "a number or an address seems to stand for none; if so, remove it"
+        if (
+            _MADE_UP_NUMBER.search(person.phone)
+            or _MADE_UP_MAIL.match(person.mail)
+            or (not self._has_examples and _EXAMPLE.search(person.mail))
+        ):
+            yield "a number or an address seems to stand for none, or to be an example; if so, remove it"
         if mark := self._marked.get(row.line):
             yield mark
         if _SEVERAL.search(person.group):
@@ -153,6 +165,10 @@ def _are_mostly_different(cells: Sequence[str]) -> bool:
 
 def _has_more(row: Row) -> bool:
     return sum(map(bool, map(str.strip, row.all_cells))) > 1
+
+
+def _is_reached(row: Row) -> bool:
+    return any(row.cells.get(name) for name in ("phone", "backup_phone", "mail"))
 
 
 def _form(name: str) -> _Form:

@@ -7,7 +7,7 @@ from connectors.imports.errors import FileRefused, LeftOut, Problem
 from connectors.imports.people.column_choice import doubts_about_columns
 from connectors.imports.people.columns import ALL_COLUMNS, is_our_export
 from connectors.imports.people.decisions import word_of
-from connectors.imports.people.doubtful_rows import NO_PERSON
+from connectors.imports.people.doubtful_rows import NO_PERSON, NOT_REACHED
 from connectors.imports.people.leaver_sheets import about_titles
 from connectors.imports.people.phone_columns import PhoneColumns
 from connectors.imports.people.reading import PersonRow, Reading, signs_in_by_mail
@@ -63,13 +63,16 @@ class Findings:
 
     def see(self, row: Row) -> None:
         self._unused.add(row)
-        self._last_line = row.line
         for name, place in self._places.items():
             self._unmet[name].discard(word_of(plain(row.all_cells[place])))
         for doubt in self._phones.later(row):
             self._doubts.add(row.line, doubt)
         for note in self._phones.about(row):
             self._without_phone.add(row.line, note)
+
+    def reach(self, line: int) -> None:
+        """Call it for each row that is not left out."""
+        self._last_line = line
 
     def leave_out(self, row: LeftOut) -> None:
         self._left_out.add(row.line, row.what)
@@ -82,7 +85,7 @@ class Findings:
             self._with_group += each.change.person.group != ""
             for doubt in each.doubts:
                 self._doubts.add(each.line, doubt)
-            self._has_others = self._has_others or NO_PERSON in each.doubts
+            self._has_others = self._has_others or NO_PERSON in each.doubts or NOT_REACHED in each.doubts
             is_leaver = any(isinstance(doubt, Leaver) for doubt in each.doubts)
             if each.change.person.HasField("enabled") and not each.change.person.enabled:
                 why = AS_LEAVERS if is_leaver and self._disables else self._by_states
@@ -168,6 +171,8 @@ def people_only(
     """Without the rows that are left out, which become findings."""
     for row in rows:
         if not isinstance(row, LeftOut):
+            if findings is not None:
+                findings.reach(row.line)
             yield row
         elif findings is not None:
             findings.leave_out(row)

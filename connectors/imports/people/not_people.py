@@ -240,7 +240,8 @@ sales sala salle guardia guest company kita werk hr front rear main upper lower 
 vorne bar car driver post royal water plant pool fleet bank zoll auto casa chor new old red blue neu neue neuer neues
 alte alter nouveau nuovo nuevo novo nowy nový novi yeni x it edv sap vip
 """
-_PLACEHOLDERS: Final = frozenset(("john doe", "jane doe", "jan kowalski", "mario rossi", "jan novak"))
+_PLACEHOLDERS: Final = frozenset(("john doe", "jane doe"))
+_SAMPLES: Final = frozenset(("jan kowalski", "mario rossi", "jan novak"))  # these are real people's names, too
 _BETWEEN_PEOPLE: Final = frozenset(("u.", "und", "and", "et", "y", "e", "i", "en", "og", "och"))
 _WORD: Final = re.compile(r"[^\W\d_]+")
 _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe", "å": "aa", "ß": "ss", "ł": "l"})
@@ -276,7 +277,8 @@ def is_no_person(name: str, *, is_whole: bool) -> bool:
     return (
         any(map(_is_of_others, words))
         or (is_whole and "," not in name and (plain in _FIRST or (" " in name and not _FIRST.isdisjoint(words[:1]))))
-        or plain in _PLACEHOLDERS
+        or " ".join(words) in _PLACEHOLDERS
+        or plain in _SAMPLES
         or (is_whole and not _BETWEEN_PEOPLE.isdisjoint(name.split()[1:-1]))
     )
 

@@ -204,7 +204,7 @@ PARTS: Final = ("country_code", "extension", "direct_dial")
 _APART: Final = "its area code is in another column; join them, or write the whole number with +"
 _OTHER_COUNTRY: Final = (
     "the file has a column for countries, so this number may be of another one than --country; "
-    "write it with +, or say --ignore-columns"
+    "write it with +, or say --column country_code=HEADING or --ignore-columns"
 )
 
 

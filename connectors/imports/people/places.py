@@ -1,7 +1,7 @@
 """Finds numbers without a `+` of people who work abroad. A number of one country is often valid in another one, too."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final
@@ -9,7 +9,7 @@ from typing import Final
 import phonenumbers
 
 from connectors.countries import country_code
-from connectors.imports.people.cities import country_of_city
+from connectors.imports.people.cities import WITH_CITIES, country_of_city
 from connectors.imports.people.phone_columns import COUNTRY
 from connectors.imports.tables.code_pages import COUNTRIES_OF_ALL
 from connectors.imports.tables.heading_words import NAME_HEADING
@@ -27,6 +27,9 @@ _ORIGIN: Final = re.compile(r"nation|citizen|staats|birth|geburt|passport", re.I
 _PARTS: Final = re.compile(r"[,;/()=]| [-–] |\b(?:office|büro|bureau|kontor|standort|site|hq)\b", re.IGNORECASE)
 _CODE_LETTERS_MAX: Final = 3  # IT and HR are departments, too
 _NAME_CHARACTERS_MAX: Final = 200
+_DIGIT: Final = re.compile(r"\d")
+_DIGITS: Final = re.compile(r"\d+")
+_PREFIX_CHARACTERS: Final = 5  # these tell mobile numbers from others; the rest is left out, so that few are looked up
 _ASK: Final = "write these with +, or add a column Country"
 _ABROAD: Final = re.compile(r"[\s'(\[]*(?:\+|00)([\d ()./-]{4})")
 
@@ -49,6 +52,12 @@ class Places:
         }
         self._has_countries = "country_code" in table.columns or not COUNTRY.isdisjoint(map(folded, table.unused))
         self._sheet = table.source.sheet
+        forms = Counter(
+            _grouping(cell) for row in table.first_rows() if (cell := row.cells.get("phone")) and not _code_of(cell)
+        )
+        self._grouping = next(
+            (form for form, count in forms.items() if 3 * count >= 2 * forms.total() and count > 2), ()
+        )
         self._codes: defaultdict[tuple[int, str], set[int]] = defaultdict(set)
         for row in table.first_rows() if self._headings else ():
             for place in self._headings:
@@ -74,6 +83,13 @@ class Places:
         for place, heading in self._others.items():
             cell = row.all_cells[place].strip()
             yield country_at(cell, may_be_code=place in self._headings), heading
+        if self._grouping and _grouping(cell := row.cells["phone"]) != self._grouping:
+            yield (
+                _country_that_writes(
+                    cell[:_PREFIX_CHARACTERS] + _DIGIT.sub("2", cell[_PREFIX_CHARACTERS:]), _code_of(person.phone)
+                ),
+                "the way they are written",
+            )
         yield country_at(title), "the title above"
         yield country_at(self._sheet), "the sheet's name"
         for address in (person.mail, row.cells["user"]):
@@ -86,10 +102,33 @@ def country_at(place: str, *, may_be_code: bool = False) -> str:
     """The country of a place such as `Norge`, `Oslo office` or `Linz, Austria`; "" if it isn't known."""
     for part in reversed(_PARTS.split(place[:_NAME_CHARACTERS_MAX])):
         name = part.strip(" -–:*")
-        is_name = len(name) > _CODE_LETTERS_MAX or (may_be_code and len(name) > 1) or name in ("UK", "USA")
+        is_name = (
+            len(name) > _CODE_LETTERS_MAX
+            or (may_be_code and (len(name) > 1 or f"({name})" in place))
+            or name in ("UK", "USA")
+        )
         if found := country_of_city(name) or (country_code(name) if is_name and name[0].isalpha() else ""):
             return found
     return ""
+
+
+def _grouping(number: str) -> tuple[int, ...]:
+    return tuple(map(len, _DIGITS.findall(number)))
+
+
+@lru_cache(maxsize=10_000)
+def _country_that_writes(number: str, code: int) -> str:
+    """A country that has such a mobile number, and groups its digits so; "" if the one with this code does, too."""
+    found = {}
+    for country in phonenumbers.region_codes_for_country_code(code)[:1] + WITH_CITIES:
+        if (whole := e164(number, country)) and "x" not in whole:
+            parsed = phonenumbers.parse(whole)
+            written = phonenumbers.format_number(parsed, phonenumbers.PhoneNumberFormat.NATIONAL)
+            if _grouping(written) == _grouping(number) and len(_grouping(number)) > 2:
+                found[parsed.country_code] = (
+                    country if phonenumbers.number_type(parsed) == phonenumbers.PhoneNumberType.MOBILE else ""
+                )
+    return "" if code in found else next(filter(None, found.values()), "")
 
 
 def _code_of(number: str) -> int:

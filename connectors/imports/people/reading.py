@@ -16,9 +16,7 @@ from connectors.imports.people.decisions import Decisions
 from connectors.imports.people.doubtful_rows import DoubtfulRows
 from connectors.imports.people.fields import READERS, UnknownWord, advice_on_words
 from connectors.imports.people.leaver_sheets import LeaverSheets
-from connectors.imports.people.not_people import is_no_person
 from connectors.imports.people.phone_columns import PhoneColumns, is_no_phone
-from connectors.imports.people.places import country_at
 from connectors.imports.people.unused_columns import check_unused
 from connectors.imports.problem_list import Leaver
 from connectors.imports.tables.cells import (
@@ -256,7 +254,7 @@ class _Usual:
             return True  # "Sales total", and the number of people there
         if _REMARK.fullmatch(name) or (" " in name and not self.has_spaces):
             return True
-        if not self.has_capitals and not name.islower() and (country_at(name) or is_no_person(name, is_whole=True)):
+        if not self.has_capitals and name != name.lower():
             return True
         return self.has_others and _filled(row) == 1
 

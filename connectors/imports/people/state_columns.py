@@ -48,8 +48,8 @@ _REGION: Final = re.compile("[A-Z]{2}")
 LEFT: Final = "but seems to say that these people have left, or may not sign in"
 AWAY: Final = "but seems to say that these people are away, or will leave"
 LATER: Final = "but seems to say when these people leave; disable them then"
-SPECIAL: Final = "and says something special here; may these people sign in?"
-EMPTY: Final = "and says yes for most people, but nothing here; may these people sign in?"
+SPECIAL: Final = "and says something special here; if these people may not sign in, say --disable-lines"
+EMPTY: Final = "and says yes for most people, but nothing here; if these people may not sign in, say --disable-lines"
 
 
 class _Column(NamedTuple):
@@ -107,6 +107,9 @@ class StateColumns:
 def _column(place: int, heading: str, cells: Sequence[str], *, has_states: bool) -> _Column:
     heading = " ".join(heading.split())[:CHARACTERS_MAX]
     usual = _usual_value(cells)
+    if usual is None and all(cell.lower() in FLAGS for cell in cells if cell):  # as many say yes as no
+        is_for_staying = not (LEAVING_HEADING.search(heading) or says_left(heading))
+        usual = next((cell for cell in cells if FLAGS.get(cell.lower(), False) is is_for_staying), None)
     is_state, is_remark = bool(STATE_HEADING.search(heading)), bool(REMARK_HEADING.search(heading))
     is_description = bool(_DESCRIPTION.fullmatch(heading))
     common = {cell for cell, count in Counter(cells).items() if count > 1} if is_description else ()

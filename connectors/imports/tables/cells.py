@@ -35,8 +35,10 @@ _ERROR: Final = re.compile(
 _DECIMAL: Final = re.compile(r"(\d+)[.,]0")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
 GROUPED: Final = re.compile(r"\d{1,3}(?:([.,' \u00a0\u202f])\d{3})(?:\1\d{3})*")
+_AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
-    r"(?:(?:grand |sub)?totals?|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
+    r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|zwischensumme|delsumma|mezisoučet"
+    r"|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
     r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|totale|totaal|aantal|suma|summa|liczba|razem"
     r"|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο)\b"
 )
@@ -194,7 +196,7 @@ def unformatted(text: str) -> str:
         raise ValueError(
             "a spreadsheet has shortened this number; take the file from before, and open its column as text"
         )
-    if GROUPED.fullmatch(text):
+    if GROUPED.fullmatch(text) or _AMOUNT.fullmatch(text):
         raise ValueError(f"a spreadsheet seems to have grouped the digits of this; {CORRECT}")
     return text
 

@@ -36,7 +36,8 @@ _AWAY_WHOLE: Final = "ruht ruhend ziek gyes notice"
 _PHRASES: Final = re.compile(
     r"†|\b(?:garden leave|laid off|no longer|not active|last day|let go|contract ended|do not enable|nie pracuje|ya no"
     r"|letzter (?:arbeits)?tag|passed away|nicht mehr|a\. ?d\.|i\. ?r\.|fin de contrat|ne .* plus|uit dienst|niet meer"
-    r"|ex-?(?:staff|empl|mitarb|colle|medewerk)|oud-?(?:medewerk|colleg)|tidligere ansat|anciens? (?:salari|coll)"
+    r"|ex[- ]?(?:staff|empl|mitarb|col+[ae]|medewerk|funcion|trab|dipend|salari)"
+    r"|oud-?(?:medewerk|colleg)|tidligere ansat|anciens? (?:salari|coll)"
     r"|z{2,}[_ -]|p45\b|fin de cdd|abscond|fuori servizio|non attivo|işten ç)",
     re.IGNORECASE,
 )

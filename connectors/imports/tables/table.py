@@ -171,8 +171,23 @@ class Table:
                 if last is not None and (row := reader.read(*last)) is not None:
                     yield row
                 last = line, cells
-        if last is not None and (row := reader.read(*last, is_cut=self._may_be_cut(*last))) is not None:
+        if last is not None and self.is_unfinished and self._ends_early(*last):
+            yield Problem(
+                last[0], f"{UNFINISHED}, and its last cell is unlike others; if it is right, add a line break"
+            )
+        elif last is not None and (row := reader.read(*last, is_cut=self._may_be_cut(*last))) is not None:
             yield row
+
+    def _ends_early(self, line: int, cells: Cells) -> bool:
+        """Whether the last cell has the beginning of the others' domain, or lacks the state that all others have."""
+        others = [row.all_cells[-1].strip() for row in self.first_rows() if row.line < line]
+        if len(cells) != len(self.columns) or len(others) < 2:
+            return False
+        _, at, domain = cells[-1].partition("@")
+        domains = {other.partition("@")[2] for other in others}
+        if at and self.columns[-1] and domain not in domains:
+            return any(other.startswith(domain) for other in domains)
+        return self.columns[-1] == "enabled" and not cells[-1] and all(others)
 
     def _may_be_cut(self, line: int, cells: Cells) -> bool:
         """Of the last row. A list without a header need not have all columns that it may have."""
@@ -295,7 +310,9 @@ def _table_of(source: Source, headings: Headings, layout: Layout, without_header
     elif likeness == NOT_LIKE:
         columns = _columns(source.head, without_header)
         if columns:
-            return Table(source, 0, [""] * len(columns), columns)
+            first = next(place for place, name in enumerate(columns) if name)
+            numbers = [f"no. {place + 1}" if place > first and not name else "" for place, name in enumerate(columns)]
+            return Table(source, 0, numbers, columns)
         raise _no_header(source.head, headings)
     cells = [*map(plain, cells)]
     while not cells[-1]:
@@ -405,7 +422,9 @@ def _parsed(
     line = skipped + 1
     try:
         for cells in reader:
-            if line > 1 or not _SEPARATOR_LINE.match(separator.join(cells)):
+            if separator == " " and cells and cells[0].startswith("#"):
+                yield line, [" ".join(cells)]  # the words of a comment are no headings
+            elif line > 1 or not _SEPARATOR_LINE.match(separator.join(cells)):
                 yield line, cells
             line = skipped + reader.line_num + 1
     except csv.Error as error:

@@ -1,6 +1,7 @@
 """Which user gets which token, from a table with SERIAL,USER in each row."""
 
 import re
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -147,7 +148,7 @@ class _Assigned:
         self.users: dict[str, str] = {}
         self.lines: dict[str, int] = {}
         self.lost: dict[str, int] = {}
-        self.returned: set[tuple[str, str]] = set()  # serial numbers, with who returned the token
+        self.returned: Counter[tuple[str, str]] = Counter()  # serial numbers, with who returned the token
         self.codes: dict[str, Mapping[str, str]] = {}
         self.wrong: list[Problem] = []
         self._numbers: dict[str, str] = {}  # serial numbers, by what is left without zeros at the beginning
@@ -166,8 +167,10 @@ class _Assigned:
     def finish(self) -> list[int]:
         """Call it after the last row. Returns the lines whose users have lost or returned the token, by others."""
         ended = []
+        given = Counter((number, normalised_name(user)) for _, number, user in self._given)
         for line, number, user in self._given:
-            if number in self.lost or not self.returned.isdisjoint(((number, normalised_name(user)), (number, ""))):
+            key = number, normalised_name(user)  # who got a token more often than returned it, has it again
+            if number in self.lost or self.returned[key] >= given[key] or self.returned[number, ""]:
                 ended.append(line)
             else:
                 self._give(line, number, user)
@@ -194,7 +197,7 @@ class _Assigned:
             self.wrong.append(Problem(row.line, str(error)))
             return
         if verdict.fate is Fate.RETURNED:
-            self.returned.add((number, normalised_name(plain_name(row.cells["user"]).strip("-"))))
+            self.returned[number, normalised_name(plain_name(row.cells["user"]).strip("-"))] += 1
         else:
             self.lost[number] = row.line
 

@@ -64,7 +64,7 @@ def with_found_columns(table: Table, *, are_ignored: bool) -> tuple[Table, dict[
 
     `are_ignored`: the operator wants only columns with known headings. Raises ColumnsNeeded.
     """
-    if are_ignored or not table.header_line:
+    if are_ignored or not any(table.headings):
         return table, {}
     columns = [*table.columns]
     found: dict[str, str] = {}

@@ -272,9 +272,12 @@ def _layout(file: SourceFile, opening: Opening) -> Layout:
     """As the operator says. Some lists have only a space between serial number and secret."""
     if opening.layout != FOUND_OUT or file.is_zip:
         return opening.layout
-    rows = [line.split() for line in islice(file.lines(), HEAD_LINES) if line.strip()]
+    lines = [line for line in islice(file.lines(), HEAD_LINES) if line.strip() and not line.startswith("#")]
+    rows = [line.split() for line in lines]
+    if rows and len(rows[0]) > 1 and all(_headings(opening).columns(rows[0])):
+        del rows[0]  # the header
     has_spaces = bool(rows) and all(len(row) > 1 and columns_without_header([row]) for row in rows)
-    return Layout(separator=" ") if has_spaces and "\t" not in next(file.lines()) else opening.layout
+    return Layout(separator=" ") if has_spaces and "\t" not in lines[0] else opening.layout
 
 
 def _is_xml(file: SourceFile) -> bool:

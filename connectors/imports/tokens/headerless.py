@@ -27,6 +27,8 @@ _LISTS: Final = (
     ((_SERIAL, _SECRET, _TYPE, _DIGITS, _MOVING, ("algorithm", r"(?i)(?:sha(?:1|256|512))?")), 3),
     ((_USER, _OTHER, _OTHER, _SERIAL, _SECRET, _TYPE, _DIGITS, _MOVING), 5),
     ((_USER, _SERIAL, _SECRET, _TYPE, _DIGITS, _MOVING), 4),
+    # Microsoft Entra ID
+    ((("user", r"\S+@\S+"), _SERIAL, _SECRET, ("interval", "30|60")), 4),
     # multiOTP
     ((_SERIAL, _OTHER, _TYPE, _SECRET, _DIGITS, _MOVING), 6),
     # The two forms in which Yubico's program writes what it programmed
@@ -40,6 +42,8 @@ _LISTS: Final = (
     ),
 )
 _YUBICO_OTP: Final = (_SERIAL, ("ignored", _PRIVATE_ID), ("secret", "[0-9a-fA-F]{32}"))  # as Duo wants it
+_SEED: Final = re.compile("[0-9A-Fa-f]{32,}|[A-Z2-7]{16,}=*")
+_TEXT: Final = re.compile(r"(?![0-9a-fA-F]{12,}$).*[^\W\d].*|")  # a number may be a counter, or a key
 _MODHEX: Final = str.maketrans("cbdefghijklnrtuv", "0123456789abcdef")
 _MAKER_CHARACTERS: Final = 4
 
@@ -54,7 +58,23 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
             return [name for name, _ in columns]
     if filled and all(_fits(cells, _YUBICO_OTP, len(_YUBICO_OTP)) for cells in filled):
         raise no_oath_keys()
-    return ()
+    return _with_texts(filled) if filled else ()
+
+
+def _with_texts(rows: Sequence[list[str]]) -> Sequence[str]:
+    """The columns of a known list beside which somebody has written texts; "" for these. All rows must fit."""
+    found: Sequence[str] = ()
+    for columns, least in _LISTS:
+        names = [name for name, _ in columns]
+        for width in range(max(least, len(found) + 1), len(columns) + 1):
+            if all(
+                _fits(cells[:width], columns, least)
+                and _SEED.fullmatch(cells[names.index("secret")])
+                and all(map(_TEXT.fullmatch, cells[width:]))
+                for cells in rows
+            ):
+                found = names[:width]
+    return [*found, *[""] * (max(map(len, rows)) - len(found))] if found else ()
 
 
 def no_oath_keys() -> FileRefused:

@@ -1,7 +1,7 @@
 """Finds which codes tokens make in the texts of a list: in its title, its name, a model or a remark."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain, islice
 from typing import Final
@@ -45,6 +45,8 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
     "algorithm": {name: re.compile(rf"sha-?{name[3:]}(?!\d)", re.IGNORECASE) for name in ("SHA1", "SHA256", "SHA512")},
 }
 _SEED: Final = re.compile(r"(?=\D*\d)[A-Za-z0-9+/=]{16}")
+_WORD: Final = re.compile(r"\b[^\W\d_][a-zß-ÿ]+\b")
+_NAME_WORDS_MAX: Final = 5
 FILE_NAME: Final = "the file's name"
 TEXT_CHARACTERS_MAX: Final = 500
 SHEET_ROWS_MAX: Final = 30  # of a sheet that describes the tokens
@@ -92,12 +94,23 @@ def said_above(table: Table, file_name: str) -> dict[str, tuple[str, str]]:
 def titles_of(table: Table, file_name: str) -> Iterator[tuple[str, str]]:
     """What is said of the whole list, with the place where it stands."""
     for line, cells in table.source.head:
-        is_title = line < table.header_line if table.header_line else cells[0].startswith("#") or not any(cells[1:])
+        is_title = (
+            line < table.header_line
+            if table.header_line
+            else cells[0].startswith("#") or not any(cells[1:]) or is_sentence(cells)
+        )
         if not is_title or any(map(_SEED.search, cells)):
             break
         yield f"line {line}", " ".join(cells)
     yield "the sheet's name", table.source.sheet
     yield FILE_NAME, file_name.rpartition(".")[0] or file_name
+
+
+def is_sentence(cells: Sequence[str]) -> bool:
+    """Whether a row has words, and no seed. Its commas may have made several cells of it."""
+    others = [*filter(str.strip, cells[1:])]
+    has_words = len(_WORD.findall(" ".join(cells))) > _NAME_WORDS_MAX and not any(map(_SEED.search, cells))
+    return (" " in cells[0] and not others) or (has_words and bool(_WORD.match(cells[0])))
 
 
 def _descriptions(table: Table) -> Iterator[tuple[str, str]]:

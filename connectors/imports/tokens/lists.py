@@ -9,9 +9,10 @@ from typing import Final, NamedTuple
 
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.cells import is_total, plain_name, serial_number, unformatted
-from connectors.imports.tables.headings import folded
+from connectors.imports.tables.headings import Headings, folded
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
+from connectors.imports.tokens.columns import COLUMNS
 from connectors.imports.tokens.fates import Fate
 from connectors.imports.tokens.found import (
     ALGORITHMS,
@@ -23,15 +24,15 @@ from connectors.imports.tokens.found import (
     algorithm_of,
 )
 from connectors.imports.tokens.headerless import COMMENT, serial_of_yubikey
-from connectors.imports.tokens.hints import known_by_columns, said_in
+from connectors.imports.tokens.hints import is_sentence, known_by_columns, said_in
 from connectors.imports.tokens.remarks import refusal
 from connectors.imports.tokens.review import Review
-from connectors.imports.tokens.secrets import FORMS, form_of
+from connectors.imports.tokens.secrets import ENCODED, FORMS, form_of
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, Algorithm, TokenType
 
 NEEDED: Final = ("secret",)
 # What a heading says of the secrets below it. Microsoft Entra ID wants base 32 under "secret key".
-HEADINGS: Final = {"hex": "hex", "base32": "base32", "secretkey": "base32"}
+HEADINGS: Final = {"hex": "hex", "base32": "base32", "base64": "base64", "secretkey": "base32"}
 SECRETS_JUDGED: Final = 1_000
 SAID: Final = ("type", "interval", "digits", "algorithm")
 SHA1_SECRET_BYTES: Final = 20
@@ -58,6 +59,7 @@ _NUMBER: Final = re.compile(r"(\d{1,19})(?:[.,]0)?(?: ?(?:s|sec|seconds|digits))
 _MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
 _OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
 _OF_TIMES: Final = {f"{hours}:{rest}": s for hours in ("0", "00") for rest, s in (("01:00", "60"), ("00:30", "30"))}
+_KNOWN: Final = Headings(COLUMNS)
 _COUNTERS: Final = ("counter", "interval_or_event", "slot_counter")
 _COUNTER_DIGITS_MAX: Final = 7  # of a YubiKey
 
@@ -86,7 +88,10 @@ def tokens_in_table(
 
     in_minutes = "interval" in table.columns and _MINUTES.search(table.headings[table.columns.index("interval")])
 
+    last_period_s = 0
+
     def read(row: Row) -> FoundToken:
+        nonlocal last_period_s
         if seconds := (_OF_MINUTES if in_minutes else _OF_TIMES).get(row.cells.get("interval", "")):
             row = row._replace(cells={**row.cells, "interval": seconds})
         said = review.codes_of(row)
@@ -94,6 +99,9 @@ def tokens_in_table(
         known = _completed(for_short if is_short else for_all, said, row.cells)
         _check_complete(row.cells, usual.said, known)
         token = _token(row, usual, known)
+        is_counted, last_period_s = token.period_s == last_period_s + 1, token.period_s
+        if is_counted and token.period_s > 1:
+            raise ValueError("its interval is one more than that above, as if a spreadsheet had counted on; correct it")
         review.compare(token, said)
         if token.type != TOKEN_TYPE_TOTP and not any(map(row.cells.get, _COUNTERS)):
             review.lacks_counter(row)
@@ -110,6 +118,8 @@ def tokens_in_rows(table: Table, review: Review, read: Callable[[Row], FoundToke
             raise FileRefused(f"the file has more than {TOKENS_MAX:,} tokens", advice="split it")
         if isinstance(row, Problem):
             yield row
+        elif table.header_line and _is_header(row):
+            raise FileRefused(f"line {row.line} is another header", advice="put each table into a file of its own")
         elif is_remark(row) if table.header_line else _is_above(row, is_first=is_first):
             review.leave_out(row)
         else:
@@ -122,6 +132,10 @@ def tokens_in_rows(table: Table, review: Review, read: Callable[[Row], FoundToke
                 yield replace(read(row), user="") if verdict else read(row)
             except ValueError as error:
                 yield Problem(row.line, str(error))
+
+
+def _is_header(row: Row) -> bool:
+    return not row.cells.get("serial", "1")[-1:].isdecimal() and _KNOWN.likeness(row.all_cells)[1] > 1
 
 
 def _completed(for_all: Given, said: Mapping[str, str], cells: Mapping[str, str]) -> Given:
@@ -178,7 +192,7 @@ def _is_above(row: Row, *, is_first: bool) -> bool:
     """
     first, *others = row.cells.values()
     has_digits = any(map(str.isdecimal, "".join(row.cells.values())))
-    return bool(COMMENT.match(first)) or (" " in first and not any(others)) or (is_first and not has_digits)
+    return bool(COMMENT.match(first)) or is_sentence([first, *others]) or (is_first and not has_digits)
 
 
 def is_remark(row: Row) -> bool:
@@ -238,7 +252,7 @@ def _token(row: Row, usual: _Usual, given: Given) -> FoundToken:
 
 def _other_form(secret: str) -> str:
     """Advice for lists from several makers. It is not guessed: a secret with a typing error could have another form."""
-    forms = (form for form, decode in FORMS.items() if len(decode(secret) or "") in USUAL_SECRET_BYTES)
+    forms = (form for form, decode in ENCODED.items() if len(decode(secret) or "") in USUAL_SECRET_BYTES)
     form = next(forms, "")
     return form and f", unlike others; if it is {form}, import with --partial, then again with --secrets {form}"
 

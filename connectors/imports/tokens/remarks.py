@@ -48,7 +48,7 @@ _NORMAL: Final = IN_USE | EMPTY_CELLS
 STATES_MAX: Final = 3  # different values of a column that may have states, whatever its heading
 TEXTS_MAX: Final = 100  # of a column
 ADVICE: Final = "if such a token is lost, returned or the like, remove all its rows"
-_IN_CELL: Final = "if such a token is lost or returned, begin its cell with that word"
+_IN_CELL: Final = "if that matters, correct the row. A cell that only says lost or returned is understood"
 # Dates below other headings may end a token's use, whatever else the heading says.
 _HARMLESS_DATES: Final = re.compile(
     r"expir|\bvalid|gültig|ablauf|warrant|garant|last|letzte|issued|assigned|\bout\b|ausgabe|ausgegeben|remise|purchas|kauf"

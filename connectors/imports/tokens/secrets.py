@@ -1,4 +1,4 @@
-"""Secrets as makers write them: in hexadecimal digits, base32 or base64."""
+"""Secrets as makers write them: in hexadecimal digits, base32 or base64; or as text, like Keycloak."""
 
 import binascii
 import re
@@ -12,6 +12,7 @@ from connectors.imports.errors import FileRefused
 _HEX: Final = re.compile(r"(?:0x)?((?:[0-9A-Fa-f]{2})+)")
 _BASE32: Final = re.compile("[A-Za-z2-7]+")
 _NO_BASE32: Final = frozenset({1, 3, 6})  # no bytes have so many characters in the last group of eight
+_TEXT_SIZES: Final = (20, 32, 64)
 _AS_NUMBER: Final = str.maketrans(f"{ascii_uppercase}234567", f"{digits}{ascii_lowercase[:22]}")
 # An apostrophe before a cell says that it is text. Behind a tab or in a further line, there is something else.
 _GROUPS: Final = re.compile(r"^'|[^\S\t-\r]|[:-]")
@@ -43,7 +44,8 @@ def _base64(text: str) -> bytes | None:
 
 
 # In this order: most texts of the first two are valid in the third one, too.
-FORMS: Final[Mapping[str, Callable[[str], bytes | None]]] = {"hex": _hexadecimal, "base32": base32, "base64": _base64}
+ENCODED: Final[Mapping[str, Callable[[str], bytes | None]]] = {"hex": _hexadecimal, "base32": base32, "base64": _base64}
+FORMS: Final = {**ENCODED, "text": str.encode}
 
 
 def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") -> str:
@@ -53,7 +55,12 @@ def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") ->
     """
     if named:
         return named
-    fitting = {form: sum(bool(decode(each)) for each in secrets) for form, decode in FORMS.items()}
+    if 2 * sum(map(_may_be_text, secrets)) > len(secrets) and in_doubt != "base64":
+        raise FileRefused(
+            "its secrets could be base64, or the keys themselves, as Keycloak has them",
+            advice="say which: --secrets base64 or --secrets text",
+        )
+    fitting = {form: sum(bool(decode(each)) for each in secrets) for form, decode in ENCODED.items()}
     for form, count in fitting.items():
         if 2 * count > len(secrets):
             if form == "hex" and fitting["base32"] >= count:
@@ -71,3 +78,9 @@ def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") ->
         "its secrets are neither hexadecimal digits nor base32 or base64",
         advice="check which column has them: --column secret=HEADING",
     )
+
+
+def _may_be_text(secret: str) -> bool:
+    """In base64, a key of a usual length ends with =. Base32 is not written in letters of both cases."""
+    is_mixed = secret not in (secret.upper(), secret.lower())
+    return is_mixed and secret.isalnum() and len(secret) in _TEXT_SIZES and not _HEX.fullmatch(secret)

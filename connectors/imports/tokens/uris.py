@@ -45,7 +45,7 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
     titles: list[str] = []  # the comments above the first URI that speak of codes
     usual: dict[str, frozenset[str]] = {}  # the parameters that all URIs of a type have
     for number, line in enumerate(lines, 1):
-        uri = line.strip("\ufeff\0 \t\r\n\"',;").removeprefix(SCANNED)
+        uri = line.strip("\ufeff\0 \t\r\n\"',;").removeprefix(SCANNED).replace("&amp;", "&")  # as in a web page
         if not uri or uri.startswith("#"):
             above = "" if SCHEME in uri else uri.lstrip("# ")
             titles += [above] if said_in(above) and not usual else []

@@ -7,6 +7,7 @@ import pytest
 from openpyxl import Workbook
 from openpyxl.styles import Color, Font
 
+from connectors.imports.errors import Problem
 from connectors.imports.people import listing
 from connectors.imports.people.findings import FOR_LEAVERS
 from connectors.imports.people.import_run import PeopleImport
@@ -188,3 +189,44 @@ def test_a_group_among_the_users_of_a_directory_is_asked_about(tmp_path: Path) -
 def test_our_export_with_numbers_of_several_lengths_as_names() -> None:
     text = listing.header() + listing.lines_of([User(user_id="000087"), User(user_id="987")])
     assert [row.change.user_id for row in read(text[1:]) if isinstance(row, PersonRow)] == ["000087", "987"]
+
+
+REACHED = ["login;job;mail", *(f"{name};Nurse;{name}@x.test" for name in ("anna", "berta", "carl", "dora"))]
+
+
+def test_rows_without_a_number_or_an_address_are_asked_about(tmp_path: Path) -> None:
+    assert checked(tmp_path, [*REACHED, "wakat;Nurse;", "brak;Nurse;"]).doubts[0].startswith("lines 6, 7: these rows")
+
+
+def test_the_example_of_a_form_is_asked_about(tmp_path: Path) -> None:
+    assert "to be an example" in checked(tmp_path, [*REACHED, "emil;Nurse;emil@example.com"]).doubts[0]
+
+
+def test_a_title_with_a_capital_among_names_without_one(tmp_path: Path) -> None:
+    work = checked(tmp_path, [*REACHED, "Sous-total;4;", "Ex-colaboradores;;", "emil;Nurse;emil@x.test"])
+    assert work.doubts == [f"line 8: {BELOW_LEAVERS}", FOR_LEAVERS]
+
+
+def test_marks_of_many_leavers(tmp_path: Path) -> None:
+    work = checked(tmp_path, ["login;group;Archived", "a1;x;", "a2;x;", "a3;x;", "a4;x;x", "a5;x;x"])
+    assert (work.doubts[0][:11], work.doubts[1:]) == ("lines 5, 6:", [FOR_LEAVERS])
+
+
+@pytest.mark.parametrize(
+    ("heading", "usual", "last"), [("mail", "{}@acme.com", "carl@acme.co"), ("enabled", "yes", "")]
+)
+def test_a_last_cell_that_is_cut(tmp_path: Path, heading: str, usual: str, last: str) -> None:
+    rows = "".join(f"{name},{usual.format(name)}\n" for name in ("anna", "ben"))
+    for end, lines in (("", [4]), ("\n", [])):
+        (tmp_path / "list").write_text(f"user,{heading}\n{rows}carl,{last}{end}")
+        problems: list[Problem] = []
+        with SourceFile(tmp_path / "list") as source:
+            work = PeopleImport(source, Reading(), problems.append, lambda _what, _done: None)
+            asyncio.run(work.check())
+        assert [problem.line for problem in problems] == lines
+        assert not any(doubt.startswith("line 3") for doubt in work.doubts)
+
+
+@pytest.mark.parametrize("name", ["130.451,00", '"130,451.00"'])
+def test_a_name_that_a_spreadsheet_shows_as_an_amount(name: str) -> None:
+    assert "grouped the digits" in str(read(f"user;group\n{name};x\n"))

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from pskc import PSKC
 
-from connectors.imports.errors import Problem
+from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.files import Opening, TokenFile, read_tokens
 from connectors.imports.tokens.found import FoundToken, Given, settings_of
@@ -119,3 +119,41 @@ def test_a_list_of_users_with_models_and_serial_numbers_as_on_labels(tmp_path: P
     assert [token.user for token in tokens if isinstance(token, FoundToken)] == ["anna", "ben"]
     (finding,) = who.findings("tokens.csv")
     assert finding.startswith("list of users, line 2: a remark or model says algorithm SHA256")
+
+
+@pytest.mark.parametrize(
+    ("above", "separator"),
+    [
+        ("# c200  Time step: 60s", " "),
+        ("# 60 s\nserial secret", " "),
+        ("Dear Mr Koch,\n\nplease find the seeds for order 88123 (TOTP, 60 seconds):", ","),
+    ],
+)
+def test_lists_below_comments_and_letters(tmp_path: Path, above: str, separator: str) -> None:
+    rows = "".join(f"471{number}{separator}{SEEDS[number]}\n" for number in range(3))
+    found = read(tmp_path / "list", f"{above}\n{rows}")
+    assert (intervals(found), len(found.found)) == ([60] * 3, 3)
+
+
+def test_a_second_header_that_says_other_codes(tmp_path: Path) -> None:
+    with pytest.raises(FileRefused, match="line 3 is another header"):
+        read(tmp_path / "list", f"serial,seed (30s)\n1,{SEEDS[0]}\nserial,seed (60s)\n2,{SEEDS[1]}\n")
+
+
+def test_intervals_that_a_spreadsheet_has_counted_on(tmp_path: Path) -> None:
+    rows = "".join(f"471{number},{SEEDS[number]},{30 + number}\n" for number in range(3))
+    assert intervals(read(tmp_path / "list", f"serial,seed,interval\n{rows}")) == [30]
+
+
+def test_secrets_that_are_the_keys_themselves(tmp_path: Path) -> None:
+    for key in ("NoNh0dHtGqGHt7ig3dA8", "NoNhadHtGqGHt7ig3dAb"):  # the second one is valid base32, too
+        text = f"user,secret\nanna,{key}\n"
+        with pytest.raises(FileRefused, match="--secrets text"):
+            read(tmp_path / "list", text)
+        (token,) = read(tmp_path / "list", text, Given(secrets="text")).found
+        assert isinstance(token, FoundToken)
+        assert token.secret == key.encode()
+
+
+def test_a_uri_from_a_web_page(tmp_path: Path) -> None:
+    assert intervals(read(tmp_path / "list", f"otpauth://totp/anna?secret={'AB' * 16}&amp;period=60\n")) == [60]

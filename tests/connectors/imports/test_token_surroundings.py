@@ -215,3 +215,19 @@ def test_rows_that_a_spreadsheet_had_in_one_cell_beside_empty_ones(tmp_path: Pat
 def test_blocks_are_no_table(tmp_path: Path) -> None:
     with pytest.raises(FileRefused, match="one value on each line"):
         read(tmp_path, [line for number in "12" for line in (f"Serial: 700{number}", f"Seed: {number * 40}", "")])
+
+
+def test_a_list_without_a_header_beside_which_somebody_has_written(tmp_path: Path) -> None:
+    tokens = [row.rpartition(";")[0] for row in ROWS]
+    found = read(tmp_path, [f"{tokens[0]};anna.berg;", f"{tokens[1]};ben.dahl;lost", f"{tokens[2]};;8 digits"])
+    assert users(found) == ["anna.berg", None, ""]
+    assert [each.digits for each in found.found if isinstance(each, FoundToken)] == [6, 8]
+    assert users(read(tmp_path, [f"anna@x.test;{tokens[0]};Token2;C202"])) == ["anna@x.test"]
+    with pytest.raises(FileRefused, match="no header"):
+        read(tmp_path, [f"{token};8" for token in tokens])  # digits, or a counter
+
+
+def test_a_token_that_its_user_got_again(tmp_path: Path) -> None:
+    log = ["serial;user;action", "7001;anna;issued", "7001;anna;returned"]
+    assert assigned(tmp_path, log).user_of("7001", "") == ""
+    assert assigned(tmp_path, [*log, log[1]]).user_of("7001", "") == "anna"

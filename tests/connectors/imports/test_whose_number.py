@@ -128,3 +128,10 @@ def test_parents_numbers_are_not_the_pupils() -> None:
 def test_a_shifted_row_is_called_so() -> None:
     (row,) = read(f"user,name,mail,phone,room\nanna,Berg, Anna,anna@x.test,{OWN}\n")
     assert "shifted" in str(row)
+
+
+def test_a_number_that_is_written_as_in_another_country() -> None:
+    rows = "".join(f"user{number},078 123 75 5{number}\n" for number in range(6))
+    found = doubted(f"user,mobile\n{rows}vera,07 81 23 45 67\nerik,0781239797\n", "CH")
+    assert [*found] == [8]
+    assert "numbers of FR, as the way they are written says" in found[8]
