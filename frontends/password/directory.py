@@ -5,6 +5,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, nullcontext
 from typing import Any, TypeVar
+from unicodedata import normalize
 
 import bonsai
 
@@ -19,6 +20,7 @@ from watchword.names import normalised_name
 from watchword.text_files import pem_file
 
 BASE, ONE_LEVEL, SUBTREE = 0, 1, 2  # scopes of a search
+OTHER_NAMES_MAX = 8
 
 T = TypeVar("T")
 
@@ -88,7 +90,7 @@ class Directory:
                 if not attributes:
                     return RightPassword()
                 found = await self._search(connection, _any_of(attributes, [user]))
-                return RightPassword(self._name_in(found[0]) if len(found) == 1 else "")
+                return self._right(found[0]) if len(found) == 1 else RightPassword()
         except bonsai.LDAPError as error:
             return _refused(error)
 
@@ -99,7 +101,7 @@ class Directory:
             return RefusedPassword("not_in_directory")
         try:
             async with self._connection(server, str(entry.dn), password):
-                return RightPassword(self._name_in(entry))
+                return self._right(entry)
         except bonsai.LDAPError as error:
             return _refused(error)
 
@@ -109,6 +111,8 @@ class Directory:
         try:
             async with self._connection(server, options.bind_name, self._access.password) as connection:
                 typed = [user, *await self._without_domain(connection, user)]
+                # Phones and Macs write another apostrophe, and accents as characters of their own.
+                typed += [plain for each in typed if (plain := normalize("NFC", each).replace("\u2019", "'")) != each]
                 entries = await self._search(connection, _any_of(self._attributes, typed))
         except bonsai.AuthenticationError as error:
             raise NoDecision("the directory refuses ldap.bind_name, or its password") from error
@@ -145,6 +149,13 @@ class Directory:
                 if await connection.search(f"CN=Partitions,{each}", ONE_LEVEL, condition, ["cn"], timeout=timeout):
                     return [name]
         return []
+
+    def _right(self, entry: Any) -> RightPassword:
+        """After a marriage, the former UPN often remains as the logon name with the domain, or as an address."""
+        names = [name.strip() for attribute in self._attributes for name in _texts(entry, attribute)[:OTHER_NAMES_MAX]]
+        domains = {self._domain, *(name.rpartition("@")[2] for name in names if "@" in name)} - {""}
+        names += [f"{name}@{domain}" for name in names if "@" not in name for domain in sorted(domains)]
+        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names)))[:OTHER_NAMES_MAX])
 
     def _name_in(self, entry: Any) -> str:
         """The person's name in the cluster, as the directory connector reads it; empty if the entry has none."""

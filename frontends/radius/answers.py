@@ -13,6 +13,9 @@ from frontends.radius.packets import Attribute, Type, attribute_bytes, attribute
 from frontends.radius.state import Progress
 
 GROUP_SEPARATOR = ";"  # between the names of a person's groups
+# An acceptance may have one of each (RFC 2865, section 5.44; RFC 2869, section 5.19; RFC 3162, section 3).
+TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
+ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88, 96, 100})
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +67,14 @@ def _of_groups(client: RadiusClient, names: str) -> tuple[Attribute, ...]:
     if (whole := of(names)) is not None:
         return whole
     groups = (of(name.strip()) or () for name in names.split(GROUP_SEPARATOR))
-    return tuple(dict.fromkeys(each for group in groups for each in group))
+    found = dict.fromkeys(each for group in groups for each in group)
+    only: dict[int, bytes] = {}
+    for kind, value in found:
+        if kind in TIMEOUTS:
+            only[kind] = min(only.get(kind, value), value, key=lambda seconds: (not any(seconds), seconds))  # 0: none
+        elif kind in ONLY_ONCE:
+            only.setdefault(kind, value)
+    return tuple((kind, value) for kind, value in found if only.get(kind, value) == value)
 
 
 def ask(prompt: str, state: bytes, because: str, *, is_secret: bool) -> Challenged:

@@ -1,6 +1,6 @@
 """What a check of a password can say: a directory's, or that of upstream servers (`upstream.py`)."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from frontends.password.results import RightPassword
@@ -16,10 +16,12 @@ class Person:
     """A person whose password is correct.
 
     `name`: as the directory or upstream server spells it; empty if unknown. `attributes`: to add to an Access-Accept.
+    `others`: further names in the directory.
     """
 
     name: str = ""
     attributes: tuple[Attribute, ...] = ()
+    others: tuple[str, ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,4 +78,4 @@ class DirectoryCheck:
         self, user: str, password: Typed, _request: Request, _challenge: UpstreamChallenge | None = None
     ) -> Person | Refused:
         found = await self._directory.check(user, password.text)
-        return Person(found.name) if isinstance(found, RightPassword) else Refused(found.because)
+        return Person(found.name, others=found.others) if isinstance(found, RightPassword) else Refused(found.because)

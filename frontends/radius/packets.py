@@ -220,12 +220,12 @@ def setting_of(attribute: Attribute) -> bytes:
     """A key for what the attribute sets: its kind, and the name in a text such as `shell:priv-lvl=15`.
 
     Cisco's and other vendors' `AVPair` attributes hold pairs of a name and a value. A `*` instead of `=` marks a value
-    that the gateway may ignore.
+    that the gateway may ignore. Routes and the numbered lines of lists add up, so each is a setting of its own.
     """
     name, (kind, value) = name_of(attribute), attribute
     if kind != Type.VENDOR_SPECIFIC or PAIRS.get(int.from_bytes(value[:4], "big")) != int.from_bytes(value[4:5], "big"):
         return name
-    pair = re.match(rb"[^=*]*", value[6:])
+    pair = re.match(rb"[^=*]*#.*|ip(?:v6)?:route\b.*|[^=*]*", value[6:], re.DOTALL)
     return name + (pair[0].strip().lower() if pair else b"")
 
 

@@ -234,9 +234,8 @@ class SignIn:
         if not name or (options.require_user_match and options.require_token):
             return ""
         needed = {Standing.UNKNOWN: options.require_user_match, Standing.NEVER_HAD_A_TOKEN: options.require_token}
-        names = {
-            each for known in {name, person.name or name, attempt.name} for each in spellings(known, self._domains)
-        }
+        known = {name, person.name or name, attempt.name, *person.others}
+        names = {spelling for each in known for spelling in spellings(each, self._domains)}
         try:
             standing = await self._await(attempt, self._cluster.standing(name))
             if needed.get(standing, True):

@@ -119,7 +119,7 @@ def split(raw: bytes, place: CodePlace, digits: int) -> Fields:
     password, code = (before, after) if at_end else (after, before)
     code = code.strip()
     if comma and (not code or BESIDE_COMMA.fullmatch(code)):
-        return Fields(password.rstrip(b" ") if at_end else password.lstrip(b" "), code or None)
+        return Fields(password if at_end else password.lstrip(b" "), code or None)
     half = digits // 2
     pattern = rb"[0-9]{%d}[ -]?[0-9]{%d}" % (half, half)
     found = re.fullmatch(rb"(?s)(.*?) *(%s) *" % pattern if at_end else rb"(?s) *(%s) *(.*)" % pattern, raw)

@@ -86,6 +86,7 @@ async def test_names_and_refusals_of_active_directory(directory: DirectoryCheck)
         "jmueller@EXAMPLE": Person(JMUELLER),
         "example.test\\jmueller": Person(JMUELLER),
         "Jörg.Müller@example.test": Person(JMUELLER),
+        "jo\u0308rg.mu\u0308ller@example.test": Person(JMUELLER),
         "jm@mail.test": Person(JMUELLER),
         "without-upn": Person("without-upn"),
         "OTHER\\jmueller": Refused("not_in_directory"),
@@ -98,6 +99,9 @@ async def test_names_and_refusals_of_active_directory(directory: DirectoryCheck)
     assert await directory.check("jmueller", Typed(b"wrong"), request) == Refused("wrong_password")
     await directory.check("locked", Typed(b"wrong"), request)
     assert await directory.check("locked", Typed(PASSWORD.encode()), request) == Refused("account_locked")
+    found = await directory.check(JMUELLER, Typed(PASSWORD.encode()), request)
+    assert isinstance(found, Person)
+    assert {"jmueller", "jmueller@example.test", "jm@mail.test"} <= {*found.others}
     assert await directory.name_of("EXAMPLE\\jmueller") == JMUELLER
 
 

@@ -145,6 +145,20 @@ async def test_the_attributes_of_all_groups(tmp_path: Path) -> None:
     assert (answer[CLASS], answer[FILTER_ID]) == ([b"staff", b"admins"], [b"a"])
 
 
+async def test_attributes_that_an_acceptance_may_have_once(tmp_path: Path) -> None:
+    given = {"a": (0, 1), "b": (28_800, 2), "c": (3_600, 3)}
+    groups = ", ".join(
+        f"{name} = {{ Session-Timeout = {s}, Port-Limit = {ports} }}" for name, (s, ports) in given.items()
+    )
+    accepted = Verification(accepted=True, reason="", advice="", token_id="", group="b; a; c")
+    async with serving(
+        tmp_path, client(f"groups = {{ {groups} }}"), FakeCluster(codes={CODE}, accepted=accepted)
+    ) as running:
+        with Gateway() as gateway:
+            answer = await gateway.sign_in(running.port, "alice", CODE)
+    assert (answer[27], answer[62]) == ([(3_600).to_bytes(4, "big")], [(2).to_bytes(4, "big")])
+
+
 async def test_a_gateway_is_told_what_not_to_show(tmp_path: Path) -> None:
     """RFC 2869, section 5.10. A passcode may begin with a PIN."""
     due = Verification(accepted=True, reason="", advice="CHANGE_PIN", token_id="")

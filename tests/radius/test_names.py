@@ -36,13 +36,19 @@ class Finding:
 
 
 async def answer_to(
-    directory: Path, cluster: FakeCluster, *typed: str, check: str, given: str = "", found: str | None = None
+    directory: Path,
+    cluster: FakeCluster,
+    *typed: str,
+    check: str,
+    given: str = "",
+    found: str | None = None,
+    others: tuple[str, ...] = (),
 ) -> Answer:
     """The last answer to `alice`. `given`: her name from the password check. `found`: from a directory's search."""
     options = (WITHOUT_CODE,) if check in {"ldap", "radius"} else ()
     configuration = configured(directory, client(f'password = "{check}"', *options) + TABLES)
     people = None if found is None else Finding(found)
-    sign_in = SignIn(cluster, KEY, configuration.options, {check: SlowUpstream(Person(given))}, people)
+    sign_in = SignIn(cluster, KEY, configuration.options, {check: SlowUpstream(Person(given, others=others))}, people)
     state = None
     for each in typed:
         request = packets.read(access_request("alice", each, state=state).RequestPacket(), KEY)
@@ -98,3 +104,12 @@ async def test_the_directorys_name_lasts_through_the_questions_after_a_passcode(
     cluster = FakeCluster(codes={f"2468{CODE}", "287082"}, accepted=due)
     await answer_to(tmp_path, cluster, f"2468{CODE}", "1357", "1357", "287082", check="passcode", found="asmith")
     assert [user for user, *_ in cluster.asked] == ["asmith", "asmith"]
+
+
+async def test_a_user_whose_name_has_changed_in_the_directory_needs_a_code(tmp_path: Path) -> None:
+    new, former = "a.jones@corp.example", "asmith@other.example"
+    for others, expected in (((former,), Challenged), ((), Accepted)):
+        answer = await answer_to(
+            tmp_path, FakeCluster(users={former}), "password", check="ldap", given=new, found=new, others=others
+        )
+        assert isinstance(answer, expected)

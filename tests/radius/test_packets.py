@@ -78,6 +78,9 @@ def test_pairs_of_name_and_value_replace_the_pair_of_that_name() -> None:
     ours = (pair(b"shell:priv-lvl=15"), pair(b"ip:dns-servers*192.0.2.53"))
     lists = (pair(b"ip:inacl#1=permit ip any any"), pair(b"ip:inacl#2=deny ip any any"))
     assert packets.merged(ours, (*lists, pair(b"shell:priv-lvl=1"))) == (*ours, *lists)
+    ours = (pair(b"ip:route=10.9.0.0 255.255.0.0"), pair(b"ip:inacl#2=permit tcp any any"))
+    theirs = (pair(b"ip:route=10.1.0.0 255.255.0.0"), *lists)
+    assert packets.merged(ours, (*theirs, ours[0])) == (*ours, *theirs)
 
 
 def test_several_attributes_of_a_vendor_in_one() -> None:

@@ -44,7 +44,7 @@ def test_password_and_code_in_one_field(place: CodePlace, typed: str, password: 
     assert split(typed.encode(), place, 6) == Fields(password.encode(), code.encode() if code else None)
 
 
-@given(st.binary(max_size=60).filter(lambda each: not each.endswith(b" ")), st.integers(0, 10**8 - 1))
+@given(st.binary(max_size=60), st.integers(0, 10**8 - 1))
 def test_any_password_before_a_comma_and_a_code(password: bytes, number: int) -> None:
     code = b"%08d" % number
     assert split(password + b"," + code, "end", 8) == Fields(password, code)
