@@ -126,6 +126,6 @@ def _refused(server: str, status: int, answer: _Answer) -> MailServerUnavailable
     error = answer.error if _ERROR.fullmatch(answer.error) else ""
     number = _MICROSOFT_CODE.match(answer.error_description)
     what = ", ".join(filter(None, (str(status), error, number[0] if number else "")))
-    return MailServerUnavailable(
-        f"{server} gives no access token ({what})", advice=_ADVICE.get(error, "correct server.oauth")
-    )
+    is_busy = status == httpx.codes.TOO_MANY_REQUESTS or httpx.codes.is_server_error(status)
+    otherwise = "it is not ready, and is asked again later" if is_busy else "correct server.oauth"
+    return MailServerUnavailable(f"{server} gives no access token ({what})", advice=_ADVICE.get(error, otherwise))

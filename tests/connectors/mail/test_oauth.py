@@ -133,7 +133,7 @@ async def test_google_by_refresh_token_and_by_service_account(place: Path) -> No
         ),
         ((400, {"error": "invalid_grant"}), "create the refresh token or the service account's key again"),
         ((200, {"access_token": "a\r\nb"}), r"gives no access token \(200\)"),
-        ((502, {"access_token": ["x"]}), r"gives no access token \(502\)"),
+        ((502, {"access_token": ["x"]}), r"gives no access token \(502\): it is not ready"),
     ],
 )
 async def test_a_refusal_of_the_token_server_is_explained(
@@ -156,6 +156,14 @@ async def test_a_server_that_takes_no_passwords_is_recognised(place: Path) -> No
             path.write_text(path.read_text().replace("[server.oauth]", 'password = "file:secret"'))
             with pytest.raises(MailServerUnavailable, match=r"takes no passwords.*set up server\.oauth"):
                 await Connection(load_configuration(path).server).open()
+
+
+async def test_a_server_that_knows_only_the_logins_of_windows(place: Path) -> None:
+    async with MailServer(place, "GSSAPI NTLM") as mail:
+        path = written(place, "", mail)
+        path.write_text(path.read_text().replace("[server.oauth]", 'password = "file:secret"'))
+        with pytest.raises(MailServerUnavailable, match="only other ways to log in"):
+            await Connection(load_configuration(path).server).open()
 
 
 @pytest.mark.parametrize(
