@@ -18,7 +18,8 @@ from connectors.imports.tables.source import ZIP
 IMPORTING: Final = "importing"
 DONE: Final = "done"
 FAILED: Final = "failed"
-# Names that programs give to unfinished files, besides names that begin with a dot.
+OF_PROGRAMS: Final = (".", "~$", "thumbs.db", "desktop.ini")  # how the names of their own files begin
+# Names that programs give to unfinished files.
 UNFINISHED: Final = (".part", ".partial", ".tmp", ".temp", ".filepart", ".crdownload", ".swp", "~", SUFFIX)
 
 # File systems allow 255 bytes. The longest name derived from a claimed file's name is that of its report.
@@ -78,8 +79,9 @@ def has_end(path: Path) -> bool:
     """Whether the file ends like a whole one: with a line's end, as XML, or as an Excel file."""
     with path.open("rb") as file:
         is_zip = file.read(len(ZIP)) == ZIP
-        file.seek(-min(2, os.fstat(file.fileno()).st_size), os.SEEK_END)
-        return is_zip or file.read().rstrip(b"\0")[-1:] in {b"\n", b"\r", b">", b""}
+        size = os.fstat(file.fileno()).st_size
+        file.seek(-min(2, size), os.SEEK_END)  # in UTF-16, a zero follows; a copy that has only begun has many
+        return is_zip or not size or file.read().rstrip(b"\0")[-1:] in {b"\n", b"\r", b">"}
 
 
 class DropFolder:
@@ -99,7 +101,8 @@ class DropFolder:
         found = {}
         with os.scandir(self._path) as entries:
             for entry in entries:
-                if entry.name.startswith(".") or entry.name.endswith(UNFINISHED) or entry.is_dir(follow_symlinks=False):
+                name = entry.name.lower()
+                if name.startswith(OF_PROGRAMS) or name.endswith(UNFINISHED) or entry.is_dir(follow_symlinks=False):
                     continue
                 found[entry.name] = state_of(entry)
         return found

@@ -41,7 +41,7 @@ def test_files_are_found_claimed_and_moved_with_a_report(tmp_path: Path) -> None
     folder = DropFolder(tmp_path, lambda: datetime(2026, 12, 17, 8, tzinfo=UTC))
     folder.prepare()
     folder.prepare()
-    for name in ("a.csv", ".hidden", "b.csv.part", "c.tmp", "d.csv.progress"):
+    for name in ("a.csv", ".hidden", "b.csv.part", "c.tmp", "d.csv.progress", "E.TMP", "~$f.xlsx", "Thumbs.db"):
         (tmp_path / name).write_text("x")
     (tmp_path / "directory.csv").mkdir()
     (tmp_path / "link.csv").symlink_to("/etc/passwd")
@@ -66,6 +66,8 @@ def test_a_file_that_a_program_still_writes_is_not_taken(tmp_path: Path) -> None
         written.flush()
         assert not folder.is_whole("people.csv", is_old=True)
     assert folder.is_whole("people.csv", is_old=False)
+    path.write_text("user\nann" + "\0" * 99)
+    assert not folder.is_whole("people.csv", is_old=False), "a copy has made room for the rest"
     path.write_text("user\nann")
     assert not folder.is_whole("people.csv", is_old=False), "its last line has no end"
     assert folder.is_whole("people.csv", is_old=True)
