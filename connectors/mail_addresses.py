@@ -11,6 +11,8 @@ MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*"
 _MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
 _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
 _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
+_OF_ACCESS: Final = re.compile(r"^([^#]*)#mailto:\1#$")  # a link, with what it shows
+_LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)
 _AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 
 
@@ -28,6 +30,7 @@ def mail_address(text: str) -> str:
 
 def _address_in(text: str) -> str:
     """The address, without what is around it. Raises ValueError if there are two."""
+    text = _LABEL.sub("", _OF_ACCESS.sub(r"\1", text))
     if "<" in text:
         text = _NAMED_MAIL.sub(r"\1", text.strip(" \"';,"))
     address = _MAIL_BEGINS.sub("", text.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)

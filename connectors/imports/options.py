@@ -32,7 +32,7 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
     ignore_remarks: bool = False
     without_domain: str = ""
     encoding: str = ""
-    separator: Annotated[str, Meta(pattern=r"^(comma|semicolon|tab|pipe|[^\"\r\n]?)\Z")] = ""
+    separator: Annotated[str, Meta(pattern=r"^(comma|semicolon|tab|pipe|space|[^\"\r\n]?)\Z")] = ""
     header_line: Annotated[int, Meta(ge=0)] = 0
     sheet: str = ""
     country: str = ""

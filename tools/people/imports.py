@@ -204,7 +204,7 @@ def _finished_command(
 
     The error about columns that a person must choose ends with such a command.
     """
-    from connectors.imports.errors import ColumnsNeeded
+    from connectors.imports.errors import ColumnsNeeded, EncodingUnclear
     from connectors.imports.people.proposal import proposed
 
     def written(reading: "Reading") -> str:
@@ -225,6 +225,10 @@ def _finished_command(
         if error.columns:
             otherwise = "if that is wrong, say --ignore-columns; " * ("--ignore-columns" in error.advice)
             error.advice = f"{otherwise}if that is right, run: {written(proposed(file, reading, error))}"
+        raise
+    except EncodingUnclear as error:
+        if not reading.country:
+            error.advice = f"say where it was written with --country, {error.advice}"
         raise
 
 

@@ -108,7 +108,8 @@ class ColumnChooser:
         logins = [
             place
             for place in own
-            if all(map(LOGIN.fullmatch, cells[place]))
+            if 3 * sum(map(bool, map(LOGIN.fullmatch, cells[place])))
+            > 2 * len(cells[place])  # a footer may be among them
             and (_SIGNS_IN.search(headings[place]) or _are_in_addresses(cells[place], rows))
         ]
         if len(logins) > 1:

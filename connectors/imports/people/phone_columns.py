@@ -44,7 +44,8 @@ _NO_PHONE: Final = re.compile(
 
 # What people write for a person without a phone.
 _NONE: Final = re.compile(
-    r"[^\w+]*|0+|(?:keine?|k\.? ?a|n\.? ?v|n\.? ?a|none|no|not|nil|unknown|unbekannt|fehlt|aucun|pas|sans|sin"
+    r"[^\w+]*|0+|(?:keine?|k\.? ?a|n\.? ?v|n\.? ?a|none|tb[acd]|pending|folgt"
+    r"|no|not|nil|unknown|unbekannt|fehlt|aucun|pas|sans|sin"
     r"|ningun[oa]?|nessuno?|non|senza|geen|nvt|brak|nie ma|nincs|žádný|nemá|není|ingen|inget|ei|yok|sem|não"
     r"|nu|nema|нет|немає|няма)"
     r"\b\D*",

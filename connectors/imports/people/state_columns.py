@@ -42,6 +42,7 @@ _OF_ANOTHER: Final = re.compile(
     re.IGNORECASE,
 )
 _STATES_MAX: Final = 3
+_YEAR: Final = re.compile(r"(?<![\d#])20[2-4]\d(?!\d)")
 _NEVER: Final = re.compile(r"0|\d{9,}")  # in Active Directory
 _REGION: Final = re.compile("[A-Z]{2}")
 
@@ -99,7 +100,8 @@ class StateColumns:
                 return SPECIAL
             if says_only_away(cell) or says_only_away(column.heading):
                 return AWAY
-            return LATER if any(min(dates_in(word), default=date.min) >= self._today for word in cell.split()) else LEFT
+            is_later = any(min(dates_in(word), default=date.min) >= self._today for word in cell.split())
+            return LATER if is_later or any(int(year) > self._today.year for year in _YEAR.findall(cell)) else LEFT
         is_usual = cell == column.usual or cell in column.common or _HARMLESS_VALUE.fullmatch(cell)
         return "" if is_usual or not column.is_special else SPECIAL
 

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from connectors.imports.people.columns import PHONE_WORDS
-from connectors.imports.tables.heading_words import CHANGE_HEADING, REMARK_HEADING
+from connectors.imports.tables.dates import dates_in
+from connectors.imports.tables.heading_words import CHANGE_HEADING, HARMLESS_HEADING, REMARK_HEADING
 from connectors.imports.tables.headings import OF_OTHERS, quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
@@ -15,6 +16,7 @@ _HEADING: Final = re.compile(
 )
 _OWN: Final = re.compile("recover|secondary", re.IGNORECASE)  # not the usual number, but the person's
 _DATE: Final = re.compile(r"\b(?:\d\d?[./-]\d\d?[./-]\d{4}|\d{4}[/-]\d\d[/-]\d\d)(?!\d)")
+_WHOLE: Final = re.compile(r"[+(]*(?:\d[\s()/.-]{0,3}){8,14}")
 _NUMBER: Final = re.compile(r"(?:\d[\s()/.-]{0,3}){7}")
 
 
@@ -26,6 +28,15 @@ class UnusedPhones:
             for place, heading in enumerate(table.headings)
             if not table.columns[place] and _HEADING.search(heading) and not OF_OTHERS.search(_OWN.sub("", heading))
         }
+        rows = [] if "phone" in table.columns else table.first_rows()
+        for place, heading in enumerate(table.headings):  # in any language
+            cells = {row.all_cells[place].strip() for row in rows}
+            is_open = heading and not (
+                table.columns[place] or OF_OTHERS.search(heading) or HARMLESS_HEADING.search(heading)
+            )
+            if is_open and 2 * sum(bool(_WHOLE.fullmatch(cell)) and not dates_in(cell) for cell in cells) > len(rows):
+                how = "if so, say --column phone=HEADING"
+                self._notes.setdefault(place, f"no number is taken, although {quoted(heading)} may have one; {how}")
         self._later = {
             place: (f"{quoted(heading)} is not used, and may have a later number or address than is taken", is_change)
             for place, heading in enumerate(table.headings)

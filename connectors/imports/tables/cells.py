@@ -5,7 +5,7 @@ import unicodedata
 from typing import Final
 
 # Whitespace, and what is invisible: byte-order marks, zero-width and directional characters, and NUL.
-_EDGES: Final = "\ufeff\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\0"
+_EDGES: Final = "\u00ad\ufeff\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\0"
 _EDGE: Final = re.compile(rf"^[\s{_EDGES}]+|[\s{_EDGES}]+$")
 _QUOTED: Final = re.compile(r"""[“”„‟«»"](.*)[“”„‟«»"]|'(.*)'""", re.DOTALL)
 # An apostrophe before a cell says that it is text. People type it before numbers, and our export writes it before what

@@ -9,6 +9,7 @@ _ISO: Final = re.compile(r"(\d{4})[-./] ?(\d\d?)(?:[-./] ?(\d\d?)\.?)?(?:[ T].*)
 _LOCAL: Final = re.compile(r"(\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4}|\d\d)\.?(?:[ T].*)?")
 _MONTH: Final = re.compile(r"(\d\d?)[-./](\d{4})")
 _NAMED: Final = re.compile(r"(\d\d?)\.?[- ]([^\W\d_]{3,})\.?[- ](\d{4}|\d\d)(?:[ T].*)?")
+_MONTH_FIRST: Final = re.compile(r"^(?:[^\W\d_]+,? )?([^\W\d_]{3,})\.? (\d\d?)(?:st|nd|rd|th)?,? (\d{4})")
 _COMPACT: Final = re.compile(r"(19\d\d|20\d\d|9999)(\d\d)(\d\d)")
 _FILE_TIME: Final = re.compile(r"1[23]\d{16}")  # Active Directory counts tenths of microseconds since 1601
 _MONTHS: Final = (
@@ -49,7 +50,7 @@ def dates_in(text: str) -> tuple[date, ...]:
         parts = [(found[2], found[1], _LAST)]
     elif found := _COMPACT.fullmatch(text):
         parts = [(found[1], found[2], found[3])]
-    elif found := _NAMED.fullmatch(text):
+    elif found := _NAMED.fullmatch(_MONTH_FIRST.sub(r"\2 \1 \3", text)):
         name = found[2].casefold()
         parts = [(found[3], str(month), found[1]) for month, names in enumerate(_MONTHS, 1) if _is_one(name, names)][
             -1:

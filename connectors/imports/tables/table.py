@@ -26,7 +26,7 @@ from connectors.imports.tables.workbooks import Workbook
 from watchword.errors import InvalidArgument
 
 DELIMITERS: Final = ",;\t|"
-SEPARATORS: Final = {"comma": ",", "semicolon": ";", "tab": "\t", "pipe": "|"}
+SEPARATORS: Final = {"comma": ",", "semicolon": ";", "tab": "\t", "pipe": "|", "space": " "}
 HEADER_ROWS: Final = 30  # the header is among these, which are not empty
 HEAD_LINES: Final = 200
 
@@ -426,9 +426,7 @@ def _parsed(
     line = skipped + 1
     try:
         for cells in reader:
-            if separator == " " and cells and cells[0].startswith("#"):
-                yield line, [" ".join(cells)]  # the words of a comment are no headings
-            elif line > 1 or not _SEPARATOR_LINE.match(separator.join(cells)):
+            if line > 1 or not _SEPARATOR_LINE.match(separator.join(cells)):
                 yield line, cells
             line = skipped + reader.line_num + 1
     except csv.Error as error:

@@ -144,3 +144,19 @@ def heading_of_secrets(table: Table) -> str:
         if heading and len({*values}) == len(values) > 0 and all(map(_SEED.fullmatch, values)):
             found.setdefault(tuple(FORMS["hex"](each) or base32(each) for each in values), heading)
     return next(iter(found.values())) if len(found) == 1 else ""
+
+
+def further_secrets(table: Table) -> list[str]:
+    """The headings of unused columns with other seeds than are taken."""
+    rows = [row for row in table.first_rows() if row.cells["secret"]]
+    found = []
+    for place, heading in enumerate(table.headings):
+        pairs = [(cell, row.cells["secret"]) for row in rows if (cell := row.all_cells[place].strip())]
+        if heading and not table.columns[place] and pairs and all(_is_another(*pair) for pair in pairs):
+            found.append(heading)
+    return found
+
+
+def _is_another(cell: str, secret: str) -> bool:
+    own = {decode(secret) for decode in FORMS.values()} - {None}
+    return bool(_SEED.fullmatch(cell)) and own.isdisjoint(decode(cell) for decode in FORMS.values())

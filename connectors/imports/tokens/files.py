@@ -3,7 +3,8 @@
 import re
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Final
 
@@ -14,7 +15,7 @@ from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table, table_in_lines
 from connectors.imports.tokens import freeipa, rcdevs, xml_text
-from connectors.imports.tokens.column_choice import heading_of_secrets, with_found_columns
+from connectors.imports.tokens.column_choice import further_secrets, heading_of_secrets, with_found_columns
 from connectors.imports.tokens.columns import COLUMNS, is_heading
 from connectors.imports.tokens.found import (
     ALGORITHMS,
@@ -29,13 +30,13 @@ from connectors.imports.tokens.found import (
     without_repetitions,
     without_zeros,
 )
-from connectors.imports.tokens.headerless import columns_without_header
 from connectors.imports.tokens.hints import FILE_NAME, contradictions, said_above, said_in
 from connectors.imports.tokens.key_containers import FILE_BYTES_MAX, tokens_in_container
-from connectors.imports.tokens.lists import NEEDED, tokens_in_rows, tokens_in_table
+from connectors.imports.tokens.lists import NEEDED, token_of_uri, tokens_in_rows, tokens_in_table
 from connectors.imports.tokens.pam_oath import LINE, tokens_in_users
 from connectors.imports.tokens.remarks import by_remarks
 from connectors.imports.tokens.review import Review
+from connectors.imports.tokens.spaced import table_of_tokens
 from connectors.imports.tokens.uris import MIGRATION, SCANNED, SCHEME, ends_in_secret, tokens_in_uris
 from watchword.errors import one_line
 from watchword.names import normalised_name
@@ -52,6 +53,7 @@ DRIFT_LEFT_OUT: Final = (
     "`watchword token resync` helps"
 )
 USUAL: Final = {"type": "totp", "digits": "6", "algorithm": "SHA1", "interval": ""}
+_DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 _WEB_PAGE: Final = re.compile(rb"<(?:!doctype\s+)?(?:html|table)\b", re.IGNORECASE)  # some programs call it .xls
 # Other files with tokens, by their beginning in lower case: what they are, and what to do.
 OTHERS: Final = (
@@ -148,10 +150,7 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
         found = without_cut(rows, is_unfinished=not file.has_last_end and ends_in_secret(deque(file.lines(), 1)[0]))
         return _reviewed("otpauth:// URIs", found, opening, _doubts_about(services))
     if any(f"{SCHEME}://" in line for line in islice(file.lines(), HEAD_LINES)):
-        raise FileRefused(
-            f"{file.name} has {SCHEME}:// URIs, and something else on their lines",
-            advice="save them in a file of their own, one a line",
-        )
+        return _of_uris_in_table(file, opening)
     if _is_of_pam_oath(file):
         with_pins: list[int] = []
         rows = list(tokens_in_users(file.lines(), opening.given, with_pins))
@@ -169,6 +168,25 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
     return None
 
 
+def _of_uris_in_table(file: SourceFile, opening: Opening) -> TokenFile:
+    """Of a table with a header, and with a URI in each row. Raises FileRefused."""
+    with suppress(FileRefused):
+        known = {name: COLUMNS[name] for name in ("user", "serial")}
+        table = read_table(file, Headings(known, (), opening.columns, ignore_others=True), opening.layout)
+        places = {place for row in table.first_rows() for place, cell in enumerate(row.all_cells) if SCHEME in cell}
+        if len(places) == 1:
+            table = replace(
+                table, columns=["secret" if place in places else name for place, name in enumerate(table.columns)]
+            )
+            review = Review(table, file.name, ignore_remarks=opening.ignore_remarks)
+            found = tokens_in_rows(table, review, lambda row: token_of_uri(row, opening.given))
+            return _list_file(table, found, review, opening, [])
+    raise FileRefused(
+        f"{file.name} has {SCHEME}:// URIs, and something else on their lines",
+        advice="save them in a file of their own, one a line, or write user or serial above the other columns",
+    )
+
+
 def read_exported_tokens(lines: Callable[[], Iterable[str]], opening: Opening) -> TokenFile:
     """The tokens in the decrypted lines of `watchword token export`."""
     return _of_table(table_in_lines(lines, _headings(opening), opening.layout), opening)
@@ -176,9 +194,9 @@ def read_exported_tokens(lines: Callable[[], Iterable[str]], opening: Opening) -
 
 def _table_in(file: SourceFile, opening: Opening) -> Table:
     """If no heading of the secrets is known, their column is found by its values. Raises FileRefused."""
-    layout = _layout(file, opening)
+    layout = opening.layout
     try:
-        return read_table(file, _headings(opening), layout, columns_without_header)
+        return table_of_tokens(file, _headings(opening), layout)
     except FileRefused:
         if "secret" in opening.columns:
             raise
@@ -190,7 +208,7 @@ def _table_in(file: SourceFile, opening: Opening) -> Table:
         if table is None or not (heading := heading_of_secrets(table)):
             raise
     headings = Headings(COLUMNS, NEEDED, {**opening.columns, "secret": heading}, ignore_others=True)
-    return read_table(file, headings, layout, columns_without_header)
+    return table_of_tokens(file, headings, layout)
 
 
 def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
@@ -207,14 +225,24 @@ def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
         for each, (value, where) in above.items()
         if value != USUAL[each] and not getattr(opening.given, each)
     ]
-    if {"drift", "last_step"} & {*table.columns} == {"drift"} and any(
-        row.cells["drift"].strip("0.,- ") for row in table.first_rows()
+    drifts = [
+        place
+        for place, heading in enumerate(table.headings)
+        if table.columns[place] == "drift" or _DRIFT.search(heading)
+    ]
+    if "last_step" not in table.columns and any(
+        row.all_cells[place].strip("0.,- ") for row in table.first_rows() for place in drifts
     ):
         notes.append(DRIFT_LEFT_OUT)
     if "slot_counter" in table.columns and not opening.given.digits:
         notes.append("codes of 6 digits are taken; if the keys were programmed for 8, say --digits 8")
     tokens = tokens_in_table(table, opening.given, {each: value for each, (value, _) in above.items()}, review)
-    return _list_file(table, tokens, review, opening, notes)
+    found = _list_file(table, tokens, review, opening, notes)
+    how = "if they are other tokens', put these into rows of their own"
+    found.questions += [
+        f"{quoted(each)} has further secrets, which are not imported; {how}" for each in further_secrets(table)
+    ]
+    return found
 
 
 def _list_file(
@@ -268,18 +296,6 @@ def _headings(opening: Opening) -> Headings:
     return Headings(COLUMNS, NEEDED, opening.columns, ignore_others=True)
 
 
-def _layout(file: SourceFile, opening: Opening) -> Layout:
-    """As the operator says. Some lists have only a space between serial number and secret."""
-    if opening.layout != FOUND_OUT or file.is_zip:
-        return opening.layout
-    lines = [line for line in islice(file.lines(), HEAD_LINES) if line.strip() and not line.startswith("#")]
-    rows = [line.split() for line in lines]
-    if rows and len(rows[0]) > 1 and all(_headings(opening).columns(rows[0])):
-        del rows[0]  # the header
-    has_spaces = bool(rows) and all(len(row) > 1 and columns_without_header([row]) for row in rows)
-    return Layout(separator=" ") if has_spaces and "\t" not in lines[0] else opening.layout
-
-
 def _is_xml(file: SourceFile) -> bool:
     return xml_text.is_xml(file.view().read(xml_text.HEAD_BYTES))
 
@@ -327,7 +343,7 @@ def holds_tokens(file: SourceFile) -> bool:
         return True
     headings = Headings(COLUMNS, NEEDED, ignore_others=True)
     try:
-        table = read_table(file, headings, _layout(file, Opening()), columns_without_header)
+        table = table_of_tokens(file, headings, FOUND_OUT)
     except FileRefused:
         return False
     # People may have a column for keys of another kind, such as those of doors.

@@ -16,7 +16,7 @@ _OR: Final = r"(?: ?(?:[/,-]|or|oder|ou|o|and|und|et|y|e) ?\d+)?"  # as in "30 o
 # As in "Time step: 60", and "OTP length = 8".
 _INTERVAL: Final = r"(?:time[ _-]?(?:step|window)|interval\w*|p[ée]riod[eo]?|zeit(?:schritt|fenster)|takt)"
 _LENGTH: Final = r"(?:digits|(?:otp|code)[ _-]?(?:len(?:gth)?|länge)|stellen|ziffern|chiffres|cifre|dígitos)"
-_IS: Final = r"(?: ?\(\w+\))?[\s:=]+"
+_IS: Final = r"(?: ?\(\w+\))?[\s:=\"]+"
 _ALONE: Final = r"(?!\w|[.,/-]\d| (?:or|oder|ou|o|days?|tage|months?|monate)\b)"
 _APART: Final = r"(?<![\d.,:/])(?<!\b\d\d-)"
 # By column and value. Single words such as "event" may be the name of a department.

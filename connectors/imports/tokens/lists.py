@@ -28,6 +28,7 @@ from connectors.imports.tokens.hints import is_sentence, known_by_columns, said_
 from connectors.imports.tokens.remarks import refusal
 from connectors.imports.tokens.review import Review
 from connectors.imports.tokens.secrets import ENCODED, FORMS, form_of
+from connectors.imports.tokens.uris import token_in_uri
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, Algorithm, TokenType
 
 NEEDED: Final = ("secret",)
@@ -38,7 +39,7 @@ SAID: Final = ("type", "interval", "digits", "algorithm")
 SHA1_SECRET_BYTES: Final = 20
 LONG_SECRET_BYTES: Final = 32  # LinOTP takes SHA-256 for them, others SHA-1
 USUAL_PERIODS: Final = ("30", "60")
-_FORM_NAMES: Final = {"hex": "hexadecimal", "base32": "base 32", "base64": "base 64"}
+_FORM_NAMES: Final = {"hex": "hexadecimal", "base32": "base 32", "base64": "base 64", "text": "text"}
 _LAST_STEP: Final = re.compile(r"(?:[0-9]{1,15})?")
 _DRIFT: Final = re.compile(r"-?[0-9]{1,5}")
 # Kinds of tokens that make no OATH codes.
@@ -60,6 +61,8 @@ _MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
 _OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
 _OF_TIMES: Final = {f"{hours}:{rest}": s for hours in ("0", "00") for rest, s in (("01:00", "60"), ("00:30", "30"))}
 _KNOWN: Final = Headings(COLUMNS)
+_HEX_COUNTER: Final = re.compile("(?:0x)?[0-9A-Fa-f]{1,16}")
+_PADDED_COUNTER: Final = re.compile("(?=[0-9]{16}$)0{8,}[1-9][0-9]+")  # eight bytes
 _COUNTERS: Final = ("counter", "interval_or_event", "slot_counter")
 _COUNTER_DIGITS_MAX: Final = 7  # of a YubiKey
 
@@ -86,14 +89,12 @@ def tokens_in_table(
     # The operator was asked for the algorithm because of the long secrets. LinOTP, for one, goes by the length.
     for_short = replace(for_all, algorithm=above.get("algorithm", "SHA1" if given.algorithm else ""))
 
-    in_minutes = "interval" in table.columns and _MINUTES.search(table.headings[table.columns.index("interval")])
-
+    headings = dict(zip(table.columns, table.headings, strict=True))
     last_period_s = 0
 
     def read(row: Row) -> FoundToken:
         nonlocal last_period_s
-        if seconds := (_OF_MINUTES if in_minutes else _OF_TIMES).get(row.cells.get("interval", "")):
-            row = row._replace(cells={**row.cells, "interval": seconds})
+        row = _in_our_units(row, headings)
         said = review.codes_of(row)
         is_short = usual.has_long_secrets and len(FORMS[usual.form](row.cells["secret"]) or "") == SHA1_SECRET_BYTES
         known = _completed(for_short if is_short else for_all, said, row.cells)
@@ -134,8 +135,29 @@ def tokens_in_rows(table: Table, review: Review, read: Callable[[Row], FoundToke
                 yield Problem(row.line, str(error))
 
 
+def _in_our_units(row: Row, headings: Mapping[str, str]) -> Row:
+    """With an interval in seconds, and a decimal counter. Raises ValueError."""
+    interval, counter = row.cells.get("interval"), row.cells.get("counter")
+    if interval and (seconds := (_OF_MINUTES if _MINUTES.search(headings["interval"]) else _OF_TIMES).get(interval)):
+        row = row._replace(cells={**row.cells, "interval": seconds})
+    if counter and ("hex" in headings["counter"].lower() or counter.startswith("0x")):
+        if not _HEX_COUNTER.fullmatch(counter):
+            raise ValueError("its counter is not a number")
+        return row._replace(cells={**row.cells, "counter": str(int(counter, 16))})
+    if counter and _PADDED_COUNTER.fullmatch(counter) and "dec" not in headings["counter"].lower():
+        raise ValueError("its counter may be in hexadecimal digits: write (hex) or (decimal) behind its heading")
+    return row
+
+
 def _is_header(row: Row) -> bool:
     return not row.cells.get("serial", "1")[-1:].isdecimal() and _KNOWN.likeness(row.all_cells)[1] > 1
+
+
+def token_of_uri(row: Row, given: Given) -> FoundToken:
+    """Of a row whose secret is an `otpauth://` URI. The row's user counts more than the URI's. Raises ValueError."""
+    token = token_in_uri(row.line, row.cells["secret"], given)
+    user = _unformatted("user", row.cells["user"]) if "user" in row.cells else token.user
+    return replace(token, user=user, serial=_unformatted("serial number", row.cells.get("serial", ""), serial_number))
 
 
 def _completed(for_all: Given, said: Mapping[str, str], cells: Mapping[str, str]) -> Given:

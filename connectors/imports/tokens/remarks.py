@@ -182,6 +182,8 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
         of_users = [is_filled for is_filled, has in zip(are_filled, have_users, strict=True) if has] or are_filled
         if STATES.search(heading) or REMARKS.search(heading) or (value.lower() in IN_USE and not is_harmless):
             yield _Column(place, quoted(heading), value if 2 * count >= len(cells) else "", is_open=True)
+        elif CHANGE_HEADING.search(heading):
+            yield _Column(place, quoted(heading), "")
         elif not is_harmless and all(cells) and len({*cells}) <= STATES_MAX and not JOB_HEADING.search(heading):
             usual = next((cell for cell in cells if FLAGS.get(cell.lower())), value)
             yield _Column(

@@ -12,6 +12,7 @@ from connectors.imports.errors import FileRefused
 _HEX: Final = re.compile(r"(?:0x)?((?:[0-9A-Fa-f]{2})+)")
 _BASE32: Final = re.compile("[A-Za-z2-7]+")
 _NO_BASE32: Final = frozenset({1, 3, 6})  # no bytes have so many characters in the last group of eight
+_OF_KEYCLOAK: Final = re.compile(r'\{ ?"value" ?: ?"(\w+)" ?\}')
 _TEXT_SIZES: Final = (20, 32, 64)
 _AS_NUMBER: Final = str.maketrans(f"{ascii_uppercase}234567", f"{digits}{ascii_lowercase[:22]}")
 # An apostrophe before a cell says that it is text. Behind a tab or in a further line, there is something else.
@@ -43,9 +44,17 @@ def _base64(text: str) -> bytes | None:
         return None
 
 
+def _text(text: str) -> bytes | None:
+    """Keycloak's database has it within JSON. If that is in capitals, it may be base32."""
+    found = _OF_KEYCLOAK.fullmatch(text)
+    if found:
+        return None if found[1].isupper() else found[1].encode()
+    return None if text.startswith("{") else text.encode()
+
+
 # In this order: most texts of the first two are valid in the third one, too.
 ENCODED: Final[Mapping[str, Callable[[str], bytes | None]]] = {"hex": _hexadecimal, "base32": base32, "base64": _base64}
-FORMS: Final = {**ENCODED, "text": str.encode}
+FORMS: Final = {**ENCODED, "text": _text}
 
 
 def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") -> str:
@@ -55,6 +64,8 @@ def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") ->
     """
     if named:
         return named
+    if any(map(_OF_KEYCLOAK.fullmatch, secrets)):
+        return "text"
     if 2 * sum(map(_may_be_text, secrets)) > len(secrets) and in_doubt != "base64":
         raise FileRefused(
             "its secrets could be base64, or the keys themselves, as Keycloak has them",

@@ -404,7 +404,7 @@ def test_people_below_a_title_that_says_that_they_left() -> None:
         ("Anna <anna@example.org>", "anna@example.org"),
         ("o'brien@example.org", "o'brien@example.org"),
         ("anna@example.org; berta@example.org", None),
-        ("anna@example.org (work)", None),
+        ("anna@example.org (old)", None),
         ("anna @example.org", None),
         ("anna@example..org", None),
         ("anna(at)example.org", None),

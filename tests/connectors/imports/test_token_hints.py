@@ -36,6 +36,7 @@ def intervals(found: TokenFile) -> list[int]:
         ("8-stellig, alle 30 Sekunden", {"digits": "8", "interval": "30"}),
         ("HMAC-SHA256, 1 min", {"algorithm": "SHA256", "interval": "60"}),
         ("60 or 30 s, HOTP/TOTP, 6-8 digits", {}),
+        ('{"subType":"totp","digits":8,"period":60}', {"type": "totp", "digits": "8", "interval": "60"}),
         ("30 s or 60 s", {}),
         ("Event, room C100, 60 pcs, 2026-06-30 spare, 18 digits", {}),
     ],
@@ -126,6 +127,7 @@ def test_a_list_of_users_with_models_and_serial_numbers_as_on_labels(tmp_path: P
     [
         ("# c200  Time step: 60s", " "),
         ("# 60 s\nserial secret", " "),
+        ("Feitian Technologies\nOrder 88123\nTime step: 60s\n", "  "),
         ("Dear Mr Koch,\n\nplease find the seeds for order 88123 (TOTP, 60 seconds):", ","),
     ],
 )
@@ -157,3 +159,35 @@ def test_secrets_that_are_the_keys_themselves(tmp_path: Path) -> None:
 
 def test_a_uri_from_a_web_page(tmp_path: Path) -> None:
     assert intervals(read(tmp_path / "list", f"otpauth://totp/anna?secret={'AB' * 16}&amp;period=60\n")) == [60]
+
+
+def test_secrets_as_keycloaks_database_has_them(tmp_path: Path) -> None:
+    (token,) = read(tmp_path / "list", 'user;secret\nanna;{"value":"NoNh0dHtGqGHt7ig3dA8"}\n').found
+    assert isinstance(token, FoundToken)
+    assert token.secret == b"NoNh0dHtGqGHt7ig3dA8"
+
+
+@pytest.mark.parametrize(
+    ("heading", "counter"), [("counter (hex)", 288), ("counter (decimal)", 120), ("counter", None)]
+)
+def test_a_counter_of_eight_bytes(tmp_path: Path, heading: str, counter: int | None) -> None:
+    (token,) = read(tmp_path / "list", f"serial,secret,type,{heading}\n1,{SEEDS[0]},hotp,0000000000000120\n").found
+    assert (token.counter if isinstance(token, FoundToken) else None) == counter
+
+
+def test_two_tokens_in_a_row_and_a_clocks_offset(tmp_path: Path) -> None:
+    found = read(tmp_path / "list", f"Serial,Seed,Serial.1,Seed.1,time offset (s)\n1,{SEEDS[0]},2,{SEEDS[1]},150\n")
+    assert any('"Seed.1" has further secrets' in question for question in found.questions)
+    assert any("token resync" in doubt for doubt in found.doubts)
+
+
+def test_uris_beside_users_and_serial_numbers(tmp_path: Path) -> None:
+    text = f"user,serial,url\nanna,4711,otpauth://totp/Key?secret={'AB' * 16}&period=60\n"
+    (token,) = read(tmp_path / "list", text).found
+    assert isinstance(token, FoundToken)
+    assert (token.user, token.serial, token.period_s) == ("anna", "4711", 60)
+
+
+def test_a_new_user_for_each_token_is_asked_about(tmp_path: Path) -> None:
+    (question,) = assigned(tmp_path, ["Serial;User;New user", "7001;anna;carl", "7002;ben;dora"]).questions
+    assert 'lines 2, 3: "New user" is not used' in question

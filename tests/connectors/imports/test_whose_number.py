@@ -11,6 +11,7 @@ from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import table_in_lines
 from connectors.phones import NoPhoneNumber, phone_number
 from tests.connectors.imports.test_people import only, read
+from tests.connectors.imports.test_people_surroundings import checked
 
 OWN, OTHER = "+447400121274", "+447400120448"
 
@@ -135,3 +136,25 @@ def test_a_number_that_is_written_as_in_another_country() -> None:
     found = doubted(f"user,mobile\n{rows}vera,07 81 23 45 67\nerik,0781239797\n", "CH")
     assert [*found] == [8]
     assert "numbers of FR, as the way they are written says" in found[8]
+
+
+def test_numbers_below_an_unknown_heading_are_named(tmp_path: Path) -> None:
+    work = checked(tmp_path, ["login;SĐT;Badge", "anna;912310255;100200301", "ben;912336674;100200302"])
+    assert [note for note in work.notes if note.startswith("lines 2, 3: no number")] == [
+        'lines 2, 3: no number is taken, although "SĐT" may have one; if so, say --column phone=HEADING'
+    ]
+
+
+@pytest.mark.parametrize("mail", ["anna@x.test#mailto:anna@x.test#", "anna@x.test (work)"])
+def test_what_programs_and_people_leave_in_cells(mail: str) -> None:
+    change = only(f"user,phone,mail\nanna\u00ad,TBD,{mail}\n")
+    assert (change.user_id, change.person.HasField("phone"), change.person.mail) == ("anna", False, "anna@x.test")
+
+
+@pytest.mark.parametrize(
+    ("cell", "has_left"), [("Dec 31, 2049 12:00:00 AM EST", False), ("Q3/2049", False), ("Mar 3, 2025", True)]
+)
+def test_a_later_end_makes_no_leaver(cell: str, has_left: bool) -> None:
+    first, *_ = read(f"user;Expires\nanna;{cell}\nben;\ncarl;\n", Reading(disable_leavers=True))
+    assert isinstance(first, PersonRow)
+    assert first.change.person.HasField("enabled") == has_left

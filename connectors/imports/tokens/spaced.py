@@ -1,0 +1,44 @@
+"""Reads lists that have only spaces between serial number and secret. Their titles have spaces, too."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import dropwhile, islice
+from typing import Final
+
+from connectors.imports.tables.headings import Headings
+from connectors.imports.tables.source import SourceFile
+from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table, table_in_lines
+from connectors.imports.tokens.headerless import columns_without_header
+
+HEAD_LINES: Final = 20
+_ROW: Final = re.compile(r"\s*(?!#)\S*\d\S*\s+\S{10}")
+
+
+def table_of_tokens(file: SourceFile, headings: Headings, layout: Layout) -> Table:
+    """Of any list of tokens. Raises FileRefused."""
+    if file.is_zip or layout != FOUND_OUT or not _has_spaces(file):
+        return read_table(file, headings, layout, columns_without_header)
+
+    def lines() -> Iterator[str]:
+        for line in file.lines():
+            words = line.split()
+            yield "\t".join(words) + "\n" if _ROW.match(line) or all(headings.columns(words)) else line
+
+    table = table_in_lines(
+        lines,
+        headings,
+        Layout("tab"),
+        columns_without_header,
+        encoding=file.encoding,
+        is_unfinished=not file.has_last_end,
+    )
+    return replace(table, source=replace(table.source, form=table.source.form.removesuffix("tab") + "space"))
+
+
+def _has_spaces(file: SourceFile) -> bool:
+    below_titles = dropwhile(
+        lambda line: not columns_without_header([line.split() or [""]]), islice(file.lines(), HEAD_LINES)
+    )
+    rows = [line for line in below_titles if _ROW.match(line)]
+    return bool(rows) and "\t" not in rows[0] and all(columns_without_header([row.split()]) for row in rows)
