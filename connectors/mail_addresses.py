@@ -13,6 +13,8 @@ _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|s
 _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
 _OF_ACCESS: Final = re.compile(r"^([^#]*)#mailto:\1#$")  # a link, with what it shows
 _LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)
+_BEFORE: Final = re.compile(r"[^\w+=-]")  # such as a bullet, or %20
+_MIXED: Final = re.compile("[a-z][Ͱ-ԯ]|[Ͱ-ԯ][a-z]", re.IGNORECASE)
 _AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 
 
@@ -20,11 +22,21 @@ def mail_address(text: str) -> str:
     """Raises ValueError, which says why without quoting it."""
     if (primary := _PRIMARY.search(text)) and text.count("SMTP:") == 1:  # of several, as Exchange lists them
         text = primary[1]
-    if text.isascii() and text.isprintable() and len(text) <= MAIL_BYTES_MAX and MAIL.fullmatch(text):
+    if (
+        text.isascii()
+        and text.isprintable()
+        and len(text) <= MAIL_BYTES_MAX
+        and MAIL.fullmatch(text)
+        and text[0].isalnum()
+    ):
         return text
     address = _address_in(text)
     if not MAIL.fullmatch(address) or len(address.encode()) > MAIL_BYTES_MAX or not is_visible(address):
         raise ValueError("this is no mail address; write it like user@example.org")
+    if _BEFORE.match(address):
+        raise ValueError("there is a sign before the address; remove it")
+    if _MIXED.search(address):
+        raise ValueError("it has Latin letters beside others that look like them; type it again")
     return address
 
 
@@ -34,8 +46,8 @@ def _address_in(text: str) -> str:
     if "<" in text:
         text = _NAMED_MAIL.sub(r"\1", text.strip(" \"';,"))
     address = _MAIL_BEGINS.sub("", text.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)
-    if address[:1] == address[-1:] == "'":
-        address = address[1:-1]
+    if address[:1] == "'":  # around it, or before it to mark it as text
+        address = address[1:].removesuffix("'")
     if address.count("@") > 1:
         raise ValueError("are these two addresses? Write one")
     return address

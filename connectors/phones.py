@@ -51,6 +51,7 @@ _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d
 # Until 2019, Mexico's mobile numbers had a 1 from abroad, and 044 or 045 at home.
 _FORMER_MEXICAN: Final = re.compile(r"^521(?=\d{10}$)")
 _FORMER_IN_MEXICO: Final = re.compile(r"^04[45](?=\d{10}$)")
+_SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}  # with codes of their own, but dialled as at home
 
 HOW: Final = "write it like +493012345678"
 
@@ -133,7 +134,8 @@ def _number(text: str, country: str) -> PhoneNumber:
     if country == "HU" and digits.startswith("6") and _valid(f"0{digits}", country) and not _valid(f"+{digits}", ""):
         digits = f"0{digits}"  # what is left of its prefix 06
     if digits.startswith("0"):
-        return _existing(_valid(digits, country), country)
+        numbers = (_valid(digits, each) for each in (country, *_SAME_PLAN.get(country, ())))
+        return _existing(next(filter(None, numbers), None), country)
     # A spreadsheet removes a plus, and zeros at the beginning. So these digits may begin with a country's code.
     home, abroad = _valid(f"+{code}{digits}", ""), _valid(f"+{digits}", "")
     has_zero = home is not None and (phonenumbers.ndd_prefix_for_region(country, True) or "").startswith("0")

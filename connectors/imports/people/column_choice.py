@@ -60,7 +60,7 @@ def _whose(table: Table, name: str, place: int) -> str:
         where = f"behind {quoted(other)}"
     else:
         return ""
-    how = f"choose another with --column {name}=HEADING" if has_another else "delete it"
+    how = f"choose another with --column {name}=HEADING{'' if has_another else ', or delete it'}"
     return f"{name}: {quoted(headings[place])} is {where}; if it is not people's own, {how}"
 
 

@@ -104,7 +104,9 @@ class ColumnChooser:
         """The heading of the column that people seem to sign in with; "" if there is none."""
         rows = [row for row in rows if sum(map(bool, map(str.strip, row))) > 1] or rows  # without titles and totals
         cells = _cells_of(rows, len(headings))
-        own = [place for place, each in enumerate(cells) if each and len({*each}) == len(each) and headings[place]]
+        own = [
+            place for place, each in enumerate(cells) if len({*each}) == len(each) > len(rows) / 2 and headings[place]
+        ]
         logins = [
             place
             for place in own

@@ -127,7 +127,7 @@ def people_in(
             yield row
         elif row is not None:
             if row.cells["user"].casefold() in _USER_HEADINGS and _is_header(row, headings):
-                raise FileRefused(f"line {row.line} is another header", advice="put each table into a file of its own")
+                raise _another_header(row)
             if usual.are_grouped and GROUPED.fullmatch(name := row.cells["user"]):
                 row = row._replace(cells={**row.cells, "user": "".join(filter(str.isdecimal, name))})  # noqa: PLW2901 - as it is meant
             again = SECOND_HEADINGS if count == 0 and _has_headings(row, table) else ""
@@ -159,7 +159,13 @@ def people_in(
                     if reading.disable_leavers and any(isinstance(doubt, Leaver) for doubt in doubts):
                         person.enabled = False
                     found = replace(found, doubts=doubts)
+                elif headings.likeness(row.all_cells)[1] > 1:
+                    raise _another_header(row)
                 yield found
+
+
+def _another_header(row: Row) -> FileRefused:
+    return FileRefused(f"line {row.line} is another header", advice="put each table into a file of its own")
 
 
 def _unclear_letters(table: Table) -> frozenset[str]:

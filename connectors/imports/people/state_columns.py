@@ -43,6 +43,7 @@ _OF_ANOTHER: Final = re.compile(
 )
 _STATES_MAX: Final = 3
 _YEAR: Final = re.compile(r"(?<![\d#])20[2-4]\d(?!\d)")
+_PERIOD: Final = re.compile(r" (?:-|to|bis|au|al|tot|do) | ?[–~] ?")
 _NEVER: Final = re.compile(r"0|\d{9,}")  # in Active Directory
 _REGION: Final = re.compile("[A-Z]{2}")
 
@@ -50,6 +51,7 @@ LEFT: Final = "but seems to say that these people have left, or may not sign in"
 AWAY: Final = "but seems to say that these people are away, or will leave"
 LATER: Final = "but seems to say when these people leave; disable them then"
 SPECIAL: Final = "and says something special here; if these people may not sign in, say --disable-lines"
+ENDED: Final = "and has a past date here, unlike in other rows; if these people have left, say --disable-lines"
 EMPTY: Final = "and says yes for most people, but nothing here; if these people may not sign in, say --disable-lines"
 
 
@@ -62,6 +64,7 @@ class _Column(NamedTuple):
     is_about_leaving: bool
     common: Collection[str]  # descriptions that several people have, such as their jobs
     is_special: bool  # whether each unusual value with letters may say something of the person's state
+    has_ends: bool  # whether some of its dates are still to come, so that the others may be ends
     is_yes: bool  # whether an empty cell may mean no
 
 
@@ -76,7 +79,7 @@ class StateColumns:
         for place, heading in enumerate(table.headings):
             if not table.columns[place] and place not in left_out and not FEATURE_HEADING.search(heading):
                 cells = [row.all_cells[place].strip() for row in rows]
-                self._columns.append(_column(place, heading, cells, has_states=has_states))
+                self._columns.append(_column(place, heading, cells, self._today, has_states=has_states))
 
     def about(self, row: Row) -> Iterator[str]:
         """What a person should look at."""
@@ -102,11 +105,13 @@ class StateColumns:
                 return AWAY
             is_later = any(min(dates_in(word), default=date.min) >= self._today for word in cell.split())
             return LATER if is_later or any(int(year) > self._today.year for year in _YEAR.findall(cell)) else LEFT
+        if column.has_ends and (ends := _last_dates(cell)):
+            return ENDED if max(ends) < self._today else ""
         is_usual = cell == column.usual or cell in column.common or _HARMLESS_VALUE.fullmatch(cell)
         return "" if is_usual or not column.is_special else SPECIAL
 
 
-def _column(place: int, heading: str, cells: Sequence[str], *, has_states: bool) -> _Column:
+def _column(place: int, heading: str, cells: Sequence[str], today: date, *, has_states: bool) -> _Column:
     heading = " ".join(heading.split())[:CHARACTERS_MAX]
     usual = _usual_value(cells)
     if usual is None and all(cell.lower() in FLAGS for cell in cells if cell):  # as many say yes as no
@@ -129,7 +134,13 @@ def _column(place: int, heading: str, cells: Sequence[str], *, has_states: bool)
     is_special = is_special or bool(usual and _KIND.search(heading))
     is_flag = all(cell.lower() in FLAGS for cell in cells if cell)
     is_about_leaving = bool(LEAVING_HEADING.search(heading)) or (is_flag and not says_yes and says_left(heading))
-    return _Column(place, heading, usual, is_about_leaving, common, is_special, is_special and says_yes)
+    has_ends = not is_harmless and any(day > today for cell in cells for day in _last_dates(cell))
+    return _Column(place, heading, usual, is_about_leaving, common, is_special, has_ends, is_special and says_yes)
+
+
+def _last_dates(cell: str) -> tuple[date, ...]:
+    """Of a date, or of the end of a period."""
+    return dates_in(_PERIOD.split(cell[:CHARACTERS_MAX])[-1])
 
 
 def _usual_value(cells: Sequence[str]) -> str | None:

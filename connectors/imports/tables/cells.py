@@ -37,7 +37,7 @@ _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
 GROUPED: Final = re.compile(r"\d{1,3}(?:([.,' \u00a0\u202f])\d{3})(?:\1\d{3})*")
 _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
-    r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|zwischensumme|delsumma|mezisoučet"
+    r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|eindtotaal|zwischensumme|delsumma|mezisoučet"
     r"|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
     r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|totale|totaal|aantal|suma|summa|liczba|razem"
     r"|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο)\b"

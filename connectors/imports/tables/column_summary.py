@@ -82,7 +82,7 @@ class _Column:
             or len(frequent) == rows > 2  # each has another one
             or any(map(_is_private, frequent))
         )
-        if not self.is_open or is_free or (len(frequent) == 1 and self.filled == rows):
+        if not self.is_open or is_free or (len(frequent) == 1 and self.filled == rows and self.rank):
             return ""
         if more <= 0:
             return ", ".join(map(self._value, frequent))

@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 NAME_HEADING: Final = re.compile(
-    r"^(?!.*(?:distinguish|\bou\b|user.?name|user.?id|login|domain|host|comput|file|datei|firm|compan|abteil|depart|group|grupp|team|manager|vorgesetz|stra[sß]"
+    r"^(?!.*(?:distinguish|canonical|\bou\b|user.?name|user.?id|login|domain|host|comput|file|datei|firm|compan|abteil|depart|group|grupp|team|manager|vorgesetz|stra[sß]"
     r"|street|ort\b|city|projekt|project|produ)).*"
     r"(?:name|\bsn\b|\bcn\b|known.?as|nome?\b|nombre|apellido|cognome|naam|navn|namn|jméno|příjmení|meno\b|priezvisko|nazwisko|imi[eę]|\bnév|nimi\b"
     r"|\bad[ıi]?\b|soyad|nume\b|ime\b|имя|фамилия|фио|ім.я|прізвище|име\b|όνομα|επώνυμο|sobrenome"
@@ -36,7 +36,7 @@ REMARK_HEADING: Final = re.compile(
 HARMLESS_HEADING: Final = re.compile(
     r"titel|title|anrede|salut|grade?\b|grad\b|suffix|prefix|zusatz|middle|second.?name|zweit|nick|spitz|rufname|maiden|geburt"
     r"|birth|initial|name|nom\b|nombre|apellido|cognome|naam|navn|namn|jméno|nazwisko|imi[eę]"
-    r"|room|raum|zimmer|büro|office|floor|etage|stock|building|gebäude|haus|desk|platz|seat|locat|standort|\bort\b|city|stadt"
+    r"|room|(?<!zeit)raum|zimmer|büro|office|floor|etage|stock|building|gebäude|haus|desk|platz|seat|locat|standort|\bort\b|city|stadt"
     r"|ville|città|ciudad|cidade|street|stra[sß]|addr|adress|plz|zip|postal|region|country|land\b|pays|país|paese|kraj"
     r"|dep|abteil|bereich|team|gruppe|group|division|unit|service|reparto|afdeling|dział|kostenst|cost|firma|company|branch"
     r"|funktion|function|position|posi[cz]|role|rolle|job|beruf|stelle|aufgabe|fonction|cargo|puesto|ruolo|qualif|skill"

@@ -18,6 +18,7 @@ _BRACKETS: Final = re.compile(
 OF_KIN: Final = re.compile(
     r"emergen[cz]|emergência|notfall|urgence|noodcontact|next.?of.?kin|\bnok\b|\bice\b|kontaktperson|spouse|guardian|relationship"
     r"|mother|father|parents?\b|mutter|vater|eltern(?!zeit)|mère|père|madre|padre|moeder|vader"
+    r"|\brelative|familiar|người thân|yakını|родствен"
     r"|angehörig|ehepartner|anhörig|pårør|lähiomai|conjoint|cónyuge|coniuge"
     r"|緊急|紧急|비상|긴급|ฉุกเฉิน|khẩn|طوارئ|חירום|экстрен|保証人|家族",
     re.IGNORECASE,
@@ -30,6 +31,7 @@ OF_OTHERS: Final = re.compile(
     re.IGNORECASE,
 )
 _SECRET: Final = re.compile(r"(?=(?:\D*\d){3})[A-Za-z0-9+/=]{16,}")
+_GARBLED_MARK: Final = "ï»¿"  # UTF-8's, after a spreadsheet has opened the file as Windows-1252
 LIKENESS_MIN: Final = 0.85
 LIKE_CHARACTERS_MIN: Final = 4
 HEADINGS_MAX: Final = 15  # in an error
@@ -38,7 +40,9 @@ QUOTED_CHARACTERS_MAX: Final = 60
 
 def folded(heading: str) -> str:
     """Letters and digits in lower case, so that "Phone number", phone_number and phoneNumber are the same."""
-    text = unicodedata.normalize("NFKC", plain(heading)).casefold().replace("ı", "i")  # in capitals, they are the same
+    text = (
+        unicodedata.normalize("NFKC", plain(heading.removeprefix(_GARBLED_MARK))).casefold().replace("ı", "i")
+    )  # in capitals, they are the same
     return "".join(filter(str.isalnum, text)) or text.strip()
 
 

@@ -24,13 +24,17 @@ class Verdict(NamedTuple):
 
 
 EMPTY_CELLS: Final = frozenset({"", "-", *map(str.lower, EMPTY)})
+IN_STOCK: Final = frozenset(
+    """unassigned, available, free, in stock, stock, frei, lager, auf lager, en stock, libre, libero, disponible,
+disponibile, ready to deploy, ledig, voorraad""".replace("\n", " ").split(", ")
+)
 IN_USE: Final = frozenset(
     (
+        *IN_STOCK,
         *(word for word, may in STATE_WORDS.items() if may),
-        *"""in use, used, assigned, unassigned, issued, handed out, available, free, new, spare, valid, in stock, stock,
-working, ready, deployed, ausgegeben, vergeben, zugewiesen, in benutzung, in gebrauch, frei, neu, lager, auf lager,
-reserve, en stock, attribué, libre, nouveau, in uso, libero, disponible, disponibile, asignado,
-assegnato, en uso, em uso, ready to deploy, ledig, in gebruik, voorraad""".replace("\n", " ").split(", "),
+        *"""in use, used, assigned, issued, handed out, new, spare, valid, working, ready, deployed, ausgegeben,
+vergeben, zugewiesen, in benutzung, in gebrauch, neu, reserve, attribué, nouveau, in uso, asignado, assegnato, en uso,
+em uso, in gebruik""".replace("\n", " ").split(", "),
     )
 )
 # These say it only if they are all that a cell has: a person may be locked out, and a battery removed.
@@ -77,6 +81,7 @@ _FOUND: Final = re.compile(
 )
 _IN_NAME: Final = re.compile(r"^(lost|stolen|broken|returned|verloren|defekt)$|\(([^()]*)\)$", re.IGNORECASE)
 _WORD: Final = re.compile(r"[^\W\d_]+")
+_SEVERAL: Final = re.compile(r"tokens|fobs|keys|jetons|(?:ene|te) token|:\s*$", re.IGNORECASE)
 TITLE_WORDS_MAX: Final = 4
 CHARACTERS_MAX: Final = 500  # at the beginning of a text
 
@@ -106,6 +111,11 @@ def fate_in_title(text: str) -> Fate | None:
     if len(words) > TITLE_WORDS_MAX:
         return None
     return fate_in_cell(" ".join(words)) or fate_in_cell(re.split(" [-–] |/", text)[-1])  # "Leavers - returned"
+
+
+def is_title(comment: str) -> bool:
+    """Whether a comment about what is lost or returned seems to be for all lines below it, and not only the next."""
+    return bool(fate_mentioned(comment) and _SEVERAL.search(comment))
 
 
 def fate_in_name(text: str) -> Fate | None:

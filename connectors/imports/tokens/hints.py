@@ -39,8 +39,10 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
         ),
     },
     "digits": {
-        number: re.compile(rf"(?<![\d.,:]){number}{_OR}{_DIGITS}|{_LENGTH}{_IS}{number}{_ALONE}", re.IGNORECASE)
-        for number in ("6", "8")
+        number: re.compile(
+            rf"(?<![\d.,:])(?:{number}|{words}){_OR}{_DIGITS}|{_LENGTH}{_IS}{number}{_ALONE}", re.IGNORECASE
+        )
+        for number, words in (("6", "six|sechs|seis"), ("8", "eight|acht|huit|otto|ocho"))
     },
     "algorithm": {name: re.compile(rf"sha-?{name[3:]}(?!\d)", re.IGNORECASE) for name in ("SHA1", "SHA256", "SHA512")},
 }

@@ -61,6 +61,8 @@ _MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
 _OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
 _OF_TIMES: Final = {f"{hours}:{rest}": s for hours in ("0", "00") for rest, s in (("01:00", "60"), ("00:30", "30"))}
 _KNOWN: Final = Headings(COLUMNS)
+_LAST_USED: Final = re.compile("last|letzt|derni[eè]r|ultimo|último", re.IGNORECASE)
+_PADDED_DIGITS: Final = 16
 _HEX_COUNTER: Final = re.compile("(?:0x)?[0-9A-Fa-f]{1,16}")
 _PADDED_COUNTER: Final = re.compile("(?=[0-9]{16}$)0{8,}[1-9][0-9]+")  # eight bytes
 _COUNTERS: Final = ("counter", "interval_or_event", "slot_counter")
@@ -136,7 +138,7 @@ def tokens_in_rows(table: Table, review: Review, read: Callable[[Row], FoundToke
 
 
 def _in_our_units(row: Row, headings: Mapping[str, str]) -> Row:
-    """With an interval in seconds, and a decimal counter. Raises ValueError."""
+    """With an interval in seconds, and the decimal counter of the next code. Raises ValueError."""
     interval, counter = row.cells.get("interval"), row.cells.get("counter")
     if interval and (seconds := (_OF_MINUTES if _MINUTES.search(headings["interval"]) else _OF_TIMES).get(interval)):
         row = row._replace(cells={**row.cells, "interval": seconds})
@@ -144,6 +146,8 @@ def _in_our_units(row: Row, headings: Mapping[str, str]) -> Row:
         if not _HEX_COUNTER.fullmatch(counter):
             raise ValueError("its counter is not a number")
         return row._replace(cells={**row.cells, "counter": str(int(counter, 16))})
+    if counter and counter.isdecimal() and len(counter) < _PADDED_DIGITS and _LAST_USED.search(headings["counter"]):
+        return row._replace(cells={**row.cells, "counter": str(int(counter) + 1)})  # its code must not count again
     if counter and _PADDED_COUNTER.fullmatch(counter) and "dec" not in headings["counter"].lower():
         raise ValueError("its counter may be in hexadecimal digits: write (hex) or (decimal) behind its heading")
     return row
@@ -156,8 +160,9 @@ def _is_header(row: Row) -> bool:
 def token_of_uri(row: Row, given: Given) -> FoundToken:
     """Of a row whose secret is an `otpauth://` URI. The row's user counts more than the URI's. Raises ValueError."""
     token = token_in_uri(row.line, row.cells["secret"], given)
-    user = _unformatted("user", row.cells["user"]) if "user" in row.cells else token.user
-    return replace(token, user=user, serial=_unformatted("serial number", row.cells.get("serial", ""), serial_number))
+    serial = _unformatted("serial number", row.cells.get("serial", ""), serial_number)
+    user = _unformatted("user", row.cells.get("user", "" if token.user == serial else token.user))
+    return replace(token, user=user, serial=serial)
 
 
 def _completed(for_all: Given, said: Mapping[str, str], cells: Mapping[str, str]) -> Given:
@@ -322,5 +327,8 @@ def _number(name: str, text: str) -> int:
     text = said_in(text).get(name, text)  # as in "60 seg"
     found = _NUMBER.fullmatch(text)
     if found is None or not text.isascii():
-        raise ValueError(f"its {name} is not a number" + "; write seconds, such as 60" * (name == "interval"))
+        raise ValueError(
+            f"its {name} is not a number"
+            + ("; write seconds, such as 60" if name == "interval" else "; write digits only")
+        )
     return int(found[1])

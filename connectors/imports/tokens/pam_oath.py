@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from connectors.imports.errors import Problem
+from connectors.imports.tokens.fates import is_title
 from connectors.imports.tokens.found import DIGITS, TYPES, FoundToken, Given
 
 # The type with the time step and the digits; the user, a PIN, the secret; then the last counter and code.
@@ -39,4 +40,4 @@ def tokens_in_users(lines: Iterable[str], given: Given, with_pins: list[int]) ->
             counter=0 if step else int(counter or 0) + bool(last_code),  # it is that of the last code
             remarks=(above, comment or ""),
         )
-        above = ""
+        above = above if is_title(above) else ""

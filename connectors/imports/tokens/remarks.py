@@ -21,7 +21,7 @@ from connectors.imports.tables.headings import quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
-from connectors.imports.tokens.fates import EMPTY_CELLS, IN_USE, fate_in_cell, fate_mentioned
+from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
 from connectors.imports.tokens.hints import contradictions, known_by_columns, said_in
 
@@ -131,6 +131,11 @@ class TokenRemarks:
             if cell and _is_special(cell, column.usual):
                 text = quoted(without_private(cells[column.place])) if column.is_open else ""
                 self._special[not _is_special(cell, None), column.heading].add(row.line, text)
+        has_user = row.cells.get("user", "").lower() not in EMPTY_CELLS
+        if has_user and any(
+            cells[column.place].strip().lower() in IN_STOCK for column in self._columns if column.is_open
+        ):
+            self._lines.add(row.line, "these tokens get their users, although a column says that they are in stock")
         if self._beside and STRUCK_OUT in cells:
             self._lines.add(row.line, STRUCK)
         if mark := self._marked.get(row.line):

@@ -7,6 +7,7 @@ from typing import Final
 from connectors.imports.people.columns import BESIDE
 from connectors.imports.people.columns import COLUMNS as PEOPLE
 from connectors.imports.people.values import FLAGS
+from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.headings import folded, quoted
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.fates import EMPTY_CELLS, Fate, Verdict, fate_in_cell, fate_in_heading, fate_in_name
@@ -21,6 +22,10 @@ _EXPIRY: Final = re.compile(
     "expir|expd|validu|validt|endof|battery|gültigb|ablauf|batterie|haltbar|scad|caduc|vencim|valida(?:de|té)|vervalt|ważn"
 )
 _PLANNED: Final = re.compile("due|by$|expect|plan|soll|bis$|prévu|previst")  # a token that is to be returned then
+_NOT_YET: Final = re.compile(
+    r"(?:not?|never|still|outstanding|pending|open|noch|nicht|offen|pas|non|nog|niet)\b|0000-00-00"
+)
+_HANDED_OUT: Final = re.compile(r"\bout\b|issued|ausgabe|ausgegeben|remise", re.IGNORECASE)
 _YEAR: Final = re.compile(r"(20\d\d)|[-/. ](\d\d)(?:$|T)")  # dates are written in many ways, but their year is certain
 
 
@@ -34,6 +39,7 @@ class UnusedTokenColumns:
         self._places = [*places]
         self._user = table.columns.index("user") if "user" in table.columns else None
         self._enabled = {place for place, heading in places.items() if heading in _ENABLED}
+        self._handed_out = [place for place in places if _HANDED_OUT.search(table.headings[place])]
         self._expiries = [place for place, heading in places.items() if _EXPIRY.search(heading)]
         # Below these headings, a cross, a date or anything else but "no" says that it is so.
         self._marked = {
@@ -55,15 +61,24 @@ class UnusedTokenColumns:
             return Verdict(fate, "the cell of its user")
         for place in self._places:
             if (cell := cells[place].strip().lower()) and (fate := self._fate(place, cell)):
+                if fate is Fate.RETURNED and self._is_handed_out_later(cell, cells):
+                    continue
                 found = Verdict(fate, f"the column {quoted(self._headings[place])}")
                 if fate is Fate.OUT_OF_USE:
                     break
         return found
 
+    def _is_handed_out_later(self, returned: str, cells: Sequence[str]) -> bool:
+        """Then the first date is of an earlier user, or of the delivery."""
+        back = dates_in(returned.upper())
+        return bool(back) and any(
+            max(back) < min(out) for place in self._handed_out if (out := dates_in(cells[place].strip()))
+        )
+
     def _fate(self, place: int, cell: str) -> Fate | None:
         if place in self._enabled and cell in _NO:
             return Fate.OUT_OF_USE
-        return fate_in_cell(cell) or (None if cell in _UNMARKED else self._marked.get(place))
+        return fate_in_cell(cell) or (None if cell in _UNMARKED or _NOT_YET.match(cell) else self._marked.get(place))
 
     def last_year(self, cells: Sequence[str]) -> int:
         """The year in which a token expires; `NEVER` if the list doesn't say it."""

@@ -12,6 +12,7 @@ from typing import Final
 from urllib.parse import unquote, urlsplit
 
 from connectors.imports.errors import FileRefused, Problem
+from connectors.imports.tokens.fates import is_title
 from connectors.imports.tokens.found import ALGORITHMS, TYPES, USUAL_SECRET_BYTES, FoundToken, Given, algorithm_of
 from connectors.imports.tokens.hints import said_in
 from connectors.imports.tokens.secrets import base32
@@ -63,7 +64,7 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
                     yield replace(each, remarks=(*each.remarks, *said)) if isinstance(each, FoundToken) else each
             except ValueError as error:
                 yield Problem(number, str(error))
-            above = ""
+            above = above if is_title(above) else ""
     yield from exports.missing()
 
 

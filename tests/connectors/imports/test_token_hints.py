@@ -191,3 +191,31 @@ def test_uris_beside_users_and_serial_numbers(tmp_path: Path) -> None:
 def test_a_new_user_for_each_token_is_asked_about(tmp_path: Path) -> None:
     (question,) = assigned(tmp_path, ["Serial;User;New user", "7001;anna;carl", "7002;ben;dora"]).questions
     assert 'lines 2, 3: "New user" is not used' in question
+
+
+def test_the_counter_of_the_last_code_is_not_used_again(tmp_path: Path) -> None:
+    (token,) = read(
+        tmp_path / "list", f"serial,secret,type,last used counter,Bemerkung\n1,{SEEDS[0]},hotp,300,achtstellig\n"
+    ).found
+    assert isinstance(token, FoundToken)
+    assert (token.counter, token.digits) == (301, 8)
+
+
+def test_tokens_in_stock_that_have_users(tmp_path: Path) -> None:
+    found = read(tmp_path / "list", f"serial,secret,user,Status\n1,{SEEDS[0]},anna,In stock\n2,{SEEDS[1]},,In stock\n")
+    assert found.questions == ["line 2: these tokens get their users, although a column says that they are in stock"]
+    assert any('"Status" (In stock: lines 2, 3)' in doubt for doubt in found.doubts)
+
+
+@pytest.mark.parametrize(
+    ("cell", "user"), [*((cell, "anna") for cell in ("☐", "not yet", "0000-00-00", "2026-01-05")), ("2026-03-05", "")]
+)
+def test_what_says_that_a_token_has_not_come_back(tmp_path: Path, cell: str, user: str) -> None:
+    who = assigned(tmp_path, ["Serial;User;Date out;Date in", f"7001;anna;2026-02-01;{cell}"])
+    assert who.user_of("7001", "") == user
+
+
+def test_a_comment_above_several_lost_tokens(tmp_path: Path) -> None:
+    uris = [f"otpauth://totp/user{number}?secret={letter * 32}" for number, letter in enumerate("ABC")]
+    found = read(tmp_path / "list", "\n".join(("# lost tokens", *uris[:2], "", uris[2], ""))).found
+    assert [isinstance(each, Problem) for each in found] == [True, True, False]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from connectors.imports.errors import ColumnsNeeded, LeftOut
+from connectors.imports.errors import ColumnsNeeded, FileRefused, LeftOut
 from connectors.imports.people.column_choice import doubts_about_columns
 from connectors.imports.people.reading import PersonRow, Reading, headings_of
 from connectors.imports.tables.source import SourceFile
@@ -40,7 +40,7 @@ def test_a_title_is_no_group_of_columns(title: str) -> None:
 @pytest.mark.parametrize(
     ("header", "where"),
     [
-        ("Çalışan,,Yakını,\nuser,Phone,Name,Mobile", 'below "Yakını"'),
+        ("Karyawan,,Kerabat,\nuser,Phone,Name,Mobile", 'below "Kerabat"'),
         ("user,Phone,Manager,Mobile", 'behind "Manager"'),
         ("user,Desk,Emergency contact,Mobile", 'behind "Emergency contact"'),
         ("user,Desk,Manager,Mobile", ""),
@@ -114,6 +114,7 @@ def test_an_empty_cell_among_those_that_say_yes() -> None:
     ("country", "cell", "number"),
     [
         *(("MX", "+52 1 55 1234 5463", "+525512345463"), ("MX", "044 55 1234 5463", "+525512345463")),
+        ("FR", "06 92 12 34 56", "+262692123456"),
         ("HU", "6301234451", "+36301234451"),
         ("TR", "5321234339", "+905321234339"),  # or a landline in Cuba
     ],
@@ -158,3 +159,27 @@ def test_a_later_end_makes_no_leaver(cell: str, has_left: bool) -> None:
     first, *_ = read(f"user;Expires\nanna;{cell}\nben;\ncarl;\n", Reading(disable_leavers=True))
     assert isinstance(first, PersonRow)
     assert first.change.person.HasField("enabled") == has_left
+
+
+@pytest.mark.parametrize(
+    ("cell", "mail"),
+    [("'anna@x.test", "anna@x.test"), *((f"{sign}nna@x.test", None) for sign in ("•a", "%20a", "\u0430"))],
+)
+def test_signs_before_an_address(cell: str, mail: str | None) -> None:
+    (row,) = read(f"user,mail\nanna,{cell}\n")
+    assert (row.change.person.mail if isinstance(row, PersonRow) else None) == mail
+
+
+def test_periods_that_have_ended(tmp_path: Path) -> None:
+    rows = [f"user{year};x;02.01.2020 - 30.06.{year}" for year in (2048, 2025, 2049)]
+    (doubt,) = checked(tmp_path, ["login;group;Einsatz", *rows]).doubts
+    assert doubt.startswith('line 3: "Einsatz" is not used, and has a past date')
+
+
+def test_a_file_that_a_spreadsheet_has_opened_in_another_encoding() -> None:
+    assert only("ï»¿user,mail\nanna,a@x.test\n").user_id == "anna"
+
+
+def test_a_second_table_with_another_heading_for_users() -> None:
+    with pytest.raises(FileRefused, match="line 3 is another header"):
+        read(f"user,mobile,mail\nanna,{OWN},a@x.test\nResponsable,Courriel,Portable\n")
