@@ -9,14 +9,14 @@ import phonenumbers
 from connectors.imports.people.columns import COLUMNS
 from connectors.imports.tables.code_pages import country_in
 from connectors.imports.tables.heading_groups import groups_of
-from connectors.imports.tables.heading_words import NAME_HEADING
+from connectors.imports.tables.heading_words import HARMLESS_HEADING, NAME_HEADING
 from connectors.imports.tables.headings import OF_KIN, OF_OTHERS, Headings, quoted
 from connectors.imports.tables.table import Table
 from connectors.phones import e164
 
 PRIVATE: Final = re.compile(r"priv|home|personal|domic|casa|thuis|自宅|个人|個人|家庭|住宅|자택|บ้าน", re.IGNORECASE)
 LOGIN: Final = re.compile(r"(?=.*[^\W\d_])[\w.@\\-]+")
-_NEAR: Final = 3  # columns: another person's name, what that person is, and a number
+NEAR: Final = 3  # columns: another person's name, what that person is, and a number
 _OF_NO_PERSON: Final = re.compile(r"fax|phone|tel|mobil|handy|mail", re.IGNORECASE)
 _MOBILE: Final = (phonenumbers.PhoneNumberType.MOBILE, phonenumbers.PhoneNumberType.FIXED_LINE_OR_MOBILE)
 
@@ -50,10 +50,14 @@ def _whose(table: Table, name: str, place: int) -> str:
     headings, user = table.headings, table.columns.index("user")
     groups = groups_of(table.source.head, table.header_line, len(headings))
     has_another = Headings(COLUMNS).columns(headings).count(name) > 1
-    before = [
-        heading for heading in headings[max(user + 1, place - _NEAR) : place] if not _OF_NO_PERSON.search(heading)
-    ]
+    before = [heading for heading in headings[max(user + 1, place - NEAR) : place] if not _OF_NO_PERSON.search(heading)]
     other = next(filter((OF_OTHERS if has_another else OF_KIN).search, before), "")
+    if has_another and not other:  # a person's own numbers mostly stand side by side
+        first = Headings(COLUMNS).columns(headings).index(name)
+        between = (
+            at for at in range(first + 1, place) if not (table.columns[at] or HARMLESS_HEADING.search(headings[at]))
+        )
+        other = next((headings[at] for at in between if headings[at] and not _OF_NO_PERSON.search(headings[at])), "")
     if has_another and groups[place] not in ("", groups[user], headings[place]):
         where = f"below {quoted(groups[place])}"
     elif other and groups[place] in ("", groups[user]):

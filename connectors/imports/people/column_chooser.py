@@ -8,14 +8,14 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from connectors.imports.people.column_choice import LOGIN, PRIVATE, are_mobile
+from connectors.imports.people.column_choice import LOGIN, NEAR, PRIVATE, are_mobile
 from connectors.imports.people.columns import MOBILE_WORDS
 from connectors.imports.people.unused_columns import meant
 from connectors.imports.people.values import FLAGS, STATE_WORDS
 from connectors.imports.tables.code_pages import country_in
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left
-from connectors.imports.tables.headings import OF_OTHERS
+from connectors.imports.tables.headings import OF_KIN, OF_OTHERS
 from connectors.language_names import LANGUAGES
 
 _MOBILE: Final = re.compile(
@@ -155,6 +155,9 @@ class ColumnChooser:
         self, name: str, places: Sequence[int], headings: Sequence[str], cells: Sequence[Sequence[str]]
     ) -> int | None:
         """The only one, or the only mobile one, or the only one of the firm."""
+        for kin, heading in enumerate(headings):
+            if OF_KIN.search(heading) and not any(map(str.isdecimal, "".join(cells[kin]))):  # a relative's name
+                places = [place for place in places if not kin < place <= kin + NEAR] or places
         if name == "phone" and len(places) > 1:
             # In some countries, such as the USA, only the heading tells mobile numbers from others.
             mobile = [place for place in places if are_mobile(cells[place], self.country or self.there)]

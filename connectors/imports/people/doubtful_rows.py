@@ -12,7 +12,7 @@ from unicodedata import normalize
 from connectors.imports.people.columns import is_our_export
 from connectors.imports.people.not_people import is_no_person
 from connectors.imports.people.places import Places
-from connectors.imports.people.state_columns import StateColumns
+from connectors.imports.people.state_columns import StateColumns, value_in
 from connectors.imports.problem_list import Leaver, Rare
 from connectors.imports.tables.cells import STRUCK_OUT
 from connectors.imports.tables.departure_words import says_left, says_only_away
@@ -26,6 +26,7 @@ NO_PERSON: Final = "is each of these one person? Names, addresses or empty cells
 LEFT_BY_NAME: Final = Leaver("something in the names seems to say that these people have left")
 AWAY_BY_NAME: Final = "something in the names seems to say that these people are away"
 LACKS_CELLS: Final = Rare("an address or other cells are empty here, unlike those of the others; is each a person?")
+OTHERS_MAIL: Final = "the address has nothing of the name, unlike most; is it a shared one, or that of another row?"
 NOT_REACHED: Final = "these rows have neither a number nor an address, unlike most; is each a person?"
 _MOST: Final = 4  # three of four
 # Of columns with last names or first ones only, which may have several words, too.
@@ -34,6 +35,7 @@ _PART_HEADING: Final = re.compile(
     r"|příjmení|priezvisko|nazwisko|imi[eę]|soyad|prezime|priimek|фамилия|прізвище|επώνυμο",
     re.IGNORECASE,
 )
+_PATH_HEADING: Final = re.compile(r"^dn$|distinguish|canonical|path", re.IGNORECASE)
 _WHOLE_HEADING: Final = re.compile(r"full|display|anzeige|voll|complet", re.IGNORECASE)
 _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe", "å": "aa", "ß": "ss", "æ": "ae"})
 _OTHER_LETTERS: Final = str.maketrans("øłđðəı", "olddei")  # which have no accent that could be taken off
@@ -66,7 +68,7 @@ class DoubtfulRows:
         rows = [row for row in first if _has_more(row)]
         self._is_more_than_names = 2 * len(rows) > len(first)
         rows = rows if self._is_more_than_names else first
-        columns = [[row.all_cells[place].strip() for row in rows] for place in range(len(table.columns))]
+        columns = [[value_in(row, place) for row in rows] for place in range(len(table.columns))]
         self._marked = table.source.marked
         names = _name_columns(table, columns)
         self._filled = [place for place in names if _has_words(columns[place])]
@@ -103,9 +105,10 @@ class DoubtfulRows:
             or (self._is_more_than_names and not _has_more(row))
             or any(_form(cells[place]) != form for place, form in self._forms.items())
             or any(is_no_person(cells[place], is_whole=place in self._forms) for place in self._names)
-            or (self._has_named_mail and row.cells["mail"] and not _is_named(row.cells["mail"], _beginnings(row)))
         ):
             yield NO_PERSON
+        elif self._has_named_mail and row.cells["mail"] and not _is_named(row.cells["mail"], _beginnings(row)):
+            yield OTHERS_MAIL
         elif self._are_reached and not _is_reached(row):
             yield NOT_REACHED
         elif 2 * sum(not cells[place].strip() for place in self._usual) > len(self._usual):
@@ -137,8 +140,7 @@ def _name_columns(table: Table, columns: Sequence[Sequence[str]]) -> list[int]:
     unused = [
         place
         for place in unused
-        if not any(words.search(table.headings[place]) for words in (JOB_HEADING, REMARK_HEADING))
-        and table.headings[place].lower() != "dn"
+        if not any(words.search(table.headings[place]) for words in (JOB_HEADING, REMARK_HEADING, _PATH_HEADING))
     ]
     return [place for place in unused if _has_words(columns[place]) and _are_mostly_different(columns[place])]
 

@@ -109,7 +109,10 @@ def country_at(place: str, *, may_be_code: bool = False) -> str:
         )
         if found := country_of_city(name) or (country_code(name) if is_name and name[0].isalpha() else ""):
             return found
-    return ""
+    words = (
+        word for word in place[:_NAME_CHARACTERS_MAX].split()[1:] if len(word) > _CODE_LETTERS_MAX and word.istitle()
+    )
+    return next(filter(None, map(country_code, words)), "")  # as in Acme Danmark ApS
 
 
 def _grouping(number: str) -> tuple[int, ...]:

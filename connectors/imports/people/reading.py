@@ -25,6 +25,7 @@ from connectors.imports.tables.cells import (
     MARK,
     MarkedText,
     is_ditto,
+    is_empty,
     is_total,
     user_name,
 )
@@ -136,6 +137,8 @@ def people_in(
                 above = (BELOW_AWAY,) if says_only_away(title) else (BELOW_LEAVERS,) if says_left(title) else ()
                 unclear = "" if above or _is_total(row) else title
                 yield LeftOut(row.line, f"left out, since this seems to be {what}", unclear)
+            elif is_empty(row.all_cells[table.columns.index("user")].strip()):
+                yield Problem(row.line, f"user: programs write this for an empty cell; if it is a name, {MARK}")
             elif what := usual.wrong_name(row.cells["user"]):
                 yield Problem(row.line, f"user: {what}; {CORRECT}")
             elif row.cells.get("enabled", "").lower() in letters:

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from connectors.imports.people.values import FLAGS, STATE_WORDS
 from connectors.imports.problem_list import Leaver
+from connectors.imports.tables.cells import is_empty
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import CHARACTERS_MAX, says_left, says_only_away
 from connectors.imports.tables.heading_words import (
@@ -44,6 +45,7 @@ _OF_ANOTHER: Final = re.compile(
 _STATES_MAX: Final = 3
 _YEAR: Final = re.compile(r"(?<![\d#])20[2-4]\d(?!\d)")
 _PERIOD: Final = re.compile(r" (?:-|to|bis|au|al|tot|do) | ?[–~] ?")
+_LOCKED: Final = re.compile("locked|gesperrt", re.IGNORECASE)
 _NEVER: Final = re.compile(r"0|\d{9,}")  # in Active Directory
 _REGION: Final = re.compile("[A-Z]{2}")
 
@@ -78,16 +80,16 @@ class StateColumns:
         self._columns = []
         for place, heading in enumerate(table.headings):
             if not table.columns[place] and place not in left_out and not FEATURE_HEADING.search(heading):
-                cells = [row.all_cells[place].strip() for row in rows]
+                cells = [value_in(row, place) for row in rows]
                 self._columns.append(_column(place, heading, cells, self._today, has_states=has_states))
 
     def about(self, row: Row) -> Iterator[str]:
         """What a person should look at."""
         for column in self._columns:
-            cell = row.all_cells[column.place].strip()
+            cell = value_in(row, column.place)
             if doubt := self._doubt(cell, column) if cell else EMPTY * column.is_yes:
                 text = f"{quoted(column.heading)} is not used, {doubt}"
-                is_back = any(row.all_cells[place].strip() for place in self._rehired)
+                is_back = any(value_in(row, place) for place in self._rehired)
                 yield Leaver(text) if doubt == LEFT and not is_back else text
 
     def _doubt(self, cell: str, column: _Column) -> str:
@@ -111,31 +113,56 @@ class StateColumns:
         return "" if is_usual or not column.is_special else SPECIAL
 
 
+def value_in(row: Row, place: int) -> str:
+    """The cell; "" if a program wrote something for nothing."""
+    cell = row.all_cells[place].strip()
+    return "" if is_empty(cell) else cell
+
+
 def _column(place: int, heading: str, cells: Sequence[str], today: date, *, has_states: bool) -> _Column:
     heading = " ".join(heading.split())[:CHARACTERS_MAX]
+    is_flag = all(cell.lower() in FLAGS for cell in cells if cell)
     usual = _usual_value(cells)
-    if usual is None and all(cell.lower() in FLAGS for cell in cells if cell):  # as many say yes as no
+    if usual is None and is_flag:  # as many say yes as no
         is_for_staying = not (LEAVING_HEADING.search(heading) or says_left(heading))
         usual = next((cell for cell in cells if FLAGS.get(cell.lower(), False) is is_for_staying), None)
-    is_state, is_remark = bool(STATE_HEADING.search(heading)), bool(REMARK_HEADING.search(heading))
-    is_description = bool(_DESCRIPTION.fullmatch(heading))
-    common = {cell for cell, count in Counter(cells).items() if count > 1} if is_description else ()
-    is_remark = is_remark or is_description
-    is_harmless = not is_state and not is_remark and bool(HARMLESS_HEADING.search(heading))
     is_number = any(map(str.isdecimal, cells)) and not {"0", "1", ""}.issuperset(cells)
     says_yes = usual is not None and not is_number and {**FLAGS, **STATE_WORDS}.get(usual.lower(), False)
-    is_region = all(map(_REGION.fullmatch, filter(None, cells)))  # as in addresses, which have a State, too
-    has_states_too = is_state and usual is not None and not is_region
     has_some_dates = any(cells) and not all(cells) and all(map(dates_in, filter(None, cells)))
-    # Whatever the language of the heading: few have a text there, or all but a few have the same.
-    has_exceptions = any(map(str.isalpha, "".join(cells))) if usual == "" else usual and len({*cells}) <= _STATES_MAX
-    is_special = not is_harmless and bool(says_yes or is_remark or has_states_too or has_some_dates or has_exceptions)
-    is_special = is_special and not has_states and not (usual and says_left(usual))
-    is_special = is_special or bool(usual and _KIND.search(heading))
-    is_flag = all(cell.lower() in FLAGS for cell in cells if cell)
-    is_about_leaving = bool(LEAVING_HEADING.search(heading)) or (is_flag and not says_yes and says_left(heading))
-    has_ends = not is_harmless and any(day > today for cell in cells for day in _last_dates(cell))
-    return _Column(place, heading, usual, is_about_leaving, common, is_special, has_ends, is_special and says_yes)
+    may_say_state = not _is_harmless(heading) and (says_yes or has_some_dates or _has_exceptions(heading, cells, usual))
+    is_special = (may_say_state and not has_states and not (usual and says_left(usual))) or bool(
+        usual and _KIND.search(heading)
+    )
+    marks_leavers = (is_flag or has_some_dates) and not says_yes and says_left(heading)
+    return _Column(
+        place,
+        heading,
+        usual,
+        is_about_leaving=marks_leavers or bool(LEAVING_HEADING.search(heading)),
+        common={cell for cell, count in Counter(cells).items() if count > 1} if _DESCRIPTION.fullmatch(heading) else (),
+        is_special=is_special,
+        has_ends=not _is_harmless(heading) and any(day > today for cell in cells for day in _last_dates(cell)),
+        is_yes=is_special and says_yes,
+    )
+
+
+def _is_remark(heading: str) -> bool:
+    return bool(REMARK_HEADING.search(heading) or _DESCRIPTION.fullmatch(heading))
+
+
+def _is_harmless(heading: str) -> bool:
+    is_telling = STATE_HEADING.search(heading) or _LOCKED.search(heading) or _is_remark(heading) or says_left(heading)
+    return not is_telling and bool(HARMLESS_HEADING.search(heading))
+
+
+def _has_exceptions(heading: str, cells: Sequence[str], usual: str | None) -> bool:
+    """Whether these are remarks or states. Whatever the heading: few have a text, or all but a few have the same."""
+    if _is_remark(heading) or usual is None:
+        return _is_remark(heading)
+    is_region = all(map(_REGION.fullmatch, filter(None, cells)))  # as in addresses, which have a State, too
+    if STATE_HEADING.search(heading) and not is_region:
+        return True
+    return len({*cells}) <= _STATES_MAX if usual else any(map(str.isalpha, "".join(cells)))
 
 
 def _last_dates(cell: str) -> tuple[date, ...]:

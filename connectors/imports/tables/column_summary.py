@@ -12,7 +12,7 @@ from connectors.imports.tables.heading_words import (
     REMARK_HEADING,
     STATE_HEADING,
 )
-from connectors.imports.tables.headings import quoted
+from connectors.imports.tables.headings import OF_OTHERS, quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 
@@ -50,7 +50,7 @@ class _Column:
         self.lines: dict[str, list[int]] = {}
         self.counts: dict[str, int] = {}
         self.filled = 0
-        self.is_open = not _OF_PERSON.search(heading) and not _SECRET.search(heading)
+        self.is_open = not any(words.search(heading) for words in (_OF_PERSON, OF_OTHERS, _SECRET))
 
     def add(self, line: int, cell: str) -> None:
         self.filled += 1

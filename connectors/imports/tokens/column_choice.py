@@ -56,6 +56,9 @@ _OF_NO_USER: Final = re.compile(
     r"|emergency|former|previous|vorgesetzt|leiter|chef|bisher|ancien|vecchio|antiguo|jefe|backup|deputy|vertret|respons",
     re.IGNORECASE,
 )
+_OF_OFFICE: Final = re.compile(
+    r"mail|issued|creat|modif|approv|admin|manager|vorgesetz|previous|former|host|url|domain|realm", re.I
+)
 _SEED: Final = re.compile(r"(?=.*\d)(?:[0-9A-Fa-f]{32,128}|[A-Z2-7]{16,128}=*)")
 
 
@@ -144,6 +147,18 @@ def heading_of_secrets(table: Table) -> str:
         if heading and len({*values}) == len(values) > 0 and all(map(_SEED.fullmatch, values)):
             found.setdefault(tuple(FORMS["hex"](each) or base32(each) for each in values), heading)
     return next(iter(found.values())) if len(found) == 1 else ""
+
+
+def further_users(table: Table) -> list[str]:
+    """The headings of unused columns with names for signing in, mostly others than those of the tokens' users."""
+    rows = table.first_rows() if "user" in table.columns else []
+    found = []
+    for place, heading in enumerate(table.headings):
+        pairs = [(cell, row.cells["user"]) for row in rows if (cell := row.all_cells[place].strip())]
+        others = {cell for cell, user in pairs if _VALUES["user"].fullmatch(cell) and cell.lower() != user.lower()}
+        if not (table.columns[place] or _OF_OFFICE.search(heading)) and 2 * len(others) > len(pairs) > 0:
+            found.append(heading)
+    return found
 
 
 def further_secrets(table: Table) -> list[str]:

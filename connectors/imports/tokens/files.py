@@ -172,9 +172,11 @@ def _of_uris_in_table(file: SourceFile, opening: Opening) -> TokenFile:
     """Of a table with a header, and with a URI in each row. Raises FileRefused."""
     with suppress(FileRefused):
         known = {name: COLUMNS[name] for name in ("user", "serial")}
-        table = read_table(file, Headings(known, (), opening.columns, ignore_others=True), opening.layout)
+        # Password managers write "login" into each row, which must not be taken for the header.
+        layout = replace(opening.layout, header_line=opening.layout.header_line or 1)
+        table = read_table(file, Headings(known, (), opening.columns, ignore_others=True), layout)
         places = {place for row in table.first_rows() for place, cell in enumerate(row.all_cells) if SCHEME in cell}
-        if len(places) == 1:
+        if len(places) == 1 and not any(SCHEME in heading for heading in table.headings):
             table = replace(
                 table, columns=["secret" if place in places else name for place, name in enumerate(table.columns)]
             )

@@ -288,7 +288,12 @@ def _of_yubikey(cells: Mapping[str, str]) -> Mapping[str, str]:
     """The cells of a log of Yubico's program, with those that other lists have. Raises ValueError."""
     counter = cells.get("slot_counter", cells.get("counter")) or ""
     if cells.get("slot_use", "OATH-HOTP") != "OATH-HOTP" or not 0 < len(counter) <= _COUNTER_DIGITS_MAX:
-        raise ValueError("this slot of the YubiKey makes no OATH codes; program it with OATH-HOTP")
+        how = (
+            "program it with OATH-HOTP"
+            if counter or "slot_use" in cells
+            else "if it does, write its counter into the third cell"
+        )
+        raise ValueError(f"this slot of the YubiKey makes no OATH codes; {how}")
     serial = cells.get("serial") or serial_of_yubikey(cells.get("public_id", ""))
     if not serial:
         raise ValueError("this form of Yubico's log has no serial numbers: write that of the key into the fourth cell")

@@ -21,6 +21,7 @@ from connectors.imports.tables.headings import quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
+from connectors.imports.tokens.column_choice import further_users
 from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
 from connectors.imports.tokens.hints import contradictions, known_by_columns, said_in
@@ -112,6 +113,8 @@ class TokenRemarks:
         self._unused = [place for place, (heading, name) in named if heading and not name]
         self._beside = [] if are_ignored else self._unused
         self._kinds = [place for place, (_, name) in named if name in ("type", "algorithm")]  # as in "TOTP, 60 s"
+        self._headings = table.headings
+        self._further = [] if are_ignored else further_users(table)
         self._taken: dict[str, None] = {}
         self._known = known_by_columns(table)
         self._lines = LineList(DOUBTFUL_LINES_MAX)
@@ -143,7 +146,8 @@ class TokenRemarks:
 
     def codes_of(self, row: Row) -> Mapping[str, str]:
         """What the texts in a row say of its token's codes, such as {"interval": "60"}."""
-        return said_in(" ".join(cell for place in self._beside + self._kinds if (cell := row.all_cells[place])))
+        cells = ((place, cell) for place in self._beside + self._kinds if (cell := row.all_cells[place]))
+        return said_in(" ".join(self._headings[place] if FLAGS.get(cell.lower()) else cell for place, cell in cells))
 
     def compare(self, token: FoundToken, beside: Mapping[str, str]) -> None:
         """Note what these texts said, and whether the token was understood otherwise."""
@@ -162,7 +166,11 @@ class TokenRemarks:
 
     def questions(self) -> list[str]:
         """What a person should look at before the import, with its lines."""
-        return [self._special[key].question(key[1]) for key in sorted(self._special)] + self._lines.texts()
+        how = "if they have the tokens, call that column user, and the other one otherwise"
+        users = [
+            f"{quoted(heading)} is not used, and has other people than are taken; {how}" for heading in self._further
+        ]
+        return [self._special[key].question(key[1]) for key in sorted(self._special)] + users + self._lines.texts()
 
 
 def _is_special(cell: str, usual: str | None) -> bool:

@@ -189,7 +189,7 @@ def test_uris_beside_users_and_serial_numbers(tmp_path: Path) -> None:
 
 
 def test_a_new_user_for_each_token_is_asked_about(tmp_path: Path) -> None:
-    (question,) = assigned(tmp_path, ["Serial;User;New user", "7001;anna;carl", "7002;ben;dora"]).questions
+    question, *_ = assigned(tmp_path, ["Serial;User;New user", "7001;anna;carl", "7002;ben;dora"]).questions
     assert 'lines 2, 3: "New user" is not used' in question
 
 
@@ -219,3 +219,21 @@ def test_a_comment_above_several_lost_tokens(tmp_path: Path) -> None:
     uris = [f"otpauth://totp/user{number}?secret={letter * 32}" for number, letter in enumerate("ABC")]
     found = read(tmp_path / "list", "\n".join(("# lost tokens", *uris[:2], "", uris[2], ""))).found
     assert [isinstance(each, Problem) for each in found] == [True, True, False]
+
+
+def test_a_second_column_of_people_is_asked_about(tmp_path: Path) -> None:
+    rows = [f"700{number};rita.meyer;{name}.berg;{name}@x.test" for number, name in enumerate(("a", "b", "c", "d"))]
+    (question,) = assigned(tmp_path, ["Serial;Owner;Used by;Mail", *rows]).questions
+    assert '"Used by" is not used, and has other people' in question
+
+
+def test_a_heading_that_says_the_algorithm_of_tokens_with_a_yes(tmp_path: Path) -> None:
+    found = read(tmp_path / "list", f"Serial,Seed,sha256\n1,{SEEDS[0]},true\n2,{SEEDS[1]},true\n").found
+    assert [settings_of(each)["algorithm"] for each in found if isinstance(each, FoundToken)] == ["SHA256"] * 2
+
+
+def test_no_row_of_a_password_manager_is_taken_for_the_header(tmp_path: Path) -> None:
+    rows = "".join(f"login,{name},hunter2,otpauth://totp/{name}?secret={name[0] * 32}\n" for name in ("Anna", "Ben"))
+    found = read(tmp_path / "list", f"type,login_username,login_password,login_totp\n{rows}")
+    assert [each.user for each in found.found if isinstance(each, FoundToken)] == ["Anna", "Ben"]
+    assert "hunter2" not in "".join(found.doubts + found.questions)

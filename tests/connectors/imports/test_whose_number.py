@@ -43,6 +43,7 @@ def test_a_title_is_no_group_of_columns(title: str) -> None:
         ("Karyawan,,Kerabat,\nuser,Phone,Name,Mobile", 'below "Kerabat"'),
         ("user,Phone,Manager,Mobile", 'behind "Manager"'),
         ("user,Desk,Emergency contact,Mobile", 'behind "Emergency contact"'),
+        ("user,Phone,Kerabat,Mobile", 'behind "Kerabat"'),
         ("user,Desk,Manager,Mobile", ""),
         ("user,Phone,Fax,Mobile", ""),
         ("Staff,,,\nuser,Phone,Name,Mobile", ""),
@@ -58,6 +59,7 @@ def test_a_number_beside_another_person_is_asked_about(header: str, where: str) 
     [
         ("Kontor", "Danmark", "Norge", '"Kontor"'),
         ("Afd.", "Aarhus", "Oslo office", '"Afd."'),
+        ("Company", "Acme A/S", "Acme Norge AS", '"Company"'),
         ("Site", "DK", "NO", '"Site"'),
         ("Path", "OU=Odense", "OU=Bergen", '"Path"'),
         ("mail", "anna@x.dk", "ben@x.no", "the address"),
@@ -183,3 +185,21 @@ def test_a_file_that_a_spreadsheet_has_opened_in_another_encoding() -> None:
 def test_a_second_table_with_another_heading_for_users() -> None:
     with pytest.raises(FileRefused, match="line 3 is another header"):
         read(f"user,mobile,mail\nanna,{OWN},a@x.test\nResponsable,Courriel,Portable\n")
+
+
+@pytest.mark.parametrize("heading", ["Emergency contact", "Personne à prévenir"])
+def test_a_persons_own_number_goes_before_that_behind_a_relative(heading: str) -> None:
+    assert only(f"user,Phone,{heading},Mobile\nanna,{OWN},Pat,{OTHER}\n").person.phone == OWN
+
+
+@pytest.mark.parametrize(
+    ("heading", "usual", "other"),
+    [("deleted_at", "\\N", "2025-03-01 10:00:00"), ("pwdAccountLockedTime", "", "000001010000Z")],
+)
+def test_marks_of_databases_and_directories(tmp_path: Path, heading: str, usual: str, other: str) -> None:
+    rows = [f"user{number};x;{cell}" for number, cell in enumerate((usual, other, usual, usual))]
+    assert checked(tmp_path, [f"login;group;{heading}", *rows]).doubts[0].startswith(f'line 3: "{heading}"')
+
+
+def test_a_name_that_programs_write_for_nothing() -> None:
+    assert "write an apostrophe" in str(read("user,group\nnan,x\n"))
