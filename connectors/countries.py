@@ -2,6 +2,8 @@
 
 import re
 from functools import cache
+from importlib.resources import files
+from importlib.util import module_from_spec, spec_from_file_location
 from typing import Final
 
 from phonenumbers import SUPPORTED_REGIONS
@@ -62,16 +64,24 @@ def country_code(text: str) -> str:
 
 @cache
 def _names() -> dict[str, str]:
-    from phonenumbers.geodata.locale import LOCALE_DATA  # noqa: PLC0415 - it is large
-
     found = {
         _folded(name): code
-        for code, names in LOCALE_DATA.items()
+        for code, names in _names_by_language().items()
         for name in names.values()
         if not name.startswith("*")  # the same as another language's
     }
     found |= {_folded(long): short for long, short in re.findall(r"(\w{3})(\w{2})", _CODES)}
     return found | {_folded(name): code for code, names in _OTHER_NAMES.items() for name in names}
+
+
+def _names_by_language() -> dict[str, dict[str, str]]:
+    """By countries. An import of this module would load all towns of the world, too: that takes 5 s and 190 MiB."""
+    spec = spec_from_file_location("phonenumbers.geodata.locale", str(files("phonenumbers") / "geodata" / "locale.py"))
+    assert spec is not None, "it is a file of Python"
+    assert spec.loader is not None
+    module = module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return dict(module.LOCALE_DATA)
 
 
 def _folded(text: str) -> str:

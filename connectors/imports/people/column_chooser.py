@@ -156,7 +156,9 @@ class ColumnChooser:
     ) -> int | None:
         """The only one, or the only mobile one, or the only one of the firm."""
         for kin, heading in enumerate(headings):
-            if OF_KIN.search(heading) and not any(map(str.isdecimal, "".join(cells[kin]))):  # a relative's name
+            if (
+                OF_KIN.search(heading) and cells[kin] and not any(map(str.isdecimal, "".join(cells[kin])))
+            ):  # a relative's name
                 places = [place for place in places if not kin < place <= kin + NEAR] or places
         if name == "phone" and len(places) > 1:
             # In some countries, such as the USA, only the heading tells mobile numbers from others.
@@ -171,7 +173,7 @@ class ColumnChooser:
 
 
 def _are_tags(cells: Sequence[str]) -> bool:
-    return bool(cells) and all(map(_TAG.fullmatch, cells))
+    return bool(cells) and all(_TAG.fullmatch(cell) and cell[:2].islower() for cell in cells)
 
 
 def _is_record(heading: str, cells: Sequence[str]) -> bool:

@@ -32,7 +32,6 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
         *("användare", "användarnamn", "bruker", "brukernavn", "bruger", "brugernavn", "käyttäjätunnus", "käyttäjä"),
         *("uživatel", "uživatelské jméno", "přihlašovací jméno", "používateľ", "používateľské meno", "felhasználó"),
         *("user logon name", "pre-windows 2000 logon name", "benutzeranmeldename", "benutzerkennung"),
-        "benutzerprinzipalname",
         *("felhasználónév", "utilizator", "nume de utilizator", "korisnik", "korisničko ime", "uporabnik"),
         *("uporabniško ime", "kullanıcı", "kullanıcı adı", "kasutaja", "kasutajanimi", "lietotājs", "lietotājvārds"),
         *("vartotojas", "vartotojo vardas", "пользователь", "имя пользователя", "логин", "користувач", "логін"),
@@ -105,7 +104,7 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
     "enabled": (
         *("is active", "is enabled", "active status", "פעיל"),
         *("account enabled", "active", "aktiv", "aktiviert", "activé", "actif", "attivo", "activo", "ativo"),
-        *("actief", "in dienst", "aktywny"),
+        *("actief", "aktywny"),
     ),
 }
 # Columns that say something about the others. The parts of a backup number are named like those of the first one.

@@ -107,7 +107,7 @@ def country_at(place: str, *, may_be_code: bool = False) -> str:
             or (may_be_code and (len(name) > 1 or f"({name})" in place))
             or name in ("UK", "USA")
         )
-        if found := country_of_city(name) or (country_code(name) if is_name and name[0].isalpha() else ""):
+        if found := country_of_city(name) or (country_code(name) if is_name and name[:1].isalpha() else ""):
             return found
     words = (
         word for word in place[:_NAME_CHARACTERS_MAX].split()[1:] if len(word) > _CODE_LETTERS_MAX and word.istitle()

@@ -16,7 +16,9 @@ from connectors.imports.people.decisions import Decisions
 from connectors.imports.people.doubtful_rows import DoubtfulRows
 from connectors.imports.people.fields import READERS, UnknownWord, advice_on_words
 from connectors.imports.people.leaver_sheets import LeaverSheets
+from connectors.imports.people.not_people import is_no_person
 from connectors.imports.people.phone_columns import PhoneColumns, is_no_phone
+from connectors.imports.people.places import country_at
 from connectors.imports.people.unused_columns import check_unused
 from connectors.imports.problem_list import Leaver
 from connectors.imports.tables.cells import (
@@ -162,7 +164,7 @@ def people_in(
                     if reading.disable_leavers and any(isinstance(doubt, Leaver) for doubt in doubts):
                         person.enabled = False
                     found = replace(found, doubts=doubts)
-                elif headings.likeness(row.all_cells)[1] > 1:
+                elif headings.likeness([*row.cells.values()])[1] > 1:
                     raise _another_header(row)
                 yield found
 
@@ -263,9 +265,13 @@ class _Usual:
             return True  # "Sales total", and the number of people there
         if _REMARK.fullmatch(name) or (" " in name and not self.has_spaces):
             return True
-        if not self.has_capitals and name != name.lower():
+        if not self.has_capitals and name != name.lower() and _is_no_name(name):
             return True
         return self.has_others and _filled(row) == 1
+
+
+def _is_no_name(text: str) -> bool:
+    return bool(country_at(text)) or says_left(text) or is_no_person(text, is_whole=True)
 
 
 def _is_total(row: Row) -> bool:

@@ -23,7 +23,7 @@ LINES_MAX: Final = 3  # of a value; otherwise its number is said
 CHARACTERS_MAX: Final = 30
 TEXT_CHARACTERS_MAX: Final = 200
 _OF_PERSON: Final = re.compile(
-    rf"{NAME_HEADING.pattern}|mail|phone|tel|mobil|handy|fax|addr|adress|street"
+    rf"{NAME_HEADING.pattern}|contact|kontakt|mail|phone|tel|mobil|handy|fax|addr|adress|street"
     r"|stra[sß]|birth|geburt|\bid\b|number|nummer|nr\b",
     re.IGNORECASE,
 )
@@ -50,7 +50,7 @@ class _Column:
         self.lines: dict[str, list[int]] = {}
         self.counts: dict[str, int] = {}
         self.filled = 0
-        self.is_open = not any(words.search(heading) for words in (_OF_PERSON, OF_OTHERS, _SECRET))
+        self.is_open = may_be_shown(heading)
 
     def add(self, line: int, cell: str) -> None:
         self.filled += 1
@@ -96,6 +96,11 @@ class _Column:
         where = f"line{'s' if count > 1 else ''} {lines}" if count <= LINES_MAX else f"{count:,}"
         text = "".join(character if character.isprintable() else " " for character in value).removesuffix("T00:00:00")
         return f"{text[:CHARACTERS_MAX]}: {where}"
+
+
+def may_be_shown(heading: str) -> bool:
+    """Whether the cells below a heading have neither secrets nor something of a person, as far as it says."""
+    return not any(words.search(heading) for words in (_OF_PERSON, OF_OTHERS, _SECRET))
 
 
 def without_private(text: str) -> str:

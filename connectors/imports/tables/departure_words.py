@@ -38,7 +38,7 @@ _PHRASES: Final = re.compile(
     r"|letzter (?:arbeits)?tag|passed away|nicht mehr|a\. ?d\.|i\. ?r\.|fin de contrat|ne .* plus|uit dienst|niet meer"
     r"|ex[- ]?(?:staff|empl|mitarb|col+[ae]|medewerk|funcion|trab|dipend|salari)"
     r"|oud-?(?:medewerk|colleg)|tidligere ansat|anciens? (?:salari|coll)"
-    r"|z{2,}[_ -]|p45\b|fin de cdd|abscond|fuori servizio|non attivo|işten ç)",
+    r"|z{2,}[_ -]|p45 (?:sent|issued)|fin de cdd|abscond|fuori servizio|non attivo|işten ç)",
     re.IGNORECASE,
 )
 _AWAY_PHRASES: Final = re.compile(

@@ -17,8 +17,8 @@ _BRACKETS: Final = re.compile(
 # People who are called in an emergency.
 OF_KIN: Final = re.compile(
     r"emergen[cz]|emergência|notfall|urgence|noodcontact|next.?of.?kin|\bnok\b|\bice\b|kontaktperson|spouse|guardian|relationship"
-    r"|mother|father|parents?\b|mutter|vater|eltern(?!zeit)|mère|père|madre|padre|moeder|vader"
-    r"|prévenir|parent[eé]|avisar|\brelative|familiar|người thân|yakını|родствен"
+    r"|mother|father|parents?\b(?!.?(?:dep|org|comp|unit|id))|mutter|vater|eltern(?!zeit)|mère|père|madre|padre|moeder|vader"
+    r"|prévenir|parent(?:é|esco)|avisar|\brelative|familiar|người thân|yakını|родствен"
     r"|angehörig|ehepartner|anhörig|pårør|lähiomai|conjoint|cónyuge|coniuge"
     r"|緊急|紧急|비상|긴급|ฉุกเฉิน|khẩn|طوارئ|חירום|экстрен|保証人|家族",
     re.IGNORECASE,

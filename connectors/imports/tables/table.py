@@ -190,7 +190,7 @@ class Table:
         _, at, domain = cells[-1].partition("@")
         domains = {other.partition("@")[2] for other in others}
         if at and self.columns[-1] and domain not in domains:
-            return any(other.startswith(domain) for other in domains)
+            return any(other.startswith(domain) and not other.startswith(f"{domain}.") for other in domains)
         return self.columns[-1] == "enabled" and not cells[-1] and all(others)
 
     def _may_be_cut(self, line: int, cells: Cells) -> bool:
@@ -321,7 +321,7 @@ def _table_of(source: Source, headings: Headings, layout: Layout, without_header
     cells = [*map(plain, cells)]
     while not cells[-1]:
         del cells[-1]
-    cells = with_groups(cells, groups_of(source.head, line, len(cells)))
+    cells = with_groups(cells, groups_of(source.head, line, len(cells)), headings.columns(cells))
     below = [row for other, row in source.head if other > line]
     columns = headings.check(line, cells, below)
     for place, (name, heading) in enumerate(zip(columns, cells, strict=True)):

@@ -83,7 +83,7 @@ def said_above(table: Table, file_name: str) -> dict[str, tuple[str, str]]:
     found: dict[str, set[str]] = {}
     places: dict[str, str] = {}
     named = zip(table.headings, table.columns, strict=True)
-    headings = [(f"the heading {quoted(text)}", text) for text, name in named if name in ("secret", "serial")]
+    headings = [(f"the heading {quoted(text)}", text) for text, name in named if name == "secret"]
     for where, text in chain(titles_of(table, file_name), headings, _descriptions(table)):
         for name, value in said_in(text).items():
             found.setdefault(name, set()).add(value)

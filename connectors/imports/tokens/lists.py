@@ -60,6 +60,7 @@ _NUMBER: Final = re.compile(r"(\d{1,19})(?:[.,]0)?(?: ?(?:s|sec|seconds|digits))
 _MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
 _OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
 _OF_TIMES: Final = {f"{hours}:{rest}": s for hours in ("0", "00") for rest, s in (("01:00", "60"), ("00:30", "30"))}
+_HEADING_CHARACTERS_MAX: Final = 32  # for speed: most secrets are longer
 _KNOWN: Final = Headings(COLUMNS)
 _LAST_USED: Final = re.compile("last|letzt|derni[eè]r|ultimo|último", re.IGNORECASE)
 _PADDED_DIGITS: Final = 16
@@ -154,7 +155,7 @@ def _in_our_units(row: Row, headings: Mapping[str, str]) -> Row:
 
 
 def _is_header(row: Row) -> bool:
-    return not row.cells.get("serial", "1")[-1:].isdecimal() and _KNOWN.likeness(row.all_cells)[1] > 1
+    return len(row.cells["secret"]) < _HEADING_CHARACTERS_MAX and _KNOWN.columns([row.cells["secret"]]) == ("secret",)
 
 
 def token_of_uri(row: Row, given: Given) -> FoundToken:

@@ -13,7 +13,7 @@ from connectors.imports.errors import Problem
 from connectors.imports.people.values import FLAGS
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, LINES_MAX, LineList, lines_in_words
 from connectors.imports.tables.cells import STRUCK_OUT
-from connectors.imports.tables.column_summary import ColumnSummary, without_private
+from connectors.imports.tables.column_summary import ColumnSummary, may_be_shown, without_private
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.heading_words import CHANGE_HEADING, JOB_HEADING, REMARK_HEADING, STATE_HEADING
@@ -200,7 +200,10 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
         elif not is_harmless and all(cells) and len({*cells}) <= STATES_MAX and not JOB_HEADING.search(heading):
             usual = next((cell for cell in cells if FLAGS.get(cell.lower())), value)
             yield _Column(
-                place, quoted(heading), usual if 2 * cells.count(usual) >= len(cells) > 2 else None, is_open=True
+                place,
+                quoted(heading),
+                usual if 2 * cells.count(usual) >= len(cells) > 2 else None,
+                is_open=may_be_shown(heading),
             )
         elif not is_harmless and 4 * sum(of_users) <= 3 * len(of_users):
             yield _Column(place, quoted(heading), "")

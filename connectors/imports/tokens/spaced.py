@@ -12,7 +12,9 @@ from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table
 from connectors.imports.tokens.headerless import columns_without_header
 
 HEAD_LINES: Final = 20
-_ROW: Final = re.compile(r"\s*(?!#)\S*\d\S*\s+\S{10}")
+_ROW: Final = re.compile(
+    r"\s*(?!#)(?:\S+\s+)+?(?:(?=\S*\d)\S{16}|[A-Z]{16})|\s*\d{4}\S*\s+\S+\s*$"
+)  # perhaps with a wrong secret
 
 
 def table_of_tokens(file: SourceFile, headings: Headings, layout: Layout) -> Table:

@@ -16,16 +16,17 @@ from connectors.imports.tokens.headerless import no_oath_keys
 NEVER: Final = 9999
 _NO: Final = frozenset(word for word, value in FLAGS.items() if not value)
 _UNMARKED: Final = _NO | EMPTY_CELLS
-_ENABLED: Final = frozenset(map(folded, ("enabled", "confirmed", *PEOPLE["enabled"])))
+_ENABLED: Final = frozenset(map(folded, ("enabled", *PEOPLE["enabled"])))
 _DISABLED: Final = tuple(map(folded, BESIDE["disabled"]))
 _EXPIRY: Final = re.compile(
     "expir|expd|validu|validt|endof|battery|gültigb|ablauf|batterie|haltbar|scad|caduc|vencim|valida(?:de|té)|vervalt|ważn"
 )
 _PLANNED: Final = re.compile("due|by$|expect|plan|soll|bis$|prévu|previst")  # a token that is to be returned then
-_NOT_YET: Final = re.compile(
-    r"(?:not?|never|still|outstanding|pending|open|noch|nicht|offen|pas|non|nog|niet)\b|0000-00-00"
+_NOT_YET: Final = re.compile(r"(?:not?|never|still|outstanding|pending|open|noch|nicht|offen|pas|non|nog|niet)\b")
+_NO_DATE: Final = "0000-00-00"  # MySQL's
+_HANDED_OUT: Final = re.compile(
+    r"(?:^|date|signed|checked|handed).?out\b|issued|ausgabe|ausgegeben|remise", re.IGNORECASE
 )
-_HANDED_OUT: Final = re.compile(r"\bout\b|issued|ausgabe|ausgegeben|remise", re.IGNORECASE)
 _YEAR: Final = re.compile(r"(20\d\d)|[-/. ](\d\d)(?:$|T)")  # dates are written in many ways, but their year is certain
 
 
@@ -38,7 +39,9 @@ class UnusedTokenColumns:
         places = {place: heading.removeprefix("is") for place, (heading, column) in headings if heading and not column}
         self._places = [*places]
         self._user = table.columns.index("user") if "user" in table.columns else None
-        self._enabled = {place for place, heading in places.items() if heading in _ENABLED}
+        # A server's tokens are confirmed with their first code. In a list of users, it may be the receipt.
+        enabled = _ENABLED | {"confirmed"} if "secret" in table.columns else _ENABLED
+        self._enabled = {place for place, heading in places.items() if heading in enabled}
         self._handed_out = [place for place in places if _HANDED_OUT.search(table.headings[place])]
         self._expiries = [place for place, heading in places.items() if _EXPIRY.search(heading)]
         # Below these headings, a cross, a date or anything else but "no" says that it is so.
@@ -78,7 +81,9 @@ class UnusedTokenColumns:
     def _fate(self, place: int, cell: str) -> Fate | None:
         if place in self._enabled and cell in _NO:
             return Fate.OUT_OF_USE
-        return fate_in_cell(cell) or (None if cell in _UNMARKED or _NOT_YET.match(cell) else self._marked.get(place))
+        marked = self._marked.get(place)
+        is_denied = cell in _UNMARKED or cell.startswith(_NO_DATE) or (marked is Fate.RETURNED and _NOT_YET.match(cell))
+        return fate_in_cell(cell) or (None if is_denied else marked)
 
     def last_year(self, cells: Sequence[str]) -> int:
         """The year in which a token expires; `NEVER` if the list doesn't say it."""

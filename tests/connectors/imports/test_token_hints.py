@@ -237,3 +237,27 @@ def test_no_row_of_a_password_manager_is_taken_for_the_header(tmp_path: Path) ->
     found = read(tmp_path / "list", f"type,login_username,login_password,login_totp\n{rows}")
     assert [each.user for each in found.found if isinstance(each, FoundToken)] == ["Anna", "Ben"]
     assert "hunter2" not in "".join(found.doubts + found.questions)
+
+
+def test_the_length_of_serial_numbers_is_not_that_of_codes(tmp_path: Path) -> None:
+    (token,) = read(tmp_path / "list", f"Serial number (8 digits),Seed\n12345678,{SEEDS[0]}\n").found
+    assert isinstance(token, FoundToken)
+    assert token.digits == 6
+
+
+@pytest.mark.parametrize("cell", ["not found since May", "still missing", "open ticket 4711"])
+def test_any_text_below_lost_counts(tmp_path: Path, cell: str) -> None:
+    assert isinstance(read(tmp_path / "list", f"serial,secret,Lost\n1,{SEEDS[0]},{cell}\n").found[0], Problem)
+
+
+def test_passwords_beside_tokens_are_not_quoted(tmp_path: Path) -> None:
+    rows = "".join(f"{number},{seed},{'changeme' if number else 'hunter'}\n" for number, seed in enumerate(SEEDS))
+    found = read(tmp_path / "list", f"serial,secret,Password\n{rows}")
+    assert "hunter" not in "".join(found.doubts + found.questions)
+
+
+@pytest.mark.parametrize("row", ["anna 100{} {} totp 6 60", "100{} totp1 totp {} 6 60"])
+def test_lists_of_servers_with_spaces(tmp_path: Path, row: str) -> None:
+    assert (
+        intervals(read(tmp_path / "list", "".join(f"{row.format(*each)}\n" for each in enumerate(SEEDS)))) == [60] * 4
+    )

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from connectors.imports.errors import ColumnsNeeded, FileRefused, LeftOut
+from connectors.imports.errors import ColumnsNeeded, FileRefused, LeftOut, Problem
 from connectors.imports.people.column_choice import doubts_about_columns
 from connectors.imports.people.reading import PersonRow, Reading, headings_of
 from connectors.imports.tables.source import SourceFile
@@ -203,3 +203,19 @@ def test_marks_of_databases_and_directories(tmp_path: Path, heading: str, usual:
 
 def test_a_name_that_programs_write_for_nothing() -> None:
     assert "write an apostrophe" in str(read("user,group\nnan,x\n"))
+
+
+@pytest.mark.parametrize("title", ["Staff list, exported by Account Manager", "Liste,Werk Sachsen-Anhalt,,"])
+def test_a_title_with_a_comma_takes_no_column_away(title: str) -> None:
+    person = only(f"{title}\nuser,phone,enabled\nanna,{OWN},no\n").person
+    assert (person.phone, person.HasField("enabled")) == (OWN, True)
+
+
+def test_a_state_counts_also_to_the_right_of_another_persons_columns() -> None:
+    assert only("Employee,Manager,\nuser,Name,enabled\nanna,Pat,no\n").person.HasField("enabled")
+
+
+def test_ordinary_rows_that_have_something_of_a_header_or_a_title() -> None:
+    text = f"user,phone,Role,Type,Office\nanna,{OWN},x,y,\nben,12,User,Mobile,\nJSmith,,,,\n"
+    text += "carl,07400 120448,x,y,Bern ()\ndora,,,,\nemil,+447400120449,,,\n"
+    assert [type(row) for row in read(text, Reading(country="GB"))] == [PersonRow, Problem, *[PersonRow] * 4]
