@@ -181,8 +181,9 @@ def _of_uris_in_table(file: SourceFile, opening: Opening) -> TokenFile:
                 table, columns=["secret" if place in places else name for place, name in enumerate(table.columns)]
             )
             review = Review(table, file.name, ignore_remarks=opening.ignore_remarks)
-            found = tokens_in_rows(table, review, lambda row: token_of_uri(row, opening.given))
-            return _list_file(table, found, review, opening, [])
+            services: set[str] = set()
+            found = [*tokens_in_rows(table, review, lambda row: token_of_uri(row, opening.given, services))]
+            return _list_file(table, found, review, opening, _doubts_about(services))
     raise FileRefused(
         f"{file.name} has {SCHEME}:// URIs, and something else on their lines",
         advice="save them in a file of their own, one a line, or write user or serial above the other columns",

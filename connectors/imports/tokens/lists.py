@@ -158,9 +158,9 @@ def _is_header(row: Row) -> bool:
     return len(row.cells["secret"]) < _HEADING_CHARACTERS_MAX and _KNOWN.columns([row.cells["secret"]]) == ("secret",)
 
 
-def token_of_uri(row: Row, given: Given) -> FoundToken:
+def token_of_uri(row: Row, given: Given, services: set[str]) -> FoundToken:
     """Of a row whose secret is an `otpauth://` URI. The row's user counts more than the URI's. Raises ValueError."""
-    token = token_in_uri(row.line, row.cells["secret"], given)
+    token = token_in_uri(row.line, row.cells["secret"], given, services)
     serial = _unformatted("serial number", row.cells.get("serial", ""), serial_number)
     user = _unformatted("user", row.cells.get("user", "" if token.user == serial else token.user))
     return replace(token, user=user, serial=serial)

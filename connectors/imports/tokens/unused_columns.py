@@ -24,9 +24,6 @@ _EXPIRY: Final = re.compile(
 _PLANNED: Final = re.compile("due|by$|expect|plan|soll|bis$|prévu|previst")  # a token that is to be returned then
 _NOT_YET: Final = re.compile(r"(?:not?|never|still|outstanding|pending|open|noch|nicht|offen|pas|non|nog|niet)\b")
 _NO_DATE: Final = "0000-00-00"  # MySQL's
-_HANDED_OUT: Final = re.compile(
-    r"(?:^|date|signed|checked|handed).?out\b|issued|ausgabe|ausgegeben|remise", re.IGNORECASE
-)
 _YEAR: Final = re.compile(r"(20\d\d)|[-/. ](\d\d)(?:$|T)")  # dates are written in many ways, but their year is certain
 
 
@@ -42,7 +39,10 @@ class UnusedTokenColumns:
         # A server's tokens are confirmed with their first code. In a list of users, it may be the receipt.
         enabled = _ENABLED | {"confirmed"} if "secret" in table.columns else _ENABLED
         self._enabled = {place for place, heading in places.items() if heading in enabled}
-        self._handed_out = [place for place in places if _HANDED_OUT.search(table.headings[place])]
+        # A store's list may have the day of the delivery below "Date in".
+        self._in_and_out = [
+            [place for place, heading in places.items() if heading == word] for word in ("datein", "dateout")
+        ]
         self._expiries = [place for place, heading in places.items() if _EXPIRY.search(heading)]
         # Below these headings, a cross, a date or anything else but "no" says that it is so.
         self._marked = {
@@ -64,19 +64,20 @@ class UnusedTokenColumns:
             return Verdict(fate, "the cell of its user")
         for place in self._places:
             if (cell := cells[place].strip().lower()) and (fate := self._fate(place, cell)):
-                if fate is Fate.RETURNED and self._is_handed_out_later(cell, cells):
+                if fate is Fate.RETURNED and self._is_delivery(place, cells):
                     continue
                 found = Verdict(fate, f"the column {quoted(self._headings[place])}")
                 if fate is Fate.OUT_OF_USE:
                     break
         return found
 
-    def _is_handed_out_later(self, returned: str, cells: Sequence[str]) -> bool:
-        """Then the first date is of an earlier user, or of the delivery."""
-        back = dates_in(returned.upper())
-        return bool(back) and any(
-            max(back) < min(out) for place in self._handed_out if (out := dates_in(cells[place].strip()))
-        )
+    def _is_delivery(self, place: int, cells: Sequence[str]) -> bool:
+        """Whether a token came in before it went out, which it did once."""
+        ins, outs = self._in_and_out
+        if ins != [place] or len(outs) != 1:
+            return False
+        came, went = (dates_in(cells[each].strip()) for each in (place, outs[0]))
+        return bool(came and went) and max(came) < min(went)
 
     def _fate(self, place: int, cell: str) -> Fate | None:
         if place in self._enabled and cell in _NO:

@@ -68,11 +68,11 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
     yield from exports.missing()
 
 
-def token_in_uri(line: int, uri: str, given: Given) -> FoundToken:
+def token_in_uri(line: int, uri: str, given: Given, services: set[str]) -> FoundToken:
     """Of a single URI, such as a table has in a cell. Raises ValueError."""
     if _BREAKS.search(uri.partition("?")[2]):
         raise ValueError("something stands behind the URI")
-    return _single(line, uri.replace("&amp;", "&"), given, set())
+    return _single(line, uri.replace("&amp;", "&"), given, services)
 
 
 def ends_in_secret(uri: str) -> bool:

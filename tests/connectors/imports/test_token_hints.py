@@ -261,3 +261,8 @@ def test_lists_of_servers_with_spaces(tmp_path: Path, row: str) -> None:
     assert (
         intervals(read(tmp_path / "list", "".join(f"{row.format(*each)}\n" for each in enumerate(SEEDS)))) == [60] * 4
     )
+
+
+def test_a_token_that_went_to_somebody_else_does_not_stay_with_its_first_user(tmp_path: Path) -> None:
+    who = assigned(tmp_path, ["Serial;User;Returned;Issued;To", "7001;anna;2024-01-17;2025-08-04;ben"])
+    assert who.user_of("7001", "") == ""
