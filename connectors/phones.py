@@ -51,6 +51,7 @@ _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d
 # Until 2019, Mexico's mobile numbers had a 1 from abroad, and 044 or 045 at home.
 _FORMER_MEXICAN: Final = re.compile(r"^521(?=\d{10}$)")
 _FORMER_IN_MEXICO: Final = re.compile(r"^04[45](?=\d{10}$)")
+_AS_IN_INDIA: Final = re.compile(r"[6-9]\d{4}[ -]\d{5}")  # mobile numbers, which nobody there writes with a 0
 _SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}  # with codes of their own, but dialled as at home
 
 HOW: Final = "write it like +493012345678"
@@ -143,6 +144,8 @@ def _number(text: str, country: str) -> PhoneNumber:
         raise NoPhoneNumber("is its area code missing? Write the number with its first 0")
     is_doubtful = has_zero and _may_lack_digits(digits, code)
     if home is not None and abroad is None and not text.strip().isdecimal() and _lacks_zero(home, digits):
+        if country == "IN" and _AS_IN_INDIA.fullmatch(text):
+            return home
         if country == "AR":  # where people leave out both the 0 and the 15 of mobile numbers
             raise NoPhoneNumber("is this a mobile number? Write +54 9 before it, and otherwise its first 0")
         raise NoPhoneNumber("is this a number of another country? Write it with +, or with its first 0")

@@ -42,7 +42,17 @@ def doubts_about_columns(table: Table, named: Collection[str], country: str) -> 
             and len({*cells[place]}) == len(cells[place])
         ]
         found += _advice(table, "phone", used["phone"], mobile, "landlines", "mobile numbers")
+    if "mail" in used and _are_others(table, used["mail"]):
+        heading = quoted(table.headings[used["mail"]])
+        found.append(f"mail: the addresses below {heading} are shared; if they are other people's, delete that column")
     return found + [doubt for name in ("phone", "mail") if name in used and (doubt := _whose(table, name, used[name]))]
+
+
+def _are_others(table: Table, place: int) -> bool:
+    """Whether a column that was chosen by its cells has the same few addresses for all people."""
+    cells = [cell for row in table.first_rows() if (cell := row.cells["mail"])]
+    is_chosen = not any(Headings(COLUMNS).columns([table.headings[place]]))
+    return is_chosen and 3 * len({*cells}) <= 2 * len(cells) > 0
 
 
 def _whose(table: Table, name: str, place: int) -> str:

@@ -25,7 +25,7 @@ _WORK: Final = re.compile(
     r"work|business|office|corpor|company|official|dienst|geschäft|firm|zakelijk|werk", re.IGNORECASE
 )
 _SIGNS_IN: Final = re.compile(
-    r"log.?in|anmeld|network|user|benutz|kürzel|kurzz|kennung|initial|alias|account|konto|staff.?code|short|matric",
+    r"log.?in|anmeld|network|user|benutz|kürzel|kurzz|kennung|initial|alias|account|konto|staff.?code|short|matric|^uid$",
     re.IGNORECASE,
 )
 # A record's number, and what people type instead.

@@ -102,7 +102,7 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
     "group": ("gruppe", "groupe", "gruppo", "grupo", "groep", "grupa", "grupp", "skupina", "csoport", "группа"),
     "notify": (),
     "enabled": (
-        *("is active", "is enabled", "active status", "פעיל"),
+        *("is active", "is enabled", "active status", "פעיל", "ενεργός"),
         *("account enabled", "active", "aktiv", "aktiviert", "activé", "actif", "attivo", "activo", "ativo"),
         *("actief", "aktywny"),
     ),

@@ -238,7 +238,7 @@ _INITIALS_MAX: Final = 3
 _BEGINNING: Final = """
 sales sala salle guardia guest company kita werk hr front rear main upper lower central oben unten links rechts hinten
 vorne bar car driver post royal water plant pool fleet bank zoll auto casa chor new old red blue neu neue neuer neues
-alte alter nouveau nuovo nuevo novo nowy nový novi yeni x it edv sap vip
+alte alter nouveau nuovo nuevo novo nowy nový novi yeni x it edv sap vip tba tbc tbd pending
 """
 _PLACEHOLDERS: Final = frozenset(("john doe", "jane doe"))
 _SAMPLES: Final = frozenset(("jan kowalski", "mario rossi", "jan novak"))  # these are real people's names, too

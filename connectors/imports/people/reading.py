@@ -277,6 +277,9 @@ def _is_no_name(text: str) -> bool:
 def _is_total(row: Row) -> bool:
     """Whether the first cell that is not empty says so, and the others have numbers only."""
     name = row.cells["user"]
+    counts = [cell for cell in row.all_cells if cell.strip() and cell != name] if " " in name else []
+    if len(counts) == 1 and len(counts[0]) <= _GROUP_DIGITS and is_total(f"{name} {counts[0]}"):  # "Subtotal Madrid", 2
+        return True
     if name[-1:].isalpha() and not is_total(name):  # most names
         return False
     first, *others = [name] if name else [cell for cell in row.all_cells if cell.strip()] or [""]

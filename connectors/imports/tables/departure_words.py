@@ -7,7 +7,7 @@ from unicodedata import normalize
 
 # Beginnings of words, so that each of their forms is found.
 _BEGINNINGS: Final = """
-leaver former resign retire terminat dismiss departed deceased suspend inactiv disabled deactivat blocked deleted remov
+leaver former resign retire terminat dismiss departed deceased suspend inactiv disabled deactivat blocked delet remov
 expired offboard redundant termed blockier archived deprovision ausgesch ausgetr austritt verlassen gekündigt kündig
 freigest freistell ruhest pension rentner verstorben gestorben ehemalig inaktiv deaktiv gesperrt gelöscht löschen
 entfern abgemeldet abgelaufen stillgelegt quitté démission licenci retrait décéd suspendu inactif désactiv bloqu
@@ -28,7 +28,7 @@ excedencia afastad aspettativa verlof mateřsk rodičovsk föräldraledig tjäns
 sygemeldt izinli concediu porodilj porodnišk декрет відпустк
 """
 _WHOLE: Final = """
-alumni left leaving quit gone fired dead delete rente weg raus verst ehem parti partie baja saiu
+alumni frozen left leaving quit gone fired dead delete rente weg raus verst ehem parti partie baja saiu
 fost bivši były była keluar radiation radié مستقيل
 退職 退職済 離職 离职 已离职 퇴사 퇴직
 """

@@ -7,7 +7,7 @@ NAME_HEADING: Final = re.compile(
     r"^(?!.*(?:distinguish|canonical|\bou\b|user.?name|user.?id|login|domain|host|comput|file|datei|firm|compan|abteil|depart|group|grupp|team|manager|vorgesetz|stra[sß]"
     r"|street|ort\b|city|projekt|project|produ)).*"
     r"(?:name|\bsn\b|\bcn\b|known.?as|nome?\b|nombre|apellido|cognome|naam|navn|namn|jméno|příjmení|meno\b|priezvisko|nazwisko|imi[eę]|\bnév|nimi\b"
-    r"|\bad[ıi]?\b|soyad|nume\b|(?<![gt])ime\b|имя|фамилия|фио|ім.я|прізвище|име\b|όνομα|επώνυμο|sobrenome"
+    r"|\bad[ıi]?\b|soyad|nume\b|(?<![gt])ime\b|имя|фамилия|фио|ім.я|прізвище|име\b|όνομα|επώνυμο|sobrenome|姓名|氏名|이름|성명"
     r"|(?:mitarbeiter(?:in)?|employee|person(?:en)?|wer|who)$)",
     re.IGNORECASE,
 )

@@ -26,7 +26,7 @@ OF_KIN: Final = re.compile(
 # These words make another device or person's number or address of it.
 OF_OTHERS: Final = re.compile(
     rf"{OF_KIN.pattern}|fax|manager|supervisor|boss|assist|(?<![hg])old|former|previous|vorgesetzt|leit|chef|alt\b|\boude?\b|bisher|vertret"
-    r"|ancien|responsable|vecchio|antiguo|leidinggev|supérieur|superior|jefe|przełoż|nadříz|esimie|yönetici|főnök|gestor"
+    r"|ancien|responsable|vecchio|antigu?o|vezető|leidinggev|supérieur|superior|jefe|przełoż|nadříz|esimie|yönetici|főnök|gestor"
     r"|recover|secondary|deputy|sponsor|approver|reports.?to|ファ.?ック?ス|传真|傳真|팩스|โทรสาร|فاكس|факс|上司",
     re.IGNORECASE,
 )

@@ -52,7 +52,7 @@ _HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
 }
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
-    r"\b(?:by|von|par|por|da|old|alt|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
+    r"\b(?:by|von|par|por|da|old|alt|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
     r"|emergency|former|previous|vorgesetzt|leiter|chef|bisher|ancien|vecchio|antiguo|jefe|backup|deputy|vertret|respons",
     re.IGNORECASE,
 )

@@ -15,7 +15,7 @@ _DIGITS: Final = r"[ -]?(?:digits?|stellig\w*|stellen|ziffern|chiffres|cifre|dí
 _OR: Final = r"(?: ?(?:[/,-]|or|oder|ou|o|and|und|et|y|e) ?\d+)?"  # as in "30 or 60 s"
 # As in "Time step: 60", and "OTP length = 8".
 _INTERVAL: Final = r"(?:time[ _-]?(?:step|window)|interval\w*|p[ée]riod[eo]?|zeit(?:schritt|fenster)|takt)"
-_LENGTH: Final = r"(?:digits|(?:otp|code)[ _-]?(?:len(?:gth)?|länge)|stellen|ziffern|chiffres|cifre|dígitos)"
+_LENGTH: Final = r"(?:digits|(?:otp|code)[ _-]?(?:len(?:gth)?|size|länge)|stellen|ziffern|chiffres|cifre|dígitos)"
 _IS: Final = r"(?: ?\(\w+\))?[\s:=\"]+"
 _ALONE: Final = r"(?!\w|[.,/-]\d| (?:or|oder|ou|o|days?|tage|months?|monate)\b)"
 _APART: Final = r"(?<![\d.,:/])(?<!\b\d\d-)"
@@ -35,7 +35,9 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
     "interval": {
         "30": re.compile(rf"{_APART}30{_OR}{_SECONDS}|{_INTERVAL}{_IS}30{_ALONE}", re.IGNORECASE),
         "60": re.compile(
-            rf"{_APART}(?:60{_OR}{_SECONDS}|1[ -]?min(?:ut[eo]?n?)?\b)|{_INTERVAL}{_IS}60{_ALONE}", re.IGNORECASE
+            rf"{_APART}(?:60{_OR}{_SECONDS}|1[ -]?min(?:ut[eo]?n?)?\b)|{_INTERVAL}{_IS}60{_ALONE}"
+            r"|\b(?:every|each|once a|jede|chaque|cada|ogni) minut[eo]\b",
+            re.IGNORECASE,
         ),
     },
     "digits": {

@@ -56,7 +56,7 @@ _TYPE_WORDS: Final = {
     **dict.fromkeys(("hmac", "event", "eventbased", "counter", "counterbased", "ereignisbasiert"), TYPES["hotp"]),
 }
 _REMARK: Final = re.compile(r"[^\W\d_]{3}.*\s|\s.*[^\W\d_]{3}")
-_NUMBER: Final = re.compile(r"(\d{1,19})(?:[.,]0)?(?: ?(?:s|sec|seconds|digits))?")
+_NUMBER: Final = re.compile(r"(\d{1,19})(?:[.,]00?)?(?: ?(?:s|sec|seconds|digits))?")
 _MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
 _OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
 _OF_TIMES: Final = {f"{hours}:{rest}": s for hours in ("0", "00") for rest, s in (("01:00", "60"), ("00:30", "30"))}

@@ -45,6 +45,7 @@ _SECRET: Final = re.compile(
     r"[A-Za-z0-9+/=]{16,}|(?:\b[A-Za-z0-9]{4}[ :-]){3}|(?:\b[0-9A-Fa-f]{2}[ :-]){6}"
     r"|(?i:\b(?:pin|puk|pass\w*|pwd|pw|code|kennwort|seed|key)\b.*\d)"
 )
+_SETTINGS: Final = frozenset(("interval", "intervall", "time interval", "time step", "digits"))
 _NORMAL: Final = IN_USE | EMPTY_CELLS
 STATES_MAX: Final = 3  # different values of a column that may have states, whatever its heading
 TEXTS_MAX: Final = 100  # of a column
@@ -147,7 +148,7 @@ class TokenRemarks:
     def codes_of(self, row: Row) -> Mapping[str, str]:
         """What the texts in a row say of its token's codes, such as {"interval": "60"}."""
         cells = ((place, cell) for place in self._beside + self._kinds if (cell := row.all_cells[place]))
-        return said_in(" ".join(self._headings[place] if FLAGS.get(cell.lower()) else cell for place, cell in cells))
+        return said_in(" ".join(_with_heading(self._headings[place], cell) for place, cell in cells))
 
     def compare(self, token: FoundToken, beside: Mapping[str, str]) -> None:
         """Note what these texts said, and whether the token was understood otherwise."""
@@ -171,6 +172,13 @@ class TokenRemarks:
             f"{quoted(heading)} is not used, and has other people than are taken; {how}" for heading in self._further
         ]
         return [self._special[key].question(key[1]) for key in sorted(self._special)] + users + self._lines.texts()
+
+
+def _with_heading(heading: str, cell: str) -> str:
+    """What a cell says. A yes says what its heading does, and a number needs it."""
+    if FLAGS.get(cell.lower()):
+        return heading
+    return f"{heading}: {cell}" if cell in ("6", "8", "30", "60") and heading.lower() in _SETTINGS else cell
 
 
 def _is_special(cell: str, usual: str | None) -> bool:

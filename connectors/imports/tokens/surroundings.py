@@ -132,7 +132,14 @@ class Surroundings:
                 lines.add(line, what)
         titles = [title for title in self._titles if _is_open(title)]
         below = "if the tokens below one are lost, returned or the like, remove their rows"
-        return lines.texts() + self._doubtful + ([f"titles: {_shown(titles)}; {below}"] if titles else [])
+        footers = [title for title in self._titles if not title.tokens and _is_remark_on_loss(title.text)]
+        doubtful = self._doubtful + [f"{_shown(footers)}: is this about some of these tokens?"] * bool(footers)
+        return lines.texts() + doubtful + ([f"titles: {_shown(titles)}; {below}"] if titles else [])
+
+
+def _is_remark_on_loss(text: str) -> bool:
+    """Of one without a serial number, which would have a question of its own."""
+    return bool(fate_mentioned(text)) and not fate_in_title(text) and not any(_serials_in([text]))
 
 
 def _is_open(title: _Title) -> bool:

@@ -37,6 +37,7 @@ def intervals(found: TokenFile) -> list[int]:
         ("HMAC-SHA256, 1 min", {"algorithm": "SHA256", "interval": "60"}),
         ("60 or 30 s, HOTP/TOTP, 6-8 digits", {}),
         ('{"subType":"totp","digits":8,"period":60}', {"type": "totp", "digits": "8", "interval": "60"}),
+        ("OTP size 8, wechselt jede Minute", {"digits": "8", "interval": "60"}),
         ("30 s or 60 s", {}),
         ("Event, room C100, 60 pcs, 2026-06-30 spare, 18 digits", {}),
     ],
@@ -266,3 +267,10 @@ def test_lists_of_servers_with_spaces(tmp_path: Path, row: str) -> None:
 def test_a_token_that_went_to_somebody_else_does_not_stay_with_its_first_user(tmp_path: Path) -> None:
     who = assigned(tmp_path, ["Serial;User;Returned;Issued;To", "7001;anna;2024-01-17;2025-08-04;ben"])
     assert who.user_of("7001", "") == ""
+
+
+def test_what_a_list_of_users_says_in_a_column_and_below_its_rows(tmp_path: Path) -> None:
+    who = assigned(tmp_path, ["Serial;User;interval", "7001;anna;60", "NB: the token of anna was lost in October"])
+    assert "is this about some of these tokens?" in who.questions[0]
+    checked(FoundToken(1, bytes(20), serial="7001"), who)
+    assert "says interval 60, but 30 is taken" in who.findings("tokens.csv")[0]

@@ -117,6 +117,7 @@ def test_an_empty_cell_among_those_that_say_yes() -> None:
     [
         *(("MX", "+52 1 55 1234 5463", "+525512345463"), ("MX", "044 55 1234 5463", "+525512345463")),
         ("FR", "06 92 12 34 56", "+262692123456"),
+        ("IN", "98765 43212", "+919876543212"),
         ("HU", "6301234451", "+36301234451"),
         ("TR", "5321234339", "+905321234339"),  # or a landline in Cuba
     ],
@@ -219,3 +220,23 @@ def test_ordinary_rows_that_have_something_of_a_header_or_a_title() -> None:
     text = f"user,phone,Role,Type,Office\nanna,{OWN},x,y,\nben,12,User,Mobile,\nJSmith,,,,\n"
     text += "carl,07400 120448,x,y,Bern ()\ndora,,,,\nemil,+447400120449,,,\n"
     assert [type(row) for row in read(text, Reading(country="GB"))] == [PersonRow, Problem, *[PersonRow] * 4]
+
+
+def test_addresses_that_several_people_have_below_an_unknown_heading() -> None:
+    (question,) = questions("user,Atasan\nanna,pat@x.test\nben,pat@x.test\ncarl,kim@x.test\n")
+    assert question.startswith('mail: the addresses below "Atasan" are shared')
+
+
+@pytest.mark.parametrize(
+    ("heading", "usual", "other"), [("Is Frozen", "0", "1"), ("Soft deletion time stamp", "", "2025-03-01")]
+)
+def test_marks_beside_a_state_that_says_yes(tmp_path: Path, heading: str, usual: str, other: str) -> None:
+    rows = [f"user{number};yes;{cell}" for number, cell in enumerate((usual, other, usual, usual))]
+    assert checked(tmp_path, [f"login;enabled;{heading}", *rows]).doubts[0].startswith(f'line 3: "{heading}"')
+
+
+def test_a_subtotal_and_a_name_that_is_still_to_come() -> None:
+    subtotal, pending = read(f"user,phone\nSubtotal Madrid,2\npending,{OWN}\n")
+    assert isinstance(subtotal, LeftOut)
+    assert isinstance(pending, PersonRow)
+    assert pending.doubts
