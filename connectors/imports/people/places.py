@@ -66,7 +66,7 @@ class Places:
 
     def about(self, row: Row, person: Person, title: str) -> Iterator[str]:
         """`title`: of the section that the row is in."""
-        if not person.phone or _code_of(cell := row.cells["phone"]):
+        if not person.phone or (cell := row.cells["phone"]).startswith("+") or _code_of(cell):
             return
         for place, heading in self._headings.items():
             if self._codes.get((place, row.all_cells[place].strip()), set()) - {_code_of(person.phone)}:
