@@ -24,6 +24,7 @@ from tools.words import in_words
 from watchword import errors
 
 SERVICE_PREFIX = "/opt/watchword/.venv"  # where packaging/install.sh installs
+BEFORE_COMMAND = ", run: "
 BOLD, NORMAL = "\x1b[1m", "\x1b[0m"
 
 
@@ -160,14 +161,17 @@ def error_document(error: BaseException) -> tuple[dict[str, Any], str]:
 def wrapped(line: str, stream: TextIO | None) -> str:
     """The line, broken between words if `stream` is a terminal that is narrower.
 
-    A line that begins with a space is a command to copy, and stays whole.
+    A line that begins with a space is a command to copy, and stays whole. So does a command at the end of a line,
+    behind `, run: `, which gets a line of its own.
     """
     if stream is None or not stream.isatty() or line.startswith(" "):
         return line
     width = terminal_width(stream)
     if len(line) <= width:
         return line
-    return "\n".join(textwrap.wrap(line, width, break_long_words=False, break_on_hyphens=False))
+    text, _, command = line.partition(BEFORE_COMMAND)
+    lines = textwrap.wrap(text + BEFORE_COMMAND * bool(command), width, break_long_words=False, break_on_hyphens=False)
+    return "\n".join([*lines, f"  {command}"] if command else lines)
 
 
 def terminal_width(stream: TextIO) -> int:

@@ -151,3 +151,11 @@ def test_a_mistyped_decision_changes_nothing(watchword: Run, node: FakeNode, opt
     for further in ((), ("--partial",)):
         code, _, err = watchword("user\nanna\nben\n", *options, *further)
         assert (code, options[0] in err, node.asked("PutPeople")) == (2, True, [])
+
+
+def test_a_narrow_terminal_does_not_break_the_command_to_copy(watchword: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "40")
+    monkeypatch.setattr("sys.stderr.isatty", lambda: True)
+    *text, command = watchword("Kürzel;E-Mail\nab;ab@x.test\n", "--dry-run")[2].splitlines()
+    assert max(map(len, text)) <= 40
+    assert shlex.split(command)[1:3] + shlex.split(command)[-1:] == ["user", "import", "--dry-run"]

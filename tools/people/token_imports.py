@@ -214,7 +214,7 @@ def _finished_command(
             columns = [f"{name}={heading}" for name, heading in {**opening.columns, **error.columns}.items()]
             words = option_words({**asdict(opening.given), **asdict(opening.layout), **options, "column": columns})
             finished = session.command_line("token", "import", str(file), *words)
-            error.advice = f"if that is right, run: {finished}; if not, add --ignore-columns instead of these columns"
+            error.advice = f"if that is wrong, say --ignore-columns; if that is right, run: {finished}"
         raise
 
 
