@@ -20,7 +20,6 @@ from watchword.names import normalised_name
 from watchword.text_files import pem_file
 
 BASE, ONE_LEVEL, SUBTREE = 0, 1, 2  # scopes of a search
-OTHER_NAMES_MAX = 8
 
 T = TypeVar("T")
 
@@ -151,11 +150,11 @@ class Directory:
         return []
 
     def _right(self, entry: Any) -> RightPassword:
-        """After a marriage, the former UPN often remains as the logon name with the domain, or as an address."""
-        names = [name.strip() for attribute in self._attributes for name in _texts(entry, attribute)[:OTHER_NAMES_MAX]]
+        """The result with all names of the entry. A former UPN often remains as an address, or as logon name@domain."""
+        names = [name.strip() for attribute in self._attributes for name in _texts(entry, attribute)]
         domains = {self._domain, *(name.rpartition("@")[2] for name in names if "@" in name)} - {""}
         names += [f"{name}@{domain}" for name in names if "@" not in name for domain in sorted(domains)]
-        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names)))[:OTHER_NAMES_MAX])
+        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names))))
 
     def _name_in(self, entry: Any) -> str:
         """The person's name in the cluster, as the directory connector reads it; empty if the entry has none."""

@@ -53,7 +53,7 @@ def locking_policy(name: str) -> str:
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DirectoryCheck]:
-    names = {"jmueller": {"userPrincipalName": JMUELLER, "mail": "jm@mail.test"}}
+    names = {"jmueller": {"userPrincipalName": JMUELLER, "mail": "jm@mail.test", "uid": [f"jm{n}" for n in range(9)]}}
     names |= {name: {} for name in ("without-upn", "new", "disabled", "left", "locked")}
     people = "".join(
         ldif(named(name), "user", sAMAccountName=name, userAccountControl=WITHOUT_PASSWORD, **values)

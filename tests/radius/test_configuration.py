@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from frontends.errors import ConfigurationError
 from frontends.names import full_name
+from frontends.password.access import ldap_access
 from frontends.password.options import LdapOptions
 from frontends.radius.configuration import ClientTable, RadiusClient, load_configuration
 from frontends.radius.options import ClientOptions, Options, Prompts, UpstreamOptions
@@ -228,3 +229,9 @@ def test_the_complete_example_of_the_manual_is_taken(tmp_path: Path, monkeypatch
         name for struct in (Options, ClientOptions, LdapOptions, UpstreamOptions) for name in struct.__struct_fields__
     }
     assert named >= there
+
+
+def test_an_ldap_ca_file_without_a_certificate_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "ca.pem").write_text("none")
+    with pytest.raises(ConfigurationError, match=r"ldap\.ca_file: .* can't be used"):
+        ldap_access(LdapOptions(servers=("ldaps://127.0.0.1",), bind_as="{user}", ca_file="ca.pem"), tmp_path)
