@@ -75,7 +75,7 @@ def _names() -> dict[str, str]:
 
 
 def _names_by_language() -> dict[str, dict[str, str]]:
-    """By countries. An import of this module would load all towns of the world, too: that takes 5 s and 190 MiB."""
+    """Each country's names. An ordinary import would load all towns of the world, too, in 5 s and 190 MiB."""
     spec = spec_from_file_location("phonenumbers.geodata.locale", str(files("phonenumbers") / "geodata" / "locale.py"))
     assert spec is not None, "it is a file of Python"
     assert spec.loader is not None

@@ -3,6 +3,7 @@
 import re
 from typing import Final
 
+from connectors.alphabets import MIXED_SCRIPTS
 from watchword.names import is_visible
 
 MAIL_BYTES_MAX: Final = 254  # RFC 5321, section 4.5.3.1.3
@@ -14,12 +15,11 @@ _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
 _OF_ACCESS: Final = re.compile(r"^([^#]*)#mailto:\1#$")  # a link, with what it shows
 _LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)
 _BEFORE: Final = re.compile(r"[^\w+=-]")  # such as a bullet, or %20
-_MIXED: Final = re.compile("[a-z][Ͱ-ԯ]|[Ͱ-ԯ][a-z]", re.IGNORECASE)
 _AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 
 
 def mail_address(text: str) -> str:
-    """Raises ValueError, which says why without quoting it."""
+    """The address in a text. Raises ValueError, whose message does not quote the text."""
     if (primary := _PRIMARY.search(text)) and text.count("SMTP:") == 1:  # of several, as Exchange lists them
         text = primary[1]
     if (
@@ -35,7 +35,7 @@ def mail_address(text: str) -> str:
         raise ValueError("this is no mail address; write it like user@example.org")
     if _BEFORE.match(address):
         raise ValueError("there is a sign before the address; remove it")
-    if _MIXED.search(address):
+    if MIXED_SCRIPTS.search(address):
         raise ValueError("it has Latin letters beside others that look like them; type it again")
     return address
 

@@ -51,7 +51,7 @@ _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d
 # Until 2019, Mexico's mobile numbers had a 1 from abroad, and 044 or 045 at home.
 _FORMER_MEXICAN: Final = re.compile(r"^521(?=\d{10}$)")
 _FORMER_IN_MEXICO: Final = re.compile(r"^04[45](?=\d{10}$)")
-_AS_IN_INDIA: Final = re.compile(r"[6-9]\d{4}[ -]\d{5}")  # mobile numbers, which nobody there writes with a 0
+_AS_IN_INDIA: Final = re.compile(r"[6-9]\d{4}[ -]\d{5}")  # Indian mobile numbers are written without a 0
 _SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}  # with codes of their own, but dialled as at home
 
 HOW: Final = "write it like +493012345678"
@@ -130,10 +130,7 @@ def _number(text: str, country: str) -> PhoneNumber:
     code = phonenumbers.country_code_for_region(country)
     if not code:
         raise NoPhoneNumber(f"there is no country {country}; write --country with two letters, such as DE or GB")
-    if country == "MX":
-        digits = _FORMER_IN_MEXICO.sub("", _FORMER_MEXICAN.sub("52", digits))
-    if country == "HU" and digits.startswith("6") and _valid(f"0{digits}", country) and not _valid(f"+{digits}", ""):
-        digits = f"0{digits}"  # what is left of its prefix 06
+    digits = _as_dialled(digits, country)
     if digits.startswith("0"):
         numbers = (_valid(digits, each) for each in (country, *_SAME_PLAN.get(country, ())))
         return _existing(next(filter(None, numbers), None), country)
@@ -161,6 +158,15 @@ def _number(text: str, country: str) -> PhoneNumber:
         f"does this begin with the country's code {abroad.country_code if abroad else code}? "
         "Then write + before it, and otherwise write the number with its first 0"
     )
+
+
+def _as_dialled(digits: str, country: str) -> str:
+    """The digits without Mexico's former prefixes, and with the 0 of Hungary's prefix 06."""
+    if country == "MX":
+        return _FORMER_IN_MEXICO.sub("", _FORMER_MEXICAN.sub("52", digits))
+    if country == "HU" and digits.startswith("6") and _valid(f"0{digits}", country) and not _valid(f"+{digits}", ""):
+        return f"0{digits}"
+    return digits
 
 
 def _lacks_zero(number: PhoneNumber, digits: str) -> bool:

@@ -2,6 +2,7 @@
 
 import time
 
+from connectors.directory.options import DAY_S
 from connectors.directory.people import LdapEntry
 
 # With their values in lower case: 389 Directory Server and FreeIPA; OpenLDAP's password policy (a time means locked for
@@ -17,7 +18,6 @@ EXPIRES = ("krbPrincipalExpiration", "pwdEndTime", "ds-pwp-account-expiration-ti
 # The server itself ignores these, so they may be left over from a service that is gone.
 SHADOW, SAMBA = "shadowExpire", "sambaAcctFlags"
 ATTRIBUTES = (*DISABLED, *EXPIRES, SHADOW, SAMBA)
-DAY_S = 86_400
 _TIME_DIGITS = len("20260101000000")
 _DAYS_DIGITS_MAX = 9
 

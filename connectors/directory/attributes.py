@@ -4,21 +4,21 @@ from collections.abc import Iterable, Sequence
 
 from msgspec.structs import asdict
 
+from connectors.directory.configuration import USER_NAMES
 from connectors.directory.options import AttributeOptions
 from connectors.directory.people import Entry, Problem, Trouble
 from connectors.directory.plan import Action, Change
 from connectors.errors import DirectoryRefused
 
-# Few directories have all of these.
-_USUAL = {name.lower() for names in asdict(AttributeOptions()).values() for name in names}
-_USUAL |= {"userprincipalname", "samaccountname", "uid"}
+# The default attributes. Few directories have all of them.
+_USUAL = {name.lower() for names in (*asdict(AttributeOptions()).values(), *USER_NAMES.values()) for name in names}
 _FIELDS = {"phones": "phone", "mail": "mail"}
 
 Found = Iterable[tuple[object, Iterable[Entry]]]
 
 
 def missing_attributes(found: Found, attributes: AttributeOptions) -> list[Problem]:
-    """`found`: all entries of the items."""
+    """A problem for each configured attribute that no entry has. `found`: all entries of the items."""
     there = _attributes_in(found)
     return [
         Problem(name, Trouble.NOWHERE, f"attributes.{option}")
@@ -29,7 +29,7 @@ def missing_attributes(found: Found, attributes: AttributeOptions) -> list[Probl
 
 
 def check_losses(found: Found, attributes: AttributeOptions, changes: Sequence[Change], allowed: int) -> None:
-    """Raises DirectoryRefused if more than `allowed` would lose their number or address, and nobody has one."""
+    """Raises DirectoryRefused if no entry has a number (or an address), and over `allowed` users would lose it."""
     there = _attributes_in(found)
     for option, field in _FIELDS.items():
         names = [name.lower() for name in getattr(attributes, option)]
@@ -37,7 +37,7 @@ def check_losses(found: Found, attributes: AttributeOptions, changes: Sequence[C
         if names and there.isdisjoint(names) and losses > max(1, allowed):
             raise DirectoryRefused(
                 f"no entry has any of attributes.{option}, so {losses} people would lose theirs; nothing is changed",
-                advice=f"correct them, or let the account read them; if nobody is to have any, write {option} = []",
+                advice=f"correct them, or let the account read them; to remove these values, write {option} = []",
             )
 
 

@@ -73,7 +73,7 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
 
-def has_traces(options: Options) -> bool:
+def can_read_changes(options: Options) -> bool:
     """Whether each change in who is selected can be found among the directory's changes."""
     return not any(OF_GROUPS.search(item.filter) for item in options.items)
 
@@ -293,13 +293,13 @@ class Ldap(_Items):
         ]
 
     async def _note_missing(self, item: ItemOptions, base: str, members: Members) -> None:
-        """Members whom the operator may expect, and who are not found."""
+        """Add a problem for each dynamic group without members, and for each member entry that is no person."""
         found = [Problem(name, Trouble.NO_MEMBERS) for name in members.unlisted]
         if not item.filter:
             with suppress(DirectoryRefused):  # there may be more of them than the account gets
                 others = await self._search(item, base, f"(&(uid=*)(!{LDAP_PEOPLE}))")
                 found += [Problem(each.text("uid"), Trouble.NO_PERSON) for each in others if members.has(each)]
-        self.problems += [each for each in found if each not in self.problems]
+        self.problems = [*dict.fromkeys((*self.problems, *found))]
 
 
 def check_ids(found: Selection) -> None:

@@ -19,8 +19,8 @@ from connectors.directory.reading import (
     ChangedEntries,
     Selection,
     asked_attributes,
+    can_read_changes,
     check_ids,
-    has_traces,
     reader_of_items,
 )
 from connectors.directory.run_state import ERROR_MAX, Memory, is_full, options_digest, packed, some_of, unpacked
@@ -74,7 +74,7 @@ async def compare(client: Client, configuration: Configuration, memory: Memory, 
         reader = await reader_of_items(connection, configuration)
         mark = await reader.mark()
         changed: ChangedEntries | None = None
-        if not full and has_traces(options):
+        if not full and can_read_changes(options):
             # If there are too many changes for one search, for example, everybody is read, item by item.
             with suppress(DirectoryRefused):
                 changed = await reader.changed(memory.mark)

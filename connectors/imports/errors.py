@@ -60,3 +60,7 @@ class LeftOut:
     line: int
     what: str
     title: str = ""
+
+
+def another_header(line: int) -> FileRefused:
+    return FileRefused(f"line {line} is another header", advice="put each table into a file of its own")

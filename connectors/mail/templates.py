@@ -177,7 +177,7 @@ class Templates:
 
 
 def _check_layout(path: Path) -> None:
-    """Otherwise the error would be about the first text in it, which may be a built-in one."""
+    """Raises ConfigurationError if the layout has no block. A later error would name a built-in template instead."""
     if not _HAS_TEXT.search(_source(path)):
         raise ConfigurationError(f"{path}: the mail's text has no place in it", advice=f"write {TEXT_BLOCK} there")
 

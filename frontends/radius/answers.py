@@ -15,6 +15,7 @@ from frontends.radius.state import Progress
 GROUP_SEPARATOR = ";"  # between the names of a person's groups
 # An acceptance may have one of each (RFC 2865, section 5.44; RFC 2869, section 5.19; RFC 3162, section 3).
 TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
+# Such as Service-Type (6), Framed-IP-Address (8), Port-Limit (62) and Framed-Pool (88).
 ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88, 96, 100})
 
 

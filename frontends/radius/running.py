@@ -75,7 +75,7 @@ def first_factors_of(configuration: Configuration) -> dict[str, FirstFactor]:
 
 
 def warn_of_secrets(configuration: Configuration, log: FilteringBoundLogger) -> None:
-    """Of those that seem to have been copied with something around them."""
+    """Log a warning for each client whose secret has blanks or quotation marks around it."""
     for gateway in configuration.clients:
         if gateway.secret != gateway.secret.strip(b" \t\"'") or b" = " in gateway.secret:
             log.warning("secret_has_spaces", client=gateway.options.name)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from itertools import chain, pairwise
 from typing import Any, Final
 
-from connectors.imports.errors import FileRefused, LeftOut, Problem
+from connectors.imports.errors import FileRefused, LeftOut, Problem, another_header
 from connectors.imports.people.column_chooser import ColumnChooser
 from connectors.imports.people.columns import ALL_COLUMNS, BESIDE, COLUMNS, is_our_export
 from connectors.imports.people.decisions import Decisions
@@ -130,7 +130,7 @@ def people_in(
             yield row
         elif row is not None:
             if row.cells["user"].casefold() in _USER_HEADINGS and _is_header(row, headings):
-                raise _another_header(row)
+                raise another_header(row.line)
             if usual.are_grouped and GROUPED.fullmatch(name := row.cells["user"]):
                 row = row._replace(cells={**row.cells, "user": "".join(filter(str.isdecimal, name))})  # noqa: PLW2901 - as it is meant
             again = SECOND_HEADINGS if count == 0 and _has_headings(row, table) else ""
@@ -165,12 +165,8 @@ def people_in(
                         person.enabled = False
                     found = replace(found, doubts=doubts)
                 elif headings.likeness([*row.cells.values()])[1] > 1:
-                    raise _another_header(row)
+                    raise another_header(row.line)
                 yield found
-
-
-def _another_header(row: Row) -> FileRefused:
-    return FileRefused(f"line {row.line} is another header", advice="put each table into a file of its own")
 
 
 def _unclear_letters(table: Table) -> frozenset[str]:

@@ -4,6 +4,8 @@ import re
 import unicodedata
 from typing import Final
 
+from connectors.alphabets import MIXED_SCRIPTS
+
 # Whitespace, and what is invisible: byte-order marks, zero-width and directional characters, and NUL.
 _EDGES: Final = "\u00ad\ufeff\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\0"
 _EDGE: Final = re.compile(rf"^[\s{_EDGES}]+|[\s{_EDGES}]+$")
@@ -39,7 +41,7 @@ _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
     r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|eindtotaal|zwischensumme|delsumma|mezisoučet"
     r"|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
-    r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|totale|totaal|aantal|suma|summa|liczba|razem"
+    r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|aantal|suma|summa|liczba|razem"
     r"|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο)\b"
 )
 _PEOPLE: Final = (
@@ -74,8 +76,6 @@ _LOST: Final = re.compile(r"\w\?|\?\w|\w\"\w")
 # A letter in the form of web pages, mails, addresses and JSON; and a backslash that a program has doubled.
 _CODED: Final = re.compile(r"&#?\w+;|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|\\u[0-9a-fA-F]{4}|\w\\\\\w")
 _KIND: Final = re.compile(r"(?:System|Microsoft)\.[\w.`]+(?:\[.*\]|Collection)")
-# Latin beside Greek or Cyrillic letters within a word. They look alike.
-_MIXED: Final = re.compile("[a-zß-ɏ][Ͱ-ԯ]|[Ͱ-ԯ][a-zß-ɏ]", re.IGNORECASE)
 # A name for signing in has none of these: they say something about it, or stand between two names.
 _BESIDE_NAME: Final = re.compile(r"""["“”„/\[\]:;|=*?<>&]|[\s,].*@|@.*[\s,]|^\d+[.)]\s""", re.DOTALL)
 _INITIAL: Final = re.compile(
@@ -178,7 +178,7 @@ def unformatted(text: str) -> str:
         raise ValueError("this stands for the cell above it; write that again")
     if text.startswith("'") and text != "'":
         raise ValueError("there is an apostrophe before it; remove it or, if it belongs to the name, write two")
-    if not text.isascii() and _MIXED.search(text):
+    if not text.isascii() and MIXED_SCRIPTS.search(text):
         raise ValueError(f"it has Latin letters beside others that look like them; {CORRECT}")
     if _LOST.search(text) or _CODED.search(text):
         raise ValueError(

@@ -28,7 +28,7 @@ excedencia afastad aspettativa verlof mateřsk rodičovsk föräldraledig tjäns
 sygemeldt izinli concediu porodilj porodnišk декрет відпустк
 """
 _WHOLE: Final = """
-alumni frozen left leaving quit gone fired dead delete rente weg raus verst ehem parti partie baja saiu
+alumni frozen left leaving quit gone fired dead rente weg raus verst ehem parti partie baja saiu
 fost bivši były była keluar radiation radié مستقيل
 退職 退職済 離職 离职 已离职 퇴사 퇴직
 """

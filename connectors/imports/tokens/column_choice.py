@@ -15,7 +15,7 @@ from connectors.imports.tables.headings import LIKE_CHARACTERS_MIN, LIKENESS_MIN
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.columns import COLUMNS
 from connectors.imports.tokens.fates import EMPTY_CELLS
-from connectors.imports.tokens.secrets import FORMS, base32
+from connectors.imports.tokens.secrets import FORMS, SEED, base32
 
 # What all values of a column look like.
 _VALUES: Final[Mapping[str, re.Pattern[str]]] = {
@@ -26,7 +26,7 @@ _VALUES: Final[Mapping[str, re.Pattern[str]]] = {
         "(?:oath-?)?[ht]otp|(?:event|time|counter)(?:[- ]?based)?|(?:ereignis|zeit)basiert", re.IGNORECASE
     ),
     "user": re.compile(r"\S+@\S+|[^\W\d_][\w-]*\.[\w.-]*[^\W\d_][\w.-]*"),
-    "counter": re.compile(r"\d{1,10}"),
+    "counter": re.compile(r"\d{1,10}|0{8}[0-9A-Fa-f]{8}"),  # also as eight bytes
     "serial": re.compile(r"(?=.*\d)[\w./:+-]{1,64}"),
 }
 _ASKED: Final = frozenset({"interval", "digits", "algorithm", "type"})  # others may be about anything
@@ -59,7 +59,6 @@ _OF_NO_USER: Final = re.compile(
 _OF_OFFICE: Final = re.compile(
     r"mail|issued|creat|modif|approv|admin|manager|vorgesetz|previous|former|host|url|domain|realm", re.I
 )
-_SEED: Final = re.compile(r"(?=.*\d)(?:[0-9A-Fa-f]{32,128}|[A-Z2-7]{16,128}=*)")
 
 
 def with_found_columns(table: Table, *, are_ignored: bool) -> tuple[Table, dict[str, str]]:
@@ -144,7 +143,7 @@ def heading_of_secrets(table: Table) -> str:
     found: dict[tuple[bytes | None, ...], str] = {}
     for place, heading in enumerate(table.headings):
         values = [re.sub("[ :-]", "", cell) for row in rows if (cell := row.all_cells[place].strip())]
-        if heading and len({*values}) == len(values) > 0 and all(map(_SEED.fullmatch, values)):
+        if heading and len({*values}) == len(values) > 0 and all(map(SEED.fullmatch, values)):
             found.setdefault(tuple(FORMS["hex"](each) or base32(each) for each in values), heading)
     return next(iter(found.values())) if len(found) == 1 else ""
 
@@ -174,4 +173,4 @@ def further_secrets(table: Table) -> list[str]:
 
 def _is_another(cell: str, secret: str) -> bool:
     own = {decode(secret) for decode in FORMS.values()} - {None}
-    return bool(_SEED.fullmatch(cell)) and own.isdisjoint(decode(cell) for decode in FORMS.values())
+    return bool(SEED.fullmatch(cell)) and own.isdisjoint(decode(cell) for decode in FORMS.values())

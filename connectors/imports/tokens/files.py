@@ -169,25 +169,24 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
 
 
 def _of_uris_in_table(file: SourceFile, opening: Opening) -> TokenFile:
-    """Of a table with a header, and with a URI in each row. Raises FileRefused."""
+    """The tokens of a table with a header, and with a URI in each row. Raises FileRefused."""
+    known = {name: COLUMNS[name] for name in ("user", "serial")}
+    # Password managers write "login" into each row, which must not be taken for the header.
+    layout = replace(opening.layout, header_line=opening.layout.header_line or 1)
+    places: set[int] = set()
     with suppress(FileRefused):
-        known = {name: COLUMNS[name] for name in ("user", "serial")}
-        # Password managers write "login" into each row, which must not be taken for the header.
-        layout = replace(opening.layout, header_line=opening.layout.header_line or 1)
         table = read_table(file, Headings(known, (), opening.columns, ignore_others=True), layout)
         places = {place for row in table.first_rows() for place, cell in enumerate(row.all_cells) if SCHEME in cell}
-        if len(places) == 1 and not any(SCHEME in heading for heading in table.headings):
-            table = replace(
-                table, columns=["secret" if place in places else name for place, name in enumerate(table.columns)]
-            )
-            review = Review(table, file.name, ignore_remarks=opening.ignore_remarks)
-            services: set[str] = set()
-            found = [*tokens_in_rows(table, review, lambda row: token_of_uri(row, opening.given, services))]
-            return _list_file(table, found, review, opening, _doubts_about(services))
-    raise FileRefused(
-        f"{file.name} has {SCHEME}:// URIs, and something else on their lines",
-        advice="save them in a file of their own, one a line, or write user or serial above the other columns",
-    )
+    if len(places) != 1 or any(SCHEME in heading for heading in table.headings):
+        raise FileRefused(
+            f"{file.name} has {SCHEME}:// URIs, and something else on their lines",
+            advice="save them in a file of their own, one a line, or write user or serial above the other columns",
+        )
+    table = replace(table, columns=["secret" if place in places else name for place, name in enumerate(table.columns)])
+    review = Review(table, file.name, ignore_remarks=opening.ignore_remarks)
+    services: set[str] = set()
+    found = [*tokens_in_rows(table, review, lambda row: token_of_uri(row, opening.given, services))]
+    return _list_file(table, found, review, opening, _doubts_about(services))
 
 
 def read_exported_tokens(lines: Callable[[], Iterable[str]], opening: Opening) -> TokenFile:

@@ -6,6 +6,7 @@ from typing import Final
 
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables.cells import plain
+from connectors.imports.tokens.secrets import SEED
 
 LOG_START: Final = "LOGGING START"  # of Yubico's program
 COMMENT: Final = re.compile(f"#|{LOG_START}")
@@ -42,7 +43,6 @@ _LISTS: Final = (
     ),
 )
 _YUBICO_OTP: Final = (_SERIAL, ("ignored", _PRIVATE_ID), ("secret", "[0-9a-fA-F]{32}"))  # as Duo wants it
-_SEED: Final = re.compile("[0-9A-Fa-f]{32,}|[A-Z2-7]{16,}=*")
 _TEXT: Final = re.compile(r"(?![0-9a-fA-F]{12,}$).*[^\W\d].*|")  # a number may be a counter, or a key
 _MODHEX: Final = str.maketrans("cbdefghijklnrtuv", "0123456789abcdef")
 _MAKER_CHARACTERS: Final = 4
@@ -62,14 +62,14 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
 
 
 def _with_texts(rows: Sequence[list[str]]) -> Sequence[str]:
-    """The columns of a known list beside which somebody has written texts; "" for these. All rows must fit."""
+    """The columns of a known list that has further columns of text, whose names are "". All rows must fit."""
     found: Sequence[str] = ()
     for columns, least in _LISTS:
         names = [name for name, _ in columns]
         for width in range(max(least, len(found) + 1), len(columns) + 1):
             if all(
                 _fits(cells[:width], columns, least)
-                and _SEED.fullmatch(cells[names.index("secret")])
+                and SEED.fullmatch(cells[names.index("secret")])
                 and all(map(_TEXT.fullmatch, cells[width:]))
                 for cells in rows
             ):

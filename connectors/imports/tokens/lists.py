@@ -7,7 +7,7 @@ from functools import lru_cache
 from itertools import islice
 from typing import Final, NamedTuple
 
-from connectors.imports.errors import FileRefused, Problem
+from connectors.imports.errors import FileRefused, Problem, another_header
 from connectors.imports.tables.cells import is_total, plain_name, serial_number, unformatted
 from connectors.imports.tables.headings import Headings, folded
 from connectors.imports.tables.rows import Row
@@ -28,6 +28,7 @@ from connectors.imports.tokens.hints import is_sentence, known_by_columns, said_
 from connectors.imports.tokens.remarks import refusal
 from connectors.imports.tokens.review import Review
 from connectors.imports.tokens.secrets import ENCODED, FORMS, form_of
+from connectors.imports.tokens.units import in_our_units
 from connectors.imports.tokens.uris import token_in_uri
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, Algorithm, TokenType
 
@@ -57,15 +58,8 @@ _TYPE_WORDS: Final = {
 }
 _REMARK: Final = re.compile(r"[^\W\d_]{3}.*\s|\s.*[^\W\d_]{3}")
 _NUMBER: Final = re.compile(r"(\d{1,19})(?:[.,]00?)?(?: ?(?:s|sec|seconds|digits))?")
-_MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
-_OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
-_OF_TIMES: Final = {f"{hours}:{rest}": s for hours in ("0", "00") for rest, s in (("01:00", "60"), ("00:30", "30"))}
 _HEADING_CHARACTERS_MAX: Final = 32  # for speed: most secrets are longer
 _KNOWN: Final = Headings(COLUMNS)
-_LAST_USED: Final = re.compile("last|letzt|derni[eè]r|ultimo|último", re.IGNORECASE)
-_PADDED_DIGITS: Final = 16
-_HEX_COUNTER: Final = re.compile("(?:0x)?[0-9A-Fa-f]{1,16}")
-_PADDED_COUNTER: Final = re.compile("(?=[0-9]{16}$)0{8,}[1-9][0-9]+")  # eight bytes
 _COUNTERS: Final = ("counter", "interval_or_event", "slot_counter")
 _COUNTER_DIGITS_MAX: Final = 7  # of a YubiKey
 
@@ -97,7 +91,7 @@ def tokens_in_table(
 
     def read(row: Row) -> FoundToken:
         nonlocal last_period_s
-        row = _in_our_units(row, headings)
+        row = in_our_units(row, headings)
         said = review.codes_of(row)
         is_short = usual.has_long_secrets and len(FORMS[usual.form](row.cells["secret"]) or "") == SHA1_SECRET_BYTES
         known = _completed(for_short if is_short else for_all, said, row.cells)
@@ -123,7 +117,7 @@ def tokens_in_rows(table: Table, review: Review, read: Callable[[Row], FoundToke
         if isinstance(row, Problem):
             yield row
         elif table.header_line and _is_header(row):
-            raise FileRefused(f"line {row.line} is another header", advice="put each table into a file of its own")
+            raise another_header(row.line)
         elif is_remark(row) if table.header_line else _is_above(row, is_first=is_first):
             review.leave_out(row)
         else:
@@ -136,22 +130,6 @@ def tokens_in_rows(table: Table, review: Review, read: Callable[[Row], FoundToke
                 yield replace(read(row), user="") if verdict else read(row)
             except ValueError as error:
                 yield Problem(row.line, str(error))
-
-
-def _in_our_units(row: Row, headings: Mapping[str, str]) -> Row:
-    """With an interval in seconds, and the decimal counter of the next code. Raises ValueError."""
-    interval, counter = row.cells.get("interval"), row.cells.get("counter")
-    if interval and (seconds := (_OF_MINUTES if _MINUTES.search(headings["interval"]) else _OF_TIMES).get(interval)):
-        row = row._replace(cells={**row.cells, "interval": seconds})
-    if counter and ("hex" in headings["counter"].lower() or counter.startswith("0x")):
-        if not _HEX_COUNTER.fullmatch(counter):
-            raise ValueError("its counter is not a number")
-        return row._replace(cells={**row.cells, "counter": str(int(counter, 16))})
-    if counter and counter.isdecimal() and len(counter) < _PADDED_DIGITS and _LAST_USED.search(headings["counter"]):
-        return row._replace(cells={**row.cells, "counter": str(int(counter) + 1)})  # its code must not count again
-    if counter and _PADDED_COUNTER.fullmatch(counter) and "dec" not in headings["counter"].lower():
-        raise ValueError("its counter may be in hexadecimal digits: write (hex) or (decimal) behind its heading")
-    return row
 
 
 def _is_header(row: Row) -> bool:

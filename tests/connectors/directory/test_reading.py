@@ -48,6 +48,8 @@ async def test_entries_without_an_id_are_refused(kind: Any) -> None:
         ("loginDisabled", "TRUE", False),
         ("krbPrincipalExpiration", "20240703094639Z", False),
         ("krbPrincipalExpiration", "20240703094641Z", True),
+        ("orclIsEnabled", "DISABLED", False),
+        ("loginExpirationTime", "20200101000000Z", False),
         ("pwdEndTime", "20200101000000Z", False),
         ("ds-pwp-account-expiration-time", "20200101000000.000Z", False),
         ("cn", "x", True),

@@ -169,7 +169,8 @@ def test_secrets_as_keycloaks_database_has_them(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("heading", "counter"), [("counter (hex)", 288), ("counter (decimal)", 120), ("counter", None)]
+    ("heading", "counter"),
+    [("counter (hex)", 288), ("last counter (hex)", 289), ("counter (decimal)", 120), ("counter", None)],
 )
 def test_a_counter_of_eight_bytes(tmp_path: Path, heading: str, counter: int | None) -> None:
     (token,) = read(tmp_path / "list", f"serial,secret,type,{heading}\n1,{SEEDS[0]},hotp,0000000000000120\n").found
