@@ -134,6 +134,25 @@ def test_a_signal_ends_the_drill_but_not_its_removal() -> None:
     assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
 
 
+@pytest.mark.parametrize("number", drill_place.ENDING)
+def test_a_signal_cancels_a_coroutine_only_where_it_waits(number: int) -> None:
+    """gRPC crashes if it is interrupted while it opens a channel."""
+    passed = []
+
+    async def work() -> None:
+        signal.raise_signal(number)
+        passed.append("opened")
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.sleep(0)
+            passed.append("closed")
+
+    with pytest.raises(KeyboardInterrupt), drill_place.ended_in_order():
+        drill_place.awaited(work())
+    assert passed == ["opened", "closed"]
+
+
 def test_a_signal_during_a_destructor_ends_the_drill_too() -> None:
     def drill() -> None:
         with drill_place.ended_in_order(), contextlib.suppress(KeyboardInterrupt):  # as Python does

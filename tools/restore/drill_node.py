@@ -16,7 +16,7 @@ from pathlib import Path
 from cluster.node.bootstrap import NewNode
 from cluster.state.names import Address
 from tools.nodes.node_process import load_node, serve
-from tools.restore.drill_place import interrupted_after
+from tools.restore.drill_place import awaited, interrupted_after
 from tools.restore.drill_steps import RestoreDiffers
 from watchword.client import Client
 from watchword.credentials import Credentials
@@ -62,7 +62,7 @@ class IsolatedNode:
                 start_new_session=True,  # Ctrl-C must reach the drill alone, which then stops the node
                 umask=0o077,
             )
-        asyncio.run(self._until_serving(operator))
+        awaited(self._until_serving(operator))
 
     @property
     def _configuration(self) -> Path:

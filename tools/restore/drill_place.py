@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import shutil
@@ -9,10 +10,10 @@ import signal
 import stat
 import tempfile
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from pathlib import Path
 from types import FrameType
-from typing import TypeAlias
+from typing import Any, TypeAlias, TypeVar
 
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
@@ -23,6 +24,7 @@ LEFT_OVER_S = 60.0
 ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 Handler: TypeAlias = Callable[[int, FrameType | None], None]
+Result = TypeVar("Result")
 
 
 @contextlib.contextmanager
@@ -79,13 +81,45 @@ def ended_in_order() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def interrupted_after() -> Iterator[None]:
-    """Delay signals until the block has ended: a process that is just being started could not be stopped yet."""
+def interrupted_after(hurry: Callable[[], None] = lambda: None) -> Iterator[None]:
+    """Delay signals until the block has ended: a process that is just being started could not be stopped yet.
+
+    `hurry` is called for each of them.
+    """
     came: list[int] = []
-    with _handled(ENDING, lambda number, _frame: came.append(number)):
-        yield
-    for number in came:
-        signal.raise_signal(number)
+
+    def delay(number: int, _frame: FrameType | None) -> None:
+        came.append(number)
+        hurry()
+
+    try:
+        with _handled(ENDING, delay):
+            yield
+    finally:
+        for number in came:
+            signal.raise_signal(number)
+
+
+def awaited(work: Coroutine[Any, Any, Result]) -> Result:
+    """`asyncio.run` for a drill: a signal cancels the work, and interrupts the drill when the loop has ended.
+
+    An exception from a signal handler crashes gRPC while it opens a channel, and can make the loop wait for ever.
+    """
+    running: list[asyncio.Task[Result]] = []
+    cancelled = False
+
+    def cancel() -> None:
+        nonlocal cancelled
+        cancelled = True
+        for task in running:
+            if not task.done():
+                task.get_loop().call_soon_threadsafe(task.cancel)
+
+    with interrupted_after(cancel), asyncio.Runner() as runner:
+        running.append(runner.get_loop().create_task(work))
+        if cancelled:
+            cancel()
+        return runner.get_loop().run_until_complete(running[0])
 
 
 @contextlib.contextmanager

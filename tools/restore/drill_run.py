@@ -8,7 +8,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import os
 import shutil
@@ -37,7 +36,7 @@ from tools.output import ExitCode, is_terminal
 from tools.progress import Progress
 from tools.restore.drill_canary import operator_of, sign_in
 from tools.restore.drill_node import IsolatedNode, new_node
-from tools.restore.drill_place import ended_in_order, new_place, uninterrupted
+from tools.restore.drill_place import awaited, ended_in_order, new_place, uninterrupted
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
 from tools.session import Session
 from watchword.errors import WatchwordError
@@ -125,7 +124,7 @@ class Drill:
 
     def take_backup(self) -> None:
         (self._place / "backup").mkdir(mode=0o700)
-        document = asyncio.run(self._take_backup())
+        document = awaited(self._take_backup())
         self._backup, self._reported = Path(document["file"]), bytes.fromhex(document["digest"])
 
     async def _take_backup(self) -> dict[str, Any]:
@@ -164,7 +163,7 @@ class Drill:
         written = check_backup(RealFiles(), str(self._place / "node" / DATA_FILE), OpeningKeys((self._kek,)))
         _goes_on_from(checked.summary, written.summary, made)
         if self._reported is not None:
-            asyncio.run(self._compare_with_nodes(checked.summary))
+            awaited(self._compare_with_nodes(checked.summary))
 
     async def _compare_with_nodes(self, summary: DataFileSummary) -> None:
         """Compare with the nodes that are still at the backup's entry."""
@@ -183,7 +182,7 @@ class Drill:
 
     def sign_in(self, made: Restoration) -> None:
         assert self._isolated is not None, "it was started"
-        asyncio.run(sign_in(self._isolated, operator_of(made.state, system_wall_ms()), made.state))
+        awaited(sign_in(self._isolated, operator_of(made.state, system_wall_ms()), made.state))
 
     def tear_down(self) -> None:
         try:
