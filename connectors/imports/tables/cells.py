@@ -36,6 +36,8 @@ _ERROR: Final = re.compile(
 )
 _DECIMAL: Final = re.compile(r"(\d+)[.,]0")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
+_SCIENTIFIC: Final = re.compile(r"([1-9])[.,](\d+)E\+(\d\d?)", re.IGNORECASE)
+_EXACT_DIGITS_MAX: Final = 15  # that a spreadsheet keeps of a number
 GROUPED: Final = re.compile(r"\d{1,3}(?:([.,' \u00a0\u202f])\d{3})(?:\1\d{3})*")
 _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
@@ -223,7 +225,14 @@ def _is_in_names(character: str) -> bool:
 
 
 def serial_number(text: str) -> str:
-    """As `unformatted`, for serial numbers. These have no commas, spaces or apostrophes, which only group digits."""
+    """As `unformatted`, for serial numbers. These have no commas, spaces or apostrophes, which only group digits.
+
+    A number with an exponent is read if it has all of its digits.
+    """
+    if (scientific := _SCIENTIFIC.fullmatch(text)) and not isinstance(text, MarkedText):
+        digits, length = scientific[1] + scientific[2], int(scientific[3]) + 1
+        if length <= min(len(digits), _EXACT_DIGITS_MAX) and not digits[length:].strip("0"):
+            return digits[:length]
     grouped = GROUPED.fullmatch(text)
     return "".join(filter(str.isdecimal, text)) if grouped and grouped[1] != "." else unformatted(text)
 

@@ -17,7 +17,7 @@ from connectors.imports.tables.rows import Row
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table
 from connectors.imports.tables.workbooks import Workbook
-from connectors.imports.tokens.column_choice import only_place_for
+from connectors.imports.tokens.column_choice import further_serials, only_place_for
 from connectors.imports.tokens.columns import COLUMNS, is_heading
 from connectors.imports.tokens.fates import Fate, Verdict, fate_in_title
 from connectors.imports.tokens.found import FoundToken
@@ -29,6 +29,7 @@ from watchword.names import normalised_name
 
 ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"serial": COLUMNS["serial"], "user": COLUMNS["user"]}
 ALONE: Final = 'save that table alone, with "serial" and "user" above its columns'
+_FURTHER: Final = "has further serial numbers, which nobody gets; if they are to work, give each a row of its own"
 WRONG_SHOWN: Final = 20
 _GROUPS: Final = re.compile(r"\w{3,}(?:-\w{3,})+")
 _LABEL: Final = re.compile(
@@ -250,12 +251,13 @@ def assignments_in(
     doubts += [f"left out: line {each.line}: {each.what}" for each in found.wrong[:WRONG_SHOWN]]
     if len(found.wrong) > WRONG_SHOWN:
         doubts.append(f"{len(found.wrong) - WRONG_SHOWN:,} more lines are left out")
+    further = [f"{quoted(heading)} {_FURTHER}" for heading in further_serials(table)]
     return Assignments(
         found.certain(),
         found.lines,
         {*found.unclear, *(number for number, _ in found.returned)},
         [f"{file.name}: {doubt}" for doubt in doubts],
-        [f"{file.name}, {question}" for question in review.questions()],
+        [f"{file.name}, {question}" for question in review.questions() + further],
         lost={*found.lost, *review.lost_elsewhere},
         sheet=table.source.sheet if has_tokens else "",
         codes=found.codes,

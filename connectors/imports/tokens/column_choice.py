@@ -50,6 +50,8 @@ _HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     ),
     "serial": re.compile(r"serial|s[ée]rie|matricola|token.?(?:id|no|nr|num)|\bs/?n\b|序列号|シリアル", re.IGNORECASE),
 }
+_IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
+_TWELVE_DIGITS: Final = re.compile(r"\d{12}")
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
     r"\b(?:by|von|par|por|da|old|alt|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
@@ -174,3 +176,31 @@ def further_secrets(table: Table) -> list[str]:
 def _is_another(cell: str, secret: str) -> bool:
     own = {decode(secret) for decode in FORMS.values()} - {None}
     return bool(SEED.fullmatch(cell)) and own.isdisjoint(decode(cell) for decode in FORMS.values())
+
+
+def further_serials(table: Table) -> list[str]:
+    """The headings of unused columns with other serial numbers than are taken, such as those of spare tokens."""
+    taken = {row.cells["serial"] for row in table.first_rows()}
+    return [
+        heading
+        for heading, cells in _unused(table)
+        if _HEADINGS["serial"].search(heading) and all(map(_VALUES["serial"].fullmatch, cells))
+        if taken.isdisjoint(cells)
+    ]
+
+
+def has_numeric_identifiers(table: Table) -> bool:
+    """Whether YubiKeys type something before their codes that can't be told from a PIN."""
+    return any(
+        _IDENTIFIER.search(heading) and any(map(_TWELVE_DIGITS.fullmatch, cells)) for heading, cells in _unused(table)
+    )
+
+
+def _unused(table: Table) -> Iterator[tuple[str, list[str]]]:
+    """The headings of unused columns that aren't empty, with their first values."""
+    for place, heading in enumerate(table.headings):
+        cells = [
+            cell for row in table.first_rows() if (cell := row.all_cells[place].strip()).lower() not in EMPTY_CELLS
+        ]
+        if heading and cells and not table.columns[place]:
+            yield heading, cells

@@ -15,7 +15,12 @@ from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table, table_in_lines
 from connectors.imports.tokens import freeipa, rcdevs, xml_text
-from connectors.imports.tokens.column_choice import further_secrets, heading_of_secrets, with_found_columns
+from connectors.imports.tokens.column_choice import (
+    further_secrets,
+    has_numeric_identifiers,
+    heading_of_secrets,
+    with_found_columns,
+)
 from connectors.imports.tokens.columns import COLUMNS, is_heading
 from connectors.imports.tokens.found import (
     ALGORITHMS,
@@ -23,6 +28,7 @@ from connectors.imports.tokens.found import (
     FoundToken,
     Given,
     overruled,
+    with_odd_secrets,
     with_periods,
     without_contradictions,
     without_cut,
@@ -32,7 +38,7 @@ from connectors.imports.tokens.found import (
 )
 from connectors.imports.tokens.hints import FILE_NAME, contradictions, said_above, said_in
 from connectors.imports.tokens.key_containers import FILE_BYTES_MAX, tokens_in_container
-from connectors.imports.tokens.lists import NEEDED, token_of_uri, tokens_in_rows, tokens_in_table
+from connectors.imports.tokens.lists import NEEDED, SAID, token_of_uri, tokens_in_rows, tokens_in_table
 from connectors.imports.tokens.pam_oath import LINE, tokens_in_users
 from connectors.imports.tokens.remarks import by_remarks
 from connectors.imports.tokens.review import Review
@@ -52,6 +58,10 @@ DRIFT_LEFT_OUT: Final = (
     "the drift of the tokens' clocks is left out, since it may be seconds or steps; if codes are rejected, "
     "`watchword token resync` helps"
 )
+NUMERIC_IDENTIFIERS: Final = (
+    "these keys seem to type an identifier of digits alone before each code, so that their codes will be rejected; "
+    "program them with letters in it, or without one"
+)
 USUAL: Final = {"type": "totp", "digits": "6", "algorithm": "SHA1", "interval": ""}
 _DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 _WEB_PAGE: Final = re.compile(rb"<(?:!doctype\s+)?(?:html|table)\b", re.IGNORECASE)  # some programs call it .xls
@@ -62,6 +72,7 @@ OTHERS: Final = (
         "SafeWord records",
         "ask the maker for PSKC, or for a list of serial numbers and seeds",
     ),
+    ("scc[a-z]+ ?=", "a .dat file of SafeNet's eToken PASS", "ask the maker for PSKC, or for its XML file"),
     ("-----begin pgp", "encrypted with PGP", "decrypt it first: gpg --decrypt"),
     (r"[\[{]\s*(?:$|[\[{\"])", "JSON", "export the tokens as otpauth:// URIs or CSV"),
 )
@@ -149,7 +160,7 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
         rows = list(tokens_in_uris(file.lines(), opening.given, services))
         found = without_cut(rows, is_unfinished=not file.has_last_end and ends_in_secret(deque(file.lines(), 1)[0]))
         return _reviewed("otpauth:// URIs", found, opening, _doubts_about(services))
-    if any(f"{SCHEME}://" in line for line in islice(file.lines(), HEAD_LINES)):
+    if _has_uris_in_cells(file):
         return _of_uris_in_table(file, opening)
     if _is_of_pam_oath(file):
         with_pins: list[int] = []
@@ -170,7 +181,7 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
 
 def _of_uris_in_table(file: SourceFile, opening: Opening) -> TokenFile:
     """The tokens of a table with a header, and with a URI in each row. Raises FileRefused."""
-    known = {name: COLUMNS[name] for name in ("user", "serial")}
+    known = {name: COLUMNS[name] for name in ("user", "serial", "counter", *SAID)}
     # Password managers write "login" into each row, which must not be taken for the header.
     layout = replace(opening.layout, header_line=opening.layout.header_line or 1)
     places: set[int] = set()
@@ -244,6 +255,8 @@ def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
     found.questions += [
         f"{quoted(each)} has further secrets, which are not imported; {how}" for each in further_secrets(table)
     ]
+    if has_numeric_identifiers(table):
+        found.questions.append(NUMERIC_IDENTIFIERS)
     return found
 
 
@@ -268,6 +281,8 @@ def _reviewed(
 ) -> TokenFile:
     remarked = LineList()
     found = list(tokens if opening.ignore_remarks else by_remarks(tokens, remarked))
+    for line in with_odd_secrets(found):
+        remarked.add(line, "these secrets are shorter or longer than most; is a part missing, or too much?")
     return TokenFile(description, found, doubts + _doubts_of(found) + overruled(found, opening.given), remarked.texts())
 
 
@@ -313,6 +328,10 @@ def _has_uris(file: SourceFile) -> bool:
     )
 
 
+def _has_uris_in_cells(file: SourceFile) -> bool:
+    return any(f"{SCHEME}://" in line for line in islice(file.lines(), HEAD_LINES))
+
+
 def _is_of_pam_oath(file: SourceFile) -> bool:
     lines = (line for line in islice(file.lines(), HEAD_LINES) if line.strip() and not line.startswith("#"))
     return LINE.fullmatch(next(lines, "").strip()) is not None
@@ -337,6 +356,7 @@ def holds_tokens(file: SourceFile) -> bool:
         return True
     if not file.is_zip and (
         _has_uris(file)
+        or _has_uris_in_cells(file)
         or _is_of_pam_oath(file)
         or _is_of_freeipa(file)
         or _other(_start(file.lines()))

@@ -1,7 +1,7 @@
 """OATH tokens from files of any format, with a serial number, a user, or both."""
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, fields, replace
 from functools import lru_cache
@@ -142,6 +142,15 @@ def without_damage(rows: Sequence[FoundToken | Problem], *, is_unfinished: bool)
             )
         else:
             yield each
+
+
+def with_odd_secrets(found: Iterable[FoundToken | Problem]) -> list[int]:
+    """The lines of secrets whose length is not that of most others for the same algorithm."""
+    tokens = [each for each in found if isinstance(each, FoundToken)]
+    sizes = Counter((each.algorithm, len(each.secret)) for each in tokens)
+    counts = Counter(each.algorithm for each in tokens)
+    usual = {algorithm: size for (algorithm, size), count in sizes.items() if 2 * count > counts[algorithm]}
+    return [each.line for each in tokens if len(each.secret) != usual.get(each.algorithm, len(each.secret))]
 
 
 def without_cut(rows: Sequence[FoundToken | Problem], *, is_unfinished: bool) -> Iterator[FoundToken | Problem]:

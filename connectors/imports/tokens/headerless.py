@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from itertools import permutations, zip_longest
 from typing import Final
 
 from connectors.imports.errors import FileRefused
@@ -11,7 +12,10 @@ from connectors.imports.tokens.secrets import SEED
 LOG_START: Final = "LOGGING START"  # of Yubico's program
 COMMENT: Final = re.compile(f"#|{LOG_START}")
 # The columns with the forms of their cells.
-_SERIAL: Final = ("serial", r"(?=.*\d)(?![0-9a-fA-F]{32,}$)[\w./:+-]{1,64}|\d{1,3}(?:[,' \u00a0\u202f]\d{3})+")
+_SERIAL: Final = (
+    "serial",
+    r"(?=.*\d)(?![0-9a-fA-F]{32,}$)[\w./:+-]{1,64}|\d{1,3}(?:[,' \u00a0\u202f]\d{3})+|\d,\d+E\+\d+",
+)
 _SECRET: Final = ("secret", r"(?![+\d ()/-]{0,19}$)[A-Za-z0-9+/= :-]{16,}")  # and no phone number
 _TYPE: Final = ("type", r"(?i:hotp|hmac|totp|motp|ocra|tan)")
 _DIGITS: Final = ("digits", r"\d?")
@@ -42,6 +46,16 @@ _LISTS: Final = (
         13,
     ),
 )
+# What the cells look like if the columns are in another order than in any known list.
+_IN_ANY_ORDER: Final = {
+    "serial": r"(?=.*\d)[\w./:+-]{5,19}",  # a longer one may be a secret
+    "secret": SEED.pattern,
+    "type": _TYPE[1],
+    "digits": "[68]",
+    "interval_or_event": _MOVING[1],
+    "algorithm": r"(?i:sha(?:1|256|512))",
+    "user": r"\S+@\S+",
+}
 _YUBICO_OTP: Final = (_SERIAL, ("ignored", _PRIVATE_ID), ("secret", "[0-9a-fA-F]{32}"))  # as Duo wants it
 _TEXT: Final = re.compile(r"(?![0-9a-fA-F]{12,}$).*[^\W\d].*|")  # a number may be a counter, or a key
 _MODHEX: Final = str.maketrans("cbdefghijklnrtuv", "0123456789abcdef")
@@ -55,10 +69,46 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
     ]
     for columns, least in _LISTS:
         if 2 * sum(_fits(cells, columns, least) for cells in filled) >= max(1, len(filled)):
-            return [name for name, _ in columns]
+            # Where anything may stand in a column, another list may fit by chance.
+            reordered = _reordered(filled) if _OTHER in columns else ()
+            return reordered if reordered and _OTHER[0] not in reordered else [name for name, _ in columns]
     if filled and all(_fits(cells, _YUBICO_OTP, len(_YUBICO_OTP)) for cells in filled):
         raise no_oath_keys()
-    return _with_texts(filled) if filled else ()
+    if not filled:
+        return ()
+    reordered = _reordered(filled)
+    # Behind a known list, an address may be that of who ordered the tokens.
+    return reordered if reordered and "user" not in reordered else _with_texts(filled) or reordered
+
+
+def _reordered(rows: Sequence[list[str]]) -> Sequence[str]:
+    """The columns of a list that somebody has rearranged, if all rows fit one order and no other."""
+    everything = [*zip_longest(*rows, fillvalue="")]
+    columns = [cells for cells in everything if not _says_nothing(cells)]
+    if len(columns) > len(_IN_ANY_ORDER):
+        return ()
+    fitting = [
+        {
+            name
+            for name, form in _IN_ANY_ORDER.items()
+            if all(re.fullmatch(form, cell) for cell in cells) and (name != "serial" or len({*cells}) == len(cells))
+        }
+        for cells in columns
+    ]
+    orders = [
+        order
+        for order in permutations(_IN_ANY_ORDER, len(columns))
+        if {"serial", "secret"} <= {*order} and all(map(set.__contains__, fitting, order))
+    ]
+    if len(orders) != 1:
+        return ()
+    names = iter(orders[0])
+    return [_OTHER[0] if _says_nothing(cells) else next(names) for cells in everything]
+
+
+def _says_nothing(cells: Sequence[str]) -> bool:
+    """Whether a column is empty, or only numbers the rows."""
+    return not any(cells) or all(cell == str(number) for number, cell in enumerate(cells, 1))
 
 
 def _with_texts(rows: Sequence[list[str]]) -> Sequence[str]:

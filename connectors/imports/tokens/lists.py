@@ -22,6 +22,7 @@ from connectors.imports.tokens.found import (
     FoundToken,
     Given,
     algorithm_of,
+    settings_of,
 )
 from connectors.imports.tokens.headerless import COMMENT, serial_of_yubikey
 from connectors.imports.tokens.hints import is_sentence, known_by_columns, said_in
@@ -137,8 +138,22 @@ def _is_header(row: Row) -> bool:
 
 
 def token_of_uri(row: Row, given: Given, services: set[str]) -> FoundToken:
-    """Of a row whose secret is an `otpauth://` URI. The row's user counts more than the URI's. Raises ValueError."""
-    token = token_in_uri(row.line, row.cells["secret"], given, services)
+    """Of a row whose secret is an `otpauth://` URI. Raises ValueError.
+
+    The row's user counts more than the URI's. Its other cells complete the URI, and must not contradict it.
+    """
+    cells = row.cells
+    said = {name: str(_number(name, cell)) for name in ("interval", "digits") if (cell := cells.get(name))}
+    if cell := cells.get("algorithm"):
+        said |= {"algorithm": said_in(cell).get("algorithm", cell)}
+    if kind := _type_of(cells.get("type", "")):  # password managers write "login" there
+        said |= {"type": "totp" if kind == TOKEN_TYPE_TOTP else "hotp"}
+    token = token_in_uri(row.line, cells["secret"], _with(given, tuple(said.items())), services)
+    for name, taken in settings_of(token).items():
+        if taken not in ("", said.get(name, taken)):
+            raise ValueError(f"its URI says {name} {taken}, and the column beside it something else; correct one")
+    if token.type != TOKEN_TYPE_TOTP:  # the URI has the counter of the first day
+        token = replace(token, counter=max(token.counter, _number("counter", cells.get("counter") or "0")))
     serial = _unformatted("serial number", row.cells.get("serial", ""), serial_number)
     user = _unformatted("user", row.cells.get("user", "" if token.user == serial else token.user))
     return replace(token, user=user, serial=serial)
@@ -226,8 +241,13 @@ def _token(row: Row, usual: _Usual, given: Given) -> FoundToken:
     kind, algorithm = _kind_and_algorithm(cells.get("type", ""), cells.get("algorithm", ""), named, given.algorithm)
     moving, counter = cells.get("interval_or_event", ""), cells.get("counter", "")
     if kind is None:
-        if (counter and not cells.get("interval")) or (moving and (usual.has_counters or not _is_usual_period(moving))):
-            raise ValueError("its number may be a counter, and nothing says its type: say --type hotp or --type totp")
+        if counter and not cells.get("interval"):
+            raise ValueError("it has a counter, and nothing says its type: say --type hotp or --type totp")
+        if moving and (usual.has_counters or not _is_usual_period(moving)):
+            raise ValueError(
+                "its number may be a counter, and nothing says its type: say --type hotp or --type totp or, if that "
+                "number is neither a counter nor an interval, write a heading above each column"
+            )
         kind = TOKEN_TYPE_TOTP
     if len(secret) >= LONG_SECRET_BYTES and not (cells.get("algorithm") or given.algorithm):
         raise ValueError(

@@ -10,7 +10,7 @@ from typing import Final
 from connectors.imports.errors import FileRefused
 
 SEED: Final = re.compile(r"(?=.*\d)(?:[0-9A-Fa-f]{32,128}|[A-Z2-7]{16,128}=*)")
-_HEX: Final = re.compile(r"(?:0x)?((?:[0-9A-Fa-f]{2})+)")
+_HEX: Final = re.compile(r"(?:0x|\\\\?x)?((?:[0-9A-Fa-f]{2})+)")  # PostgreSQL writes \x before it
 _BASE32: Final = re.compile("[A-Za-z2-7]+")
 _NO_BASE32: Final = frozenset({1, 3, 6})  # no bytes have so many characters in the last group of eight
 _OF_KEYCLOAK: Final = re.compile(r'\{ ?"value" ?: ?"(\w+)" ?\}')

@@ -31,6 +31,7 @@ _CUT: Final = "the last line has no end, and fewer parameters than others, so th
 SCANNED: Final = "QR-Code:"  # as zbarimg writes it before a URI
 _TRASHED: Final = re.compile(r'"trashed":\s*true')  # Ente Auth exports deleted tokens, too
 _NOTE: Final = re.compile(r'"note":\s*"([^"]*)"')
+_PARAMETER: Final = re.compile(rf"[?&;,](?:amp;)?(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\s\ufffd\"'<>]")
 
 
@@ -112,7 +113,16 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
         raise ValueError("the line does not begin with otpauth://totp/ or otpauth://hotp/")
     said = _parameters(parts.query)
     if parts.fragment or said.keys() - KNOWN - IGNORED:
-        raise ValueError(f"its URI has other parameters than {', '.join(sorted(KNOWN | {'issuer'}))}")
+        known = ", ".join(sorted(KNOWN | {"issuer"}))
+        raise ValueError(f"its URI has other parameters than {known}; in a name, write %26 for & and %23 for #")
+    if any(map(_PARAMETER.search, (unquote(parts.path), *said.values()))):
+        raise ValueError("one parameter stands within another; write a ? before the first, and an & before the others")
+    # Some programs write counter=0 or counter=1 into each URI, and others both parameters.
+    has_counter = said.get("counter", "0") not in ("0", "1")
+    if kind == TOKEN_TYPE_TOTP and has_counter and "period" not in said:
+        raise ValueError("its URI says totp, but has a counter; write hotp, or remove the counter")
+    if kind == TOKEN_TYPE_HOTP and "period" in said and "counter" not in said:
+        raise ValueError("its URI says hotp, but has a period and no counter; write totp, or add &counter=0")
     algorithm = algorithm_of(said.get("algorithm") or given.algorithm or "sha1")
     if algorithm is None:
         raise ValueError(f"its algorithm is not one of {', '.join(ALGORITHMS)}")
@@ -123,7 +133,8 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
     if text.startswith("3D") and len(secret or "") not in USUAL_SECRET_BYTES and base32(text[2:]):
         raise ValueError("it was copied from the source of a mail, which writes = as =3D; copy it as the mail shows it")
     if not secret:
-        raise ValueError("its secret is not valid base 32")
+        why = ": a part may be missing; if not, remove the = at its end" if base32(text.rstrip("=")) else ""
+        raise ValueError(f"its secret is not valid base 32{why}")
     return FoundToken(
         line,
         secret,
