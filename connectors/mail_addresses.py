@@ -7,7 +7,7 @@ from connectors.alphabets import MIXED_SCRIPTS
 from watchword.names import is_visible
 
 MAIL_BYTES_MAX: Final = 254  # RFC 5321, section 4.5.3.1.3
-MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*")
+MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*(?<!-)")
 # What directories, mail programs and spreadsheets put around an address.
 _MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
 _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")

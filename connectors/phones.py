@@ -44,7 +44,8 @@ _EXTENSION: Final = re.compile(
 _DIRECT: Final = re.compile(r"\d[\s,;/()-]*(?:durchwahl|dw)\b", re.IGNORECASE)  # dialled as a part of the number
 _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
 _EXPONENT: Final = re.compile(r"[+-]?\d+(?:[.,]\d+)?\s*E\s*\+?\d+", re.IGNORECASE)
-_DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})", re.DOTALL)
+_DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})|(\+?[1-9]\d{6,})[.,](0+)", re.DOTALL)
+_AMOUNT: Final = re.compile(r"\d{1,3}([.,' \u00a0\u202f])\d{3}(?:\1\d{3})+(?!\1)(?=[.,]0+$)")  # 1.701.234.567,00
 _PUNCTUATED: Final = re.compile(r"\+?[\d\s()\[\]/.,;|+\u2010-\u2015\u2212-]+")
 # Between two numbers, or the ends of a range such as 030 12345-10 - 19.
 _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d\d)) [-\u2010-\u2015] ")
@@ -79,7 +80,7 @@ def phone_number(text: str, country: str) -> str:
         if len(digits) <= USUAL_CHARACTERS_MAX and _is_plainly_valid(digits):
             return digits
     if len(text) > CHARACTERS_MAX:
-        raise NoPhoneNumber(f"this is no phone number; {HOW}")
+        raise NoPhoneNumber(f"this is no phone number; {_how(country)}")
     text = _INVISIBLE.sub("", text).translate(_WIDE).strip(" \t\n\r\"',;")
     if text.endswith("+") and "+" not in text[:-1]:
         text = f"+{text[:-1]}"  # as it is shown among Arabic or Hebrew words
@@ -95,18 +96,30 @@ def phone_number(text: str, country: str) -> str:
         text, extension = found[1], _digits(found[2])
         if len(extension) > EXTENSION_DIGITS_MAX:
             raise NoPhoneNumber(f"the extension has more than {EXTENSION_DIGITS_MAX} digits")
-    if decimal := _DECIMAL.fullmatch(text):
-        if decimal[2].strip("0"):
-            raise NoPhoneNumber(f"this is a number with a fraction; {HOW}")
-        text = decimal[1]  # a program took 491701234567 for a measure, and wrote 491701234567.0
+    text = _without_decimals(text, country)
     if not _PUNCTUATED.fullmatch(text):
-        raise NoPhoneNumber(f"this is no phone number; {HOW}")
+        raise NoPhoneNumber(f"this is no phone number; {_how(country)}")
     if any(_is_number(text[: found.start()], country) for found in _BETWEEN.finditer(text, DIGITS_BEFORE_MIN)):
         raise NoPhoneNumber("are these two numbers? Write one, without / , ; or + within it")
     number = _number(text, country)
     _check_end(number, text, country)
     written = _e164(number)
     return f"{written}x{extension}" if extension else written
+
+
+def _without_decimals(text: str, country: str) -> str:
+    """A program took 491701234567 for a measure, and wrote 491701234567.0. Raises NoPhoneNumber."""
+    if amount := _AMOUNT.match(text):
+        return _digits(amount[0])
+    if not (decimal := _DECIMAL.fullmatch(text)):
+        return text
+    whole, decimals = decimal[1] or decimal[3], decimal[2] or decimal[4]
+    if decimals.strip("0"):
+        raise NoPhoneNumber(f"this is a number with a fraction; {_how(country)}")
+    is_of_program = whole.removeprefix("+").isdecimal() and decimal[2]
+    if not is_of_program and _is_number(whole, country) and _is_number(whole + decimals, country):
+        raise NoPhoneNumber("do the zeros at its end belong to it? Write it without a point or comma")
+    return whole
 
 
 def _digits(text: str) -> str:
@@ -209,13 +222,14 @@ def _may_lack_digits(digits: str, code: int) -> bool:
 def _existing(number: PhoneNumber | None, country: str) -> PhoneNumber:
     if number is None:
         where = f" in {country}" if country else ""
-        example = (
-            phonenumbers.example_number_for_type(country, phonenumbers.PhoneNumberType.MOBILE) if country else None
-        )
-        raise NoPhoneNumber(
-            f"there is no such phone number{where}; {f'write it like {_e164(example)}' if example else HOW}"
-        )
+        raise NoPhoneNumber(f"there is no such phone number{where}; {_how(country)}")
     return number
+
+
+@cache
+def _how(country: str) -> str:
+    example = phonenumbers.example_number_for_type(country, phonenumbers.PhoneNumberType.MOBILE) if country else None
+    return f"write it like {_e164(example)}" if example else HOW
 
 
 def _is_number(text: str, country: str) -> bool:

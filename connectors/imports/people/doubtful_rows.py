@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 from unicodedata import normalize
 
-from connectors.imports.people.columns import is_our_export
+from connectors.imports.people.columns import COLUMNS, is_our_export
 from connectors.imports.people.not_people import is_no_person
 from connectors.imports.people.places import Places
 from connectors.imports.people.state_columns import StateColumns, value_in
@@ -17,6 +17,7 @@ from connectors.imports.problem_list import Leaver, Rare
 from connectors.imports.tables.cells import STRUCK_OUT
 from connectors.imports.tables.departure_words import says_left, says_only_away
 from connectors.imports.tables.heading_words import JOB_HEADING, NAME_HEADING, REMARK_HEADING
+from connectors.imports.tables.headings import folded
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
@@ -28,6 +29,7 @@ AWAY_BY_NAME: Final = "something in the names seems to say that these people are
 LACKS_CELLS: Final = Rare("an address or other cells are empty here, unlike those of the others; is each a person?")
 OTHERS_MAIL: Final = "the address has nothing of the name, unlike most; is it a shared one, or that of another row?"
 NOT_REACHED: Final = "these rows have neither a number nor an address, unlike most; is each a person?"
+_USER_HEADINGS: Final = frozenset(map(folded, ("user", *COLUMNS["user"])))
 _MOST: Final = 4  # three of four
 # Of columns with last names or first ones only, which may have several words, too.
 _PART_HEADING: Final = re.compile(
@@ -75,6 +77,7 @@ class DoubtfulRows:
         user = table.columns.index("user")
         full = _full_names(names, table.headings, columns)
         self._forms = {place: _usual_form(columns[place]) for place in (user, *full)}
+        self._has_words_as_names = 2 * sum(_is_word(row.cells["user"]) for row in rows) >= len(rows)
         self._names = {user, *full, *(place for place in names if NAME_HEADING.search(table.headings[place]))}
         # The names of all rows: if the column of addresses was sorted alone, each address belongs to another row.
         names_of_all = {beginning for row in rows for beginning in _beginnings(row)}
@@ -88,6 +91,7 @@ class DoubtfulRows:
         self._are_reached = 2 * sum(map(_is_reached, rows)) > len(rows) and not is_our_export(table)
         self._has_examples = 2 * sum(map(bool, map(_EXAMPLE.search, mails))) >= len(mails)
         if is_our_export(table):  # its users are of all kinds, so no form is the usual one
+            self._has_words_as_names = True
             self._forms, self._usual, self._has_named_mail, self._is_more_than_names = {}, [], False, False
         self._places = Places(table)
         self._states = StateColumns(table, rows, self._names)
@@ -102,7 +106,7 @@ class DoubtfulRows:
             yield AWAY_BY_NAME if any(says_only_away(cells[place]) for place in self._names) else LEFT_BY_NAME
         elif (
             2 * sum(not _WORD.search(cells[place]) for place in self._filled) >= len(self._filled) > 0
-            or (self._is_more_than_names and not _has_more(row))
+            or (not _has_more(row) and (self._is_more_than_names or self._is_heading(row.cells["user"])))
             or any(_form(cells[place]) != form for place, form in self._forms.items())
             or any(is_no_person(cells[place], is_whole=place in self._forms) for place in self._names)
         ):
@@ -130,6 +134,15 @@ class DoubtfulRows:
             yield "group: are these several groups? Each user has one"
         if not person.HasField("enabled") or person.enabled:
             yield from self._states.about(row)
+
+    def _is_heading(self, name: str) -> bool:
+        """Whether a name that stands alone looks like a heading, a title or a word for the total, in any language."""
+        return (_is_word(name) and not self._has_words_as_names) or folded(name) in _USER_HEADINGS
+
+
+def _is_word(name: str) -> bool:
+    """As it is written in a text, and unlike anna, a.berg and ab12."""
+    return name.isalpha() and not name.islower()
 
 
 def _name_columns(table: Table, columns: Sequence[Sequence[str]]) -> list[int]:
@@ -175,7 +188,7 @@ def _is_reached(row: Row) -> bool:
 
 def _form(name: str) -> _Form:
     """Whether a name has a comma, no space, digits beside a space, and signs. Without a space, digits are usual."""
-    has_space = " " in name.strip()
+    has_space = len(name.split()) > 1
     return "," in name, not has_space, has_space and any(map(str.isdecimal, name)), bool(_SIGN.search(name))
 
 

@@ -68,22 +68,27 @@ def without_duplicates(
 ) -> Iterator[PersonRow | Problem | LeftOut]:
     """The same rows, with a Problem in place of each further row for a person. Those that say the same are left out.
 
-    A row with doubts says something else than one without. `are_users`: the names are those of a cluster, so names
+    A row with other doubts says something else. `are_users`: the names are those of a cluster, so names
     that are only alike are different people.
     """
     finder, reached, said = DuplicateFinder(key), DuplicateFinder(key), DuplicateFinder(key)
     for each in found:
         if not isinstance(each, PersonRow):
             yield each
-        elif not each.doubts and said.line_before(each.change.SerializeToString().hex(), each.line) is not None:
+        elif said.line_before(_all_of(each), each.line) is not None:
             yield LeftOut(each.line, "left out, since an earlier row says the same")
         elif (first := finder.line_before(each.change.user_id, each.line)) is not None:
-            yield Problem(each.line, f"user: line {first} has the same person")
+            why = _SHARP_S if "ss" in normalised_name(each.change.user_id) else ""
+            yield Problem(each.line, f"user: line {first} has the same person{why}")
         elif not are_users and (first := finder.line_like(each.change.user_id, each.line)) is not None:
             yield Problem(each.line, f"user: is this the person in line {first}? {_ALIKE}")
         else:
             before = [reached.line_before(where, each.line) for where in _where(each.change.person)]
             yield replace(each, doubts=(*each.doubts, SHARED)) if any(before) else each
+
+
+def _all_of(row: PersonRow) -> str:
+    return "\n".join((row.change.SerializeToString().hex(), *row.doubts))
 
 
 def _where(person: Person) -> Iterator[str]:
@@ -93,3 +98,4 @@ def _where(person: Person) -> Iterator[str]:
 
 SHARED: Final = "an earlier row has the same number or address; is it the same person, or do they share it?"
 _ALIKE: Final = "Write all names with their domain, or all without; import two people from two files"
+_SHARP_S: Final = "; in names ß is the same as ss, so if these are two people, one needs another name"

@@ -11,7 +11,7 @@ from connectors.imports.people.values import (
     PIN_MODES,
     STATE_WORDS,
 )
-from connectors.imports.tables.cells import is_ditto, plain_name, plain_text, unformatted
+from connectors.imports.tables.cells import MARK, MarkedText, is_ditto, plain_name, plain_text, unformatted
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.headings import folded
@@ -34,6 +34,13 @@ _LANGUAGE: Final = re.compile(r"[A-Za-z]{2,3}(?:-[A-Za-z0-9]{1,8})*")
 
 class UnknownWord(ValueError):
     """Of a column with few words, such as yes and no. `advice_on_words` says what to do."""
+
+
+def _mail(cell: str) -> str:
+    address = mail_address(plain_name(cell))
+    if address.startswith("-") and not isinstance(cell, MarkedText):  # that of a list
+        raise ValueError(f"there is a dash before the address; remove it or, if it is right, {MARK}")
+    return address
 
 
 @lru_cache
@@ -102,7 +109,7 @@ def advice_on_words(name: str) -> str:
 
 # They raise ValueError.
 READERS: Final[Mapping[str, Callable[[str], Any]]] = {
-    "mail": lambda cell: mail_address(plain_name(cell)),
+    "mail": _mail,
     "language": _language,
     "method": _method,
     "pin_mode": _pin_mode,

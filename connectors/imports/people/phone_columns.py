@@ -1,6 +1,7 @@
 """Phone numbers whose parts are in several columns: the country, the number, and the extension."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
@@ -29,7 +30,7 @@ _OF_NO_OFFICE: Final = re.compile(rf"{_MOBILE.pattern}|home|priv|personal|domic|
 _NUMBERS_MIN: Final = 4  # by which a column's kind is known
 _BEFORE_EXTENSION: Final = re.compile(r"(?:x|#|extn?)[\s.:]*", re.IGNORECASE)
 _ABROAD: Final = re.compile(r"[\s'(\[]*(?:\+|00)")
-_AMOUNT: Final = re.compile(r"[1-9]\d{8,}(?:[.,]0)?")
+_AMOUNT: Final = re.compile(r"([1-9]\d{8,})(?:[.,]0+)?")
 _EXTENSION_DIGITS_MAX: Final = 6
 _LABEL: Final = re.compile(r"\((?:mobile?|cell|handy|landline|telephone|work|office)\)$", re.IGNORECASE)
 _ROUNDED: Final = re.compile(r"[1-9]\d{5}0{5,}")  # what is left of 4,91763E+12 when it is written out
@@ -77,6 +78,7 @@ class PhoneColumns:
     area: int | None = None  # the place of the only column with area codes, if there is one column of numbers
     national: frozenset[str] = frozenset()  # the columns whose numbers have lost their first 0
     labels: Mapping[str, int] = field(default_factory=dict)  # the places of columns that call most numbers mobile
+    lengths: Mapping[str, int] = field(default_factory=dict)  # how many digits most numbers without + or 0 have
 
     @classmethod
     def of(cls, table: Table, country: str, *, ignore_others: bool) -> Self:
@@ -120,7 +122,10 @@ class PhoneColumns:
             for place in places
             if abs(place - table.columns.index(name)) == 1 and _calls_most_mobile(table, place)
         }
-        return cls(apart, parts, frozenset(elsewhere), kinds, mobile, countries, country, area, national, labels)
+        lengths = {name: _usual_length(table, name) for name in kinds if area is None}
+        return cls(
+            apart, parts, frozenset(elsewhere), kinds, mobile, countries, country, area, national, labels, lengths
+        )
 
     def unused_places(self, table: Table) -> list[int]:
         """The columns that are of no use, also those with parts of numbers, such as extensions beside mobile ones."""
@@ -182,12 +187,21 @@ class PhoneColumns:
         here = next(iter(found), country)
         return country if country != here and country and e164(number, here) is None else here
 
+    def _has_country(self, name: str, row: Row) -> bool:
+        """Whether another cell of the row says the country of a number."""
+        code = name.removesuffix("phone") + "country_code"
+        is_of_person = self.apart and any(row.all_cells[place].strip() for place in self.countries)
+        return bool(is_of_person or (code in self.parts and row.cells[code]))
+
     def doubts(self, row: Row, person: Person) -> Iterator[str]:
         """Whether a number may be of another country, or another one than people's mobile number."""
         for name, place in self.labels.items():
             label = row.all_cells[place].strip()
             if getattr(person, name) and label and not _CALLED_MOBILE.search(label):
                 yield f"{name}: {_OTHER_LABEL}"
+        for name, length in self.lengths.items():
+            if not self._has_country(name, row) and _may_be_foreign(row.cells[name], getattr(person, name), length):
+                yield f"{name}: {_LOST_PLUS}"
         for name in self.mobile:
             number = getattr(person, name)
             if number and not _ABROAD.match(row.cells[name]) and _is_landline(number):
@@ -199,6 +213,7 @@ class PhoneColumns:
 
 
 _PERSONS_COUNTRY: Final = "taken for numbers of the person's country, not of --country; otherwise write them with +"
+_LOST_PLUS: Final = "these may also be numbers of another country that have lost their +; if so, write it before them"
 _OTHER_LABEL: Final = "the column beside calls most numbers mobile, but not these; are they the right ones?"
 _LANDLINE: Final = "landlines in a column of mobile numbers; if they are of another country, write them with +"
 PARTS: Final = ("country_code", "extension", "direct_dial")
@@ -235,6 +250,25 @@ def _lost_zeros(table: Table, name: str, country: str) -> bool:
     return 2 * sum(e164(f"+{cell}", "") is None for cell in cells) >= len(cells)
 
 
+def _usual_length(table: Table, name: str) -> int:
+    amounts = (_AMOUNT.fullmatch(row.cells[name]) for row in table.first_rows())
+    lengths = Counter(len(amount[1]) for amount in amounts if amount)
+    (length, count), (_, second), *_ = [*lengths.most_common(2), (0, 0), (0, 0)]
+    return length if count > second else 0
+
+
+def _may_be_foreign(cell: str, number: str, usual_length: int) -> bool:
+    """Whether digits that are taken for `number` are another one with a + before them.
+
+    Very many are a landline somewhere. So that counts only if most numbers in the column are longer or shorter.
+    """
+    if not (amount := _AMOUNT.fullmatch(cell)) or (abroad := f"+{amount[1]}") == number or not number:
+        return False
+    if len(amount[1]) == usual_length and not _fits_mobile_plan(abroad):  # for speed, too
+        return False
+    return e164(abroad, "") not in (None, number)
+
+
 def _is_mobile_only_here(number: str, country: str) -> bool:
     """Whether digits that could be two numbers are a mobile one that has lost its 0, or else a landline abroad."""
     if not (country and number.isdecimal()) or e164(number, country):
@@ -263,16 +297,16 @@ def _is_mobile(number: str) -> bool:
 
 def _is_landline(number: str) -> bool:
     number = number.partition("x")[0]
-    if _is_plainly_mobile(number):  # for speed
+    if _fits_mobile_plan(number):  # for speed
         return False
     return phonenumbers.number_type(phonenumbers.parse(number)) == phonenumbers.PhoneNumberType.FIXED_LINE
 
 
-def _is_plainly_mobile(number: str) -> bool:
-    """By the numbering plan, in countries with a code of their own."""
+def _fits_mobile_plan(number: str) -> bool:
+    """By the numbering plan of the largest country with its code."""
     for end in range(2, 5):
         if regions := phonenumbers.COUNTRY_CODE_TO_REGION_CODE.get(int(number[1:end])):
-            return len(regions) == 1 and bool(_mobile_numbers(regions[0]).fullmatch(number, end))
+            return bool(_mobile_numbers(regions[0]).fullmatch(number, end))
     return False
 
 

@@ -53,6 +53,7 @@ LETTERS: Final = {
     "TR": "çğıöşüâî",
 }
 _SLAVIC: Final = frozenset("áéíóúýšž")  # as far as Western Europe's code page has them
+_ICELANDIC: Final = re.compile("[þðÞÐ]")  # the Turkish page has ş and ğ there
 SAME_LETTERS: Final = {"AT": "DE", "AZ": "TR", "BA": "HR", "ME": "HR", "SI": "HR"}
 _WORD: Final = re.compile(r"[^\x00-\x40\x5b-\x60\x7b-\x7f\s]+")
 _WIDE: Final = re.compile("[\uff08-\uff19\uff20\u2212\u2010]")  # digits and signs of East Asian keyboards
@@ -68,12 +69,15 @@ COUNTRIES_OF_ALL: Final = frozenset({"AI", "CC", "CO", "EU", "FM", "IO", "ME", "
 VOTES_MIN: Final = 2 / 3
 
 
-def country_in(sample: bytes) -> str:
-    """The country of most phone numbers with a `+` and mail addresses; "" if there is none."""
+def country_in(sample: bytes, otherwise: bytes = b"") -> str:
+    """The country of most phone numbers with a `+` and mail addresses; "" if there is none.
+
+    `otherwise`: the lines to look at if the sample has neither.
+    """
     from phonenumbers import COUNTRY_CODE_TO_REGION_CODE as REGIONS  # noqa: PLC0415 - most files are UTF-8
 
     votes = Counter[str]()
-    for domain, number in _COUNTRY.findall(sample):
+    for domain, number in _COUNTRY.findall(sample) or _COUNTRY.findall(otherwise):
         if number:
             digits = bytes(filter(b"0123456789".__contains__, number))
             votes.update(REGIONS[code][0] for size in (1, 2, 3) if (code := int(digits[:size])) in REGIONS)
@@ -126,7 +130,14 @@ def _page_in(sample: bytes, country: str) -> str | None:
     text = next((text for text, page in readings.items() if page == best), "")
     if odd.get(best, (0, 0))[0] and (_OTHER_SCRIPT.search(sample) or not has_words(text)):
         return None  # these are no Latin letters
+    if best == USUAL and country not in ("IS", "FO") and _ICELANDIC.search(text) and _may_be_turkish(sample):
+        return None
     return None if best != usual and odd.get(usual, (1, 0))[0] == 0 else best or None
+
+
+def _may_be_turkish(sample: bytes) -> bool:
+    alphabets = (*WESTERN, frozenset(LETTERS["TR"]))
+    return any(not _odd_words(text, alphabets) for text in _readings(sample, ["cp1254"]))
 
 
 def _page_anywhere(sample: bytes) -> str | None:

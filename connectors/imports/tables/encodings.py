@@ -78,7 +78,8 @@ def encoding_of(head: bytes, pieces: Iterable[bytes], country: str = "") -> str 
     if not strange:
         return "utf-8"
     is_of_macintosh = b"\r" in head and b"\n" not in head  # only its programs end lines so
-    return _code_page(bytes(strange[:SAMPLE_BYTES_MAX]), country, is_of_macintosh=is_of_macintosh)
+    sample = bytes(strange[:SAMPLE_BYTES_MAX])
+    return _code_page(sample, country or country_in(sample, head), is_of_macintosh=is_of_macintosh)
 
 
 def page_with_words(head: bytes, is_known: Callable[[str], bool], first: str) -> str:
@@ -128,7 +129,6 @@ def _code_page(sample: bytes, country: str, *, is_of_macintosh: bool) -> str | N
     """The code page of lines that are not UTF-8."""
     if is_of_macintosh and is_western(sample, "mac_roman"):
         return "mac_roman"
-    country = country or country_in(sample)
     usual = USUAL_IN.get(country, USUAL)
     if usual in PAGES:
         page = latin_page(sample, country)

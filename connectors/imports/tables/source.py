@@ -153,7 +153,7 @@ class SourceFile:
         with open(os.dup(self._raw.fileno()), "rb") as again:
             found = encoding_of(head, iter(partial(_lines_of, again), b""), self._country)
         if found is None:
-            examples = USUAL_IN.get(self._country, "cp1252, cp1250, cp1251 or cp932")
+            examples = USUAL_IN.get(self._country, "cp1252, cp1250, cp1254, cp1251 or cp932")
             raise EncodingUnclear(
                 f"{self.path.name} is not UTF-8, and its letters could be of several encodings",
                 advice=f"save it as UTF-8, or name its encoding with --encoding, such as {examples}",

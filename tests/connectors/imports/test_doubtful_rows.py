@@ -6,6 +6,7 @@ import io
 
 import pytest
 
+from connectors.imports.errors import LeftOut
 from connectors.imports.people.duplicate_rows import SHARED, without_duplicates
 from connectors.imports.people.reading import PersonRow, Reading, headings_of, people_in
 from connectors.imports.tables.table import table_in_lines
@@ -133,3 +134,17 @@ def test_what_most_have_may_be_wrong_for_all() -> None:
 def test_addresses_with_initials() -> None:
     text = "login,Name,mail\njm,Jörg Müller,jm@x.test\nanna,Anna Berg,anna@x.test\notto,Otto Tal,xy@x.test\n"
     assert list(doubtful(text)) == [4]
+
+
+def test_headings_and_totals_in_a_list_of_names_alone() -> None:
+    assert list(doubtful("Login\na.berg\nUsername\no.tal\ne.lang\nm.roth\nJumlah\n合計数\n")) == [3, 7, 8]
+    assert list(doubtful("Login\nAnna\nOtto\nUsername\nEva\n")) == [4]
+
+
+def test_a_doubtful_row_that_says_the_same_again_is_left_out() -> None:
+    text = "user,mail\nanne\u202fd’arcy,anne@x.test\nben,ben@x.test\ncarl,carl@x.test\neva,eva@x.test\n"
+    reading = Reading()
+    table = table_in_lines(
+        lambda: io.StringIO(f"{text}anne d'arcy,anne@x.test\n"), headings_of(reading), reading.layout
+    )
+    assert isinstance([*without_duplicates(people_in(table, reading), b"key")][-1], LeftOut)

@@ -197,3 +197,13 @@ def test_a_number_without_a_plus_at_a_place_abroad() -> None:
     text = "user,mobile,Location\nanna,+447739986443,London\nben,7739986442,London\ncarl,7739986441,Chicago\n"
     found = read(text, Reading(country="US"))
     assert [any("another country" in doubt for doubt in each.doubts) for each in found] == [False, True, False]
+
+
+@pytest.mark.parametrize(
+    ("country", "usual", "other"),
+    [("IT", "347865688", "33612345678"), ("US", "1212658868", "4794123456"), ("MX", "553628825", "6591234568")],
+)
+def test_digits_that_are_a_number_abroad_too_are_named(country: str, usual: str, other: str) -> None:
+    text = f"user,phone\nanna,{usual}1\nben,{other}\ncarl,{usual}2\n"
+    found = read(text, Reading(country=country))
+    assert [each.line for each in found if "have lost their +" in "".join(each.doubts)] == [3]

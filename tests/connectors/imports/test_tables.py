@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from connectors.imports.errors import FileRefused
 from connectors.imports.people.columns import COLUMNS
+from connectors.imports.tables.encodings import encoding_of
 from connectors.imports.tables.headings import Headings
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.source import SourceFile
@@ -283,3 +284,12 @@ def test_french_text_is_not_taken_for_arabic_and_a_named_encoding_is_not_doubted
         with SourceFile(tmp_path / "a.csv", encoding) as file:
             table = read_table(file, Headings({"user": ()}, ("user",), ignore_others=True))
             assert len([doubt for doubt in table.doubts_about_form if "Windows-1252" in doubt]) == doubts
+
+
+def test_turkish_letters_are_not_taken_for_icelandic_ones() -> None:
+    def encoding(text: str, page: str) -> str | None:
+        return encoding_of(text.encode(page), [text.encode(page)])
+
+    assert encoding("user;phone\nayşe.doğan;+491712492949\n", "cp1254") is None
+    assert encoding("Kullanıcı Adı;Cep\ntom;+905322396424\n", "cp1254") == "cp1254"
+    assert encoding("user;phone\nþórður;+3546111234\n", "cp1252") == "cp1252"
