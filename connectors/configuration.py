@@ -53,9 +53,13 @@ def read_secret(spec: str, base: Path, option: str, bytes_max: int = SECRET_BYTE
     try:
         text = secret_of(data).decode()
     except UnicodeDecodeError:
-        text = ""
-    if not text or len(text.encode()) > bytes_max or not text.isprintable():
+        raise ConfigurationError(
+            f"{option}: {path} has a character that is not UTF-8", advice="save the file as UTF-8"
+        ) from None
+    if not text or len(text.encode()) > bytes_max or "\n" in text:
         raise ConfigurationError(f"{option}: {path} must hold one line, of at most {bytes_max} bytes")
+    if not text.isprintable():
+        raise ConfigurationError(f"{option}: {path} has an invisible character", advice="type it again")
     return text
 
 

@@ -1,6 +1,7 @@
 """The text of keys: words between white space, and comments behind `#`."""
 
 import codecs
+from itertools import dropwhile
 
 
 def encoding_of(data: bytes) -> str:
@@ -14,4 +15,6 @@ def decoded(data: bytes) -> str:
 
 
 def words_of(text: str) -> list[str]:
-    return [word for line in text.splitlines() for word in line.partition("#")[0].split()]
+    """From the key's first word on: a mail program may have broken the comments above it into lines."""
+    words = [word for line in text.splitlines() for word in line.partition("#")[0].split()]
+    return [*dropwhile(lambda word: not word.startswith("watchword-"), words)] or words

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import serialization
 
 from watchword.errors import CredentialsError
 from watchword.profile import Profile
-from watchword.text_files import UnusableFile, pem_of
+from watchword.text_files import UnusableFile, pem_of, renaming
 
 PEM_BYTES_MAX = 1024 * 1024
 
@@ -50,7 +50,7 @@ def _read(path: Path, what: str) -> bytes:
             data = file.read(PEM_BYTES_MAX + 1)
     except FileNotFoundError:
         raise CredentialsError(
-            f"there is no {what} {path}, which the profile names", advice=_CORRECT_THE_PROFILE
+            f"there is no {what} {path}, which the profile names", advice=renaming(path) or _CORRECT_THE_PROFILE
         ) from None
     except OSError as error:
         raise CredentialsError(

@@ -9,6 +9,7 @@ import os
 import re
 import stat
 import tomllib
+import unicodedata
 from base64 import encodebytes
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -24,12 +25,21 @@ _MARKS: Final = (
     (codecs.BOM_UTF16_BE, "utf-16-be"),
 )
 _WORD_PROCESSOR: Final = b"{\\rtf"
-_PEM: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----.*?-----END \1-----", re.DOTALL)
+# The first and last lines of PEM, also with the dashes and spaces of a word processor.
+_DASHES: Final = "[-\u2010-\u2015\ufffd]{1,8}"
+_ARMOUR: Final = re.compile(rf"{_DASHES}(BEGIN|END)[\s\ufffd]([A-Z0-9][A-Z0-9\s]{{2,40}}){_DASHES}")
+_PEM_LINE: Final = re.compile(".{1,64}")
+_BETWEEN_LINES: Final = re.compile(r"[\s>]")  # a mail program quotes with >
+_MIXED: Final = "a part of it is UTF-16 and a part is not, as after PowerShell's >>"
+_NOT_UTF16: Final = re.compile(rb"[A-Za-z -]{14}")
+_UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
 _DER: Final = b"\x30\x82"  # how a certificate in DER begins: a sequence with a length of two bytes
 _BUNDLE: Final = bytes.fromhex("06092a864886f70d010702")  # what follows in PKCS #7: the identifier of signed data
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
+_SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
+_CUT_OFF: Final = ("a certificate or key in it is cut off", "copy the whole file again")
 _UNKNOWN_OPTION: Final = re.compile(r"unknown field `(.*)`")
 _PATTERN: Final = re.compile(r"expected `[^`]*` matching regex .*", re.DOTALL)
 # The usual mistakes, as msgspec describes them, and what to do.
@@ -51,11 +61,18 @@ _MISTAKES: Final = tuple(
 _LINE: Final = re.compile(r"at line ([0-9]+)")
 _QUOTES: Final = re.compile("[\u2018-\u201f\u00ab\u00bb\u2039\u203a\u00b4`]")
 # Characters without a width, which come along when an id is copied from a web page. They mean nothing here.
-_ZERO_WIDTH: Final = dict.fromkeys(map(ord, "\u200b\u2060\ufeff"))
+_ZERO_WIDTH: Final = dict.fromkeys(map(ord, "\u00ad\u200b\u2060\ufeff"))
+# Spaces that don't break. In French texts, they belong before some signs.
+_HARD: Final = "[\u00a0\u2007\u202f]"
+_HARD_AT_EDGE: Final = re.compile(rf"(?<=[\"']){_HARD}{{1,80}}|{_HARD}{{1,80}}(?=[\"'])")
+_HARD_SPACE: Final = re.compile(rf"(?<!«){_HARD}(?![:;?!»])")
+# UTF-8 that a program has read as Windows-1252, so that ü became Ã¼. No language has these pairs.
+_GARBLED: Final = re.compile(r"(?<![^\0-\x7f])[ÂÃÄÅâï][^\0-\x7f]+")
 _SPACES: Final = re.compile("[\u00a0\u2000-\u200f\u2028\u2029\u202f\u2060\u3000\ufeff]")
 # Options that name a file. In double quotes, the backslashes of "C:\new" are escapes: it would be another name.
 _PATH_OPTIONS: Final = ("file", "directory", "folder", "profile", "templates", "dictionaries")
 _ESCAPED: Final = re.compile(r"[\b\t\n\f\r]")
+_DOMAIN_NAME: Final = re.compile(r"^[A-Z][A-Z0-9._-]+(?:\n[a-z]|[\b\t\f\r]\w)|\w[\b\f\r]\w")  # was CORP\new
 CREDENTIALS_VARIABLE: Final = "CREDENTIALS_DIRECTORY"  # systemd's
 _USE_SLASHES: Final = "write / instead of \\, or use single quotes"
 
@@ -145,6 +162,8 @@ def plain(data: bytes) -> bytes:
         if data.startswith(mark):
             if encoding == "utf-8":
                 return data.removeprefix(mark)
+            if _NOT_UTF16.search(data):
+                raise UnusableFile(_MIXED, _SAVE_AGAIN)
             try:
                 return data.removeprefix(mark).decode(encoding).encode()
             except UnicodeError as error:
@@ -154,9 +173,17 @@ def plain(data: bytes) -> bytes:
     return data
 
 
+def _unmixed(data: bytes) -> bytes:
+    """As `plain`, for what must be text."""
+    data = plain(data)
+    if _UTF16.search(data):
+        raise UnusableFile(_MIXED, _SAVE_AGAIN)
+    return data
+
+
 def text_of(data: bytes) -> str:
     """The text, with a line feed at each line's end. Raises UnusableFile if it isn't UTF-8, or marked as UTF-16."""
-    data = plain(data)
+    data = _unmixed(data)
     try:
         text = data.decode()
     except UnicodeDecodeError as error:
@@ -165,14 +192,31 @@ def text_of(data: bytes) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
+def ungarbled(text: str) -> str:
+    """The text with ü in place of Ã¼, which PowerShell makes of it if it copies a file."""
+
+    def meant(found: re.Match[str]) -> str:
+        with suppress(UnicodeError):
+            return found[0].encode("cp1252").decode()
+        return found[0]
+
+    return _GARBLED.sub(meant, text)
+
+
+def as_typed(text: str) -> str:
+    """Settings as they look: without what word processors and web pages put into them, and nobody can see."""
+    text = unicodedata.normalize("NFC", ungarbled(text)).translate(_ZERO_WIDTH).replace("\u2011", "-")
+    return _HARD_SPACE.sub(" ", _HARD_AT_EDGE.sub("", text))
+
+
 def toml_of(data: bytes) -> dict[str, Any]:
     """The contents of a TOML file. Raises UnusableFile, which names the line and the usual mistakes."""
-    text = text_of(data).translate(_ZERO_WIDTH)
+    text = as_typed(text_of(data))
     try:
         found = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         raise UnusableFile(f"this is not valid TOML: {error}", _toml_advice(text, str(error))) from error
-    _check_paths(found)
+    _check_escapes(found)
     return found
 
 
@@ -208,25 +252,26 @@ def option_problem(message: str, top: Collection[str], manual: str) -> tuple[str
     return f"{place}: {problem}" if place else problem, advice
 
 
-def _check_paths(fields: Mapping[str, Any]) -> None:
+def _check_escapes(fields: Mapping[str, Any]) -> None:
+    """Raises UnusableFile if a backslash in a name was not meant as an escape."""
     for name, value in fields.items():
+        shown = name.encode("unicode_escape").decode() if _ESCAPED.search(name) else name
+        escape = f"{shown}: in double quotes, a backslash begins an escape"
+        if shown != name:
+            raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
         for each in value if isinstance(value, list) else [value]:
             if isinstance(each, Mapping):
-                _check_paths(each)
-            elif (
-                isinstance(each, str)
-                and _ESCAPED.search(each)
-                and (name.endswith(_PATH_OPTIONS) or each.startswith("file:"))
-            ):
-                raise UnusableFile(
-                    f"{name}: in double quotes, a backslash begins an escape, so this is another file name",
-                    _USE_SLASHES,
-                )
+                _check_escapes(each)
+            elif isinstance(each, str) and _ESCAPED.search(each):
+                if name.endswith(_PATH_OPTIONS) or each.startswith("file:"):
+                    raise UnusableFile(f"{escape}, so this is another file name", _USE_SLASHES)
+                if _DOMAIN_NAME.search(each):
+                    raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
 
 
 def secret_of(data: bytes) -> bytes:
-    """The secret in a file, without a byte-order mark and the end of its line. Raises UnusableFile."""
-    return plain(data).rstrip(b"\r\n")
+    """The secret in a file, without a byte-order mark and line ends around it. Raises UnusableFile."""
+    return plain(data).strip(b"\r\n")
 
 
 def pem_of(data: bytes) -> bytes:
@@ -243,12 +288,24 @@ def pem_of(data: bytes) -> bytes:
         )
     if data.startswith(_DER):
         return b"-----BEGIN CERTIFICATE-----\n%s-----END CERTIFICATE-----\n" % encodebytes(data)
-    data = plain(data)
-    count = data.count(b"-----BEGIN ")
-    found = [each[0].splitlines() for each in _PEM.finditer(data)] if count == data.count(b"-----END ") else []
-    if len(found) != count:
-        raise UnusableFile("a certificate or key in it is cut off", "copy the whole file again")
-    return b"".join(b"%s\n" % line.strip() for lines in found for line in lines) or data
+    data = _unmixed(data)
+    text = data.decode(errors="replace").translate(_ZERO_WIDTH)
+    lines = [*_ARMOUR.finditer(text)]
+    if len(lines) % 2:
+        raise UnusableFile(*_CUT_OFF)
+    return "".join(_pem_block(text, *pair) for pair in zip(lines[::2], lines[1::2], strict=True)).encode() or data
+
+
+def _pem_block(text: str, first: re.Match[str], last: re.Match[str]) -> str:
+    label = " ".join(first[2].split())
+    if (first[1], last[1], last[2].split()) != ("BEGIN", "END", label.split()):
+        raise UnusableFile(*_CUT_OFF)
+    body = text[first.end() : last.start()]
+    if ":" in body:  # the headers of an encrypted key
+        lines = [line.strip() for line in body.strip().splitlines()]
+    else:
+        lines = _PEM_LINE.findall(_BETWEEN_LINES.sub("", body))
+    return "\n".join((f"-----BEGIN {label}-----", *lines, f"-----END {label}-----\n"))
 
 
 @contextmanager

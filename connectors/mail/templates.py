@@ -23,7 +23,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES, built_in
-from watchword.text_files import UnusableFile, text_of
+from watchword.text_files import UnusableFile, text_of, ungarbled
 
 FOLDER: Final = "mail"
 LAYOUT: Final = Path(__file__).parent / "layout.html"
@@ -50,6 +50,7 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
 }
 # Placeholders of other programs, which this one would send as they are.
 _PLACEHOLDER: Final = re.compile(r"(?:%|\$\{?|\{|\[)(pin|user|url|organisation|contact)\b[%}\]]?")
+_HEADER: Final = re.compile(r"(?:From|To|Cc|Bcc|Reply-To|Content-Type|MIME-Version|Importance):", re.IGNORECASE)
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
 _HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block|extends|include)\b")
 _BETWEEN: Final = re.compile(r"<[^>]*>|\s|-")  # what may stand between the digits of a PIN
@@ -162,6 +163,8 @@ class Templates:
                     self.doubts[f"{template.filename} does not show the link: write {{{{ url }}}} at its place"] = None
                 if found := _PLACEHOLDER.search(f"{subject}\n{shown}"):
                     self.doubts[f"{template.filename} has {found[0]}: write {{{{ {found[1]} }}}} instead"] = None
+                if found := _HEADER.match(shown):
+                    self.doubts[f"{template.filename} has {found[0]} in its text: only Subject: is a header"] = None
 
     def fill(self, kind: str, language: str, values: Mapping[str, Any]) -> Text:
         """Fill in the template in the language, its parent ("pt" for "pt-BR"), the configured language, or English.
@@ -209,7 +212,7 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
 
 def _source(path: Path) -> str:
     try:
-        return text_of(path.read_bytes())
+        return ungarbled(text_of(path.read_bytes()))
     except OSError as error:
         raise ConfigurationError(
             f"{path}: can't be read ({error.strerror})", advice="correct its permissions"

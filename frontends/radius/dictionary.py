@@ -4,21 +4,19 @@ The standard attributes are here. Vendors' attributes come from dictionary files
 option `dictionaries` names.
 """
 
-import re
 from collections.abc import Iterable, Mapping
 from io import StringIO
 from pathlib import Path
 from typing import Any
 
-from pyrad import dictfile
 from pyrad.dictionary import Dictionary, ParseError
 from pyrad.packet import AuthPacket
 
 from frontends.errors import ConfigurationError
 from frontends.radius.attribute_encryption import Encryption
+from frontends.radius.dictionary_lines import lines_of
 from frontends.radius.options import Values
 from frontends.radius.packets import HEADER_BYTES, Attribute, Type, attributes_of
-from watchword.text_files import UnusableFile, text_of
 
 # Attributes that an Access-Accept may have (RFC 2865, section 5.44; RFC 2548; RFC 2868; RFC 2869; RFC 3162; RFC 4675),
 # with FreeRADIUS's names.
@@ -68,37 +66,22 @@ CODE_MAX = 255  # FreeRADIUS uses greater ones within itself
 ATTRIBUTES_BYTES_MAX = 1500  # a group's, a client's and an upstream server's attributes fit into one packet
 # These hold for one hop, authenticate a packet, or are set by this server itself.
 NOT_CONFIGURABLE = frozenset({Type.STATE, Type.PROXY_STATE, Type.MESSAGE_AUTHENTICATOR})
-
-
-class _Lines(dictfile.DictFile):
-    """The lines of a dictionary, without a byte-order mark, and with data types in lower case.
-
-    FreeRADIUS's dictionary.juniper has a `String`.
-    """
-
-    def __next__(self) -> str:
-        line = str(super().__next__()).removeprefix("\ufeff")
-        return _TYPE.sub(lambda found: found[1] + found[2].lower(), line)
-
-
-_TYPE = re.compile(r"^(ATTRIBUTE\s+\S+\s+\S+\s+)(\w+)")
-dictfile.DictFile = _Lines  # pyrad.dictionary has no other way
+_NO_DICTIONARY = "this is not a dictionary in FreeRADIUS's format"
 
 
 def load(files: Iterable[Path]) -> Any:
     """The standard attributes, and those in the files. Raises ConfigurationError, which names the invalid file."""
     dictionary = Dictionary(StringIO(STANDARD))
     for file in files:
+        lines = [*lines_of(file)]
         try:
-            dictionary.ReadDictionary(str(file))
-        except OSError as error:
-            raise ConfigurationError(f"{file}: can't be read ({error.strerror}); name another file") from error
-        except UnicodeDecodeError as error:
-            raise ConfigurationError(f"{file}: {_not_utf_8(file)}; save it as UTF-8") from error
-        except (ParseError, ValueError, KeyError) as error:
-            raise ConfigurationError(
-                f"{file}: this is not a dictionary in FreeRADIUS's format ({error}); correct it"
-            ) from error
+            dictionary.ReadDictionary(StringIO("".join(f"{line.text}\n" for line in lines)))
+        except ParseError as error:
+            line = lines[error.line - 1]
+            where = f"{line.file}, line {line.number}" if error.line > 0 else file
+            raise ConfigurationError(f"{where}: {_NO_DICTIONARY} ({error.msg}); correct it") from error
+        except (ValueError, KeyError) as error:
+            raise ConfigurationError(f"{file}: {_NO_DICTIONARY} ({error}); correct it") from error
         _check_vendors(dictionary, file)
     return dictionary
 
@@ -112,14 +95,6 @@ def _check_vendors(dictionary: Any, file: Path) -> None:
             raise ConfigurationError(
                 f"{file}: {name} is no attribute of {vendor}; write BEGIN-VENDOR {vendor} above it"
             )
-
-
-def _not_utf_8(file: Path) -> str:
-    try:
-        text_of(file.read_bytes())
-    except UnusableFile as error:
-        return str(error)
-    return "this file, or one that it includes, is not in UTF-8"
 
 
 def encoded(dictionary: Any, attributes: Mapping[str, Values]) -> tuple[Attribute, ...]:

@@ -75,7 +75,9 @@ def first_factors_of(configuration: Configuration) -> dict[str, FirstFactor]:
 
 
 def warn_of_secrets(configuration: Configuration, log: FilteringBoundLogger) -> None:
-    """Log a warning for each client whose secret has blanks or quotation marks around it."""
+    """Log a warning for each client whose secret has blanks or quotation marks around it, or is not ASCII."""
     for gateway in configuration.clients:
         if gateway.secret != gateway.secret.strip(b" \t\"'") or b" = " in gateway.secret:
             log.warning("secret_has_spaces", client=gateway.options.name)
+        if not gateway.secret.isascii():
+            log.warning("secret_is_not_ascii", client=gateway.options.name)

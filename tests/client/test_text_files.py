@@ -44,13 +44,18 @@ def test_a_file_means_the_same_however_it_was_saved(data: bytes) -> None:
         (TEXT.encode("utf-16-le"), "seems to be UTF-16", "save the file as UTF-8"),
         (b"\xff\xfea", "damaged UTF-16", "save the file as UTF-8"),
         ("\na = \u201cb\u201d".encode(), "at line 2", "quotation mark \u201c"),
-        ("a =\u00a0\u200b1".encode(), "at line 1", "invisible character (U+00A0)"),
+        ("a =\u2003\u200b1".encode(), "at line 1", "invisible character (U+2003)"),
+        (TEXT.encode() + "other = 2\r\n".encode("utf-16-le"), "a part of it is UTF-16", "in an editor"),
+        (TEXT.encode("utf-16") + b"another option = 2\r\n", "a part of it is UTF-16", "in an editor"),
         (rb'a = "C:\mail"', "at line 1", "a backslash begins an escape: write / instead"),
         (b"a = text", "Invalid value", 'name = "text"'),
         (b"a = 1\na", "at end of document", "correct that line"),
         # Valid TOML, but not the file that the person means.
         (rb'ca_file = "C:\new\table"', "ca_file: in double quotes", "write / instead"),
         (rb"[[a]]" + b"\n" + rb'secret = "file:secrets\radius"', "secret: in double quotes", "write / instead"),
+        (rb'[groups."CORP\new"]', "CORP\\new: in double quotes", "use single quotes"),
+        (rb'Filter-Id = "CORP\restricted"', "Filter-Id: in double quotes", "use single quotes"),
+        (rb'user = "CORP\network admin"', "user: in double quotes", "use single quotes"),
         (b"a = " + b"[" * 10_000, "not valid TOML", "correct"),
     ],
 )
@@ -65,6 +70,17 @@ def test_invisible_characters_from_a_web_page_do_not_count() -> None:
     assert toml_of('tenant\u200b = "7a3c\u200b\ufeff"'.encode()) == {"tenant": "7a3c"}
 
 
+def test_a_name_is_what_it_looks_like() -> None:
+    text = '\u00a0\u00a0"VPN\u00a0Admins"\u00a0= "CORP\u00a0"\na = "Filter\u2011Mu\u0308l\u00adler"\nb = "Code\u00a0:"'
+    assert toml_of(text.encode()) == {"VPN Admins": "CORP", "a": "Filter-Müller", "b": "Code\u00a0:"}
+
+
+def test_letters_that_powershell_has_garbled() -> None:
+    text = 'a = "Müller – Größe"\n'
+    assert toml_of(text.encode("utf-8-sig").decode("cp1252").encode()) == {"a": "Müller – Größe"}
+    assert toml_of('a = "„Ä“ âgé SÃO Åäö"'.encode()) == {"a": "„Ä“ âgé SÃO Åäö"}
+
+
 def test_an_option_that_was_added_at_the_end_of_the_file() -> None:
     unknown = "Object contains unknown field `language` - at `$.enrolment`"
     problem, advice = option_problem(unknown, ["language"], "docs/mail.md")
@@ -77,7 +93,7 @@ def test_escapes_in_other_texts_stay() -> None:
     assert toml_of(rb'prompt = "Code:\n"' + b"\nfile = 'C:\\new'") == {"prompt": "Code:\n", "file": "C:\\new"}
 
 
-@pytest.mark.parametrize("data", [b"s3cret", b"\xef\xbb\xbfs3cret\r\n", "s3cret\r\n".encode("utf-16"), b"s3cret\n\n"])
+@pytest.mark.parametrize("data", [b"s3cret", b"\xef\xbb\xbfs3cret\r\n", "s3cret\r\n".encode("utf-16"), b"\ns3cret\n\n"])
 def test_a_secret_is_the_same_however_it_was_saved(data: bytes) -> None:
     assert secret_of(data) == b"s3cret"
 
@@ -110,6 +126,9 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
     saved = [
         *(pem, b"\xef\xbb\xbf" + pem, pem.decode().encode("utf-16"), ssl.PEM_cert_to_DER_cert(pem.decode())),
         *(pem.rstrip(), pem.replace(b"\n", b"\r"), pem.replace(b"\n", b" \n  "), "# für alle\n".encode() + pem),
+        *(pem.replace(b"\n", line_end) for line_end in (b"\n\n", b" ", b"\n> ")),
+        *(pem.decode().replace("-----", "—–").replace(" ", "\u00a0").encode(each) for each in ("utf-8", "utf-16")),
+        pem.decode().replace("-----", "——").encode("cp1252"),
     ]
     for data in saved:
         path.write_bytes(data)
@@ -122,3 +141,5 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
     for cut in (pem + pem[:-20], pem[20:] + pem):
         with pytest.raises(UnusableFile, match="is cut off"):
             pem_of(cut)
+    with pytest.raises(UnusableFile, match="a part of it is UTF-16"):
+        pem_of(pem + pem.decode().encode("utf-16-le"))

@@ -83,6 +83,10 @@ def test_a_secret_is_one_line_that_only_its_owner_reads(tmp_path: Path, monkeypa
         with pytest.raises(ConfigurationError, match="must hold one line") as raised:
             read_secret("file:password", tmp_path, "password")
         assert "horse" not in str(raised.value)
+    for wrong, why in (("Grüße".encode("cp1252"), "not UTF-8"), ("a\u00adb".encode(), "invisible character")):
+        file.write_bytes(wrong)
+        with pytest.raises(ConfigurationError, match=why):
+            read_secret("file:password", tmp_path, "password")
     with pytest.raises(ConfigurationError, match="can't be read"):
         read_secret("file:missing", tmp_path, "password")
 

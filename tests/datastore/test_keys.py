@@ -68,6 +68,7 @@ async def test_a_key_file_as_windows_saves_it(randbytes: Random) -> None:
     text = ("# Schlüssel\n" + key_text(kek)).replace("\n", "\r\n")
     for encoding in ("utf-8-sig", "utf-16", "cp1252"):
         assert parse_kek("kek", text.encode(encoding)) == kek
+    assert parse_kek("kek", f"# a comment that a mail\nprogram has broken\n{text}".encode()) == kek
 
 
 async def test_environment_and_credential(tmp_path: Path, randbytes: Random) -> None:

@@ -133,9 +133,19 @@ def test_attributes_of_vendors_and_with_tags(tmp_path: Path) -> None:
     )
     (tmp_path / "dictionary.fortinet").write_text("ATTRIBUTE Colour")
     assert "not a dictionary" in refusal(tmp_path, f'dictionaries = ["dictionary.fortinet"]\n{client()}')
-    for encoding, said in (("latin-1", "line 2 has a character that is not UTF-8"), ("utf-16", "not in UTF-8")):
-        (tmp_path / "dictionary.fortinet").write_text("# one\n# für uns\n", encoding)
-        assert said in refusal(tmp_path, f'dictionaries = ["dictionary.fortinet"]\n{client()}')
+
+
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-8-sig", "utf-16"])
+def test_dictionaries_as_people_save_them(tmp_path: Path, encoding: str) -> None:
+    (tmp_path / "more").mkdir()
+    (tmp_path / "dictionary").write_text("# für uns\r\n$INCLUDE- none\r\n$INCLUDE more/fortinet\r\n", encoding)
+    (tmp_path / "more/fortinet").write_text(VENDOR.replace("-", "–").replace(" ", "\u00a0"), "utf-16")
+    text = f"""dictionaries = ["dictionary"]\n{client('attributes = { Fortinet-Group-Name = "staff" }')}"""
+    assert configured(tmp_path, text).clients[0].attributes == ((26, (12356).to_bytes(4, "big") + b"\x01\x07staff"),)
+    (tmp_path / "more/fortinet").write_text("\nATTRIBUTE Colour")
+    assert "more/fortinet, line 2: this is not a dictionary" in refusal(tmp_path, text)
+    (tmp_path / "more/fortinet").write_text("$INCLUDE ../dictionary")
+    assert "files include each other" in refusal(tmp_path, text)
 
 
 def test_an_attribute_without_its_vendor_is_refused(tmp_path: Path) -> None:

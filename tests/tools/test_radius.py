@@ -43,3 +43,5 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert "secret_has_spaces" not in capsys.readouterr().err
     (tmp_path / "secret").write_text("0123456789abcdef0123456789abcdef ")  # as cmd's echo writes it
     assert (check(""), "secret_has_spaces" in capsys.readouterr().err) == (0, True)
+    (tmp_path / "secret").write_text("“0123456789abcdef0123456789abcdef”")
+    assert (check(""), "secret_is_not_ascii" in capsys.readouterr().err) == (0, True)

@@ -1,0 +1,41 @@
+"""Reads dictionary files in FreeRADIUS's format as people save them, with the files that they include."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from frontends.errors import ConfigurationError
+from watchword.text_files import UnusableFile, as_typed, plain, read_limited
+
+BYTES_MAX: Final = 4 * 1024 * 1024
+DEPTH_MAX: Final = 8  # of files that include each other
+_INCLUDE: Final = re.compile(r"\$INCLUDE(-?)\s+(.+)", re.IGNORECASE)  # with a dash, the file may be missing
+_TYPE: Final = re.compile(r"^(ATTRIBUTE\s+\S+\s+\S+\s+)(\w+)")
+_DASHES: Final = re.compile("[\u2010-\u2015]")
+
+
+class Line(NamedTuple):
+    """One without its comment."""
+
+    file: Path
+    number: int
+    text: str
+
+
+def lines_of(file: Path, depth: int = 0) -> Iterator[Line]:
+    """Raises ConfigurationError, which names the file."""
+    try:
+        # Names are ASCII, so other bytes are in comments.
+        text = as_typed(plain(read_limited(file, BYTES_MAX)).decode(errors="replace"))
+    except UnusableFile as error:
+        raise ConfigurationError(f"{file}: {error}; {error.advice or 'name another file'}") from error
+    for number, whole in enumerate(re.split(r"\r\n?|\n", text), 1):
+        line = _DASHES.sub("-", whole.partition("#")[0].strip())
+        if not (include := _INCLUDE.fullmatch(line)):
+            # FreeRADIUS's dictionary.juniper has the data type `String`.
+            yield Line(file, number, _TYPE.sub(lambda found: found[1] + found[2].lower(), line))
+        elif depth == DEPTH_MAX:
+            raise ConfigurationError(f"{file}, line {number}: files include each other; remove one $INCLUDE")
+        elif not include[1] or (file.parent / include[2]).exists():
+            yield from lines_of(file.parent / include[2], depth + 1)
