@@ -20,7 +20,9 @@ _AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 
 def mail_address(text: str) -> str:
     """The address in a text. Raises ValueError, whose message does not quote the text."""
-    if (primary := _PRIMARY.search(text)) and text.count("SMTP:") == 1:  # of several, as Exchange lists them
+    if (primary := _PRIMARY.search(text.strip("{}"))) and text.count(
+        "SMTP:"
+    ) == 1:  # of several, as Exchange lists them
         text = primary[1]
     if (
         text.isascii()

@@ -11,6 +11,8 @@ from typing import Any, Final
 import phonenumbers
 from phonenumbers import NumberParseException, PhoneNumber
 
+from connectors.exponents import written_out
+
 DIGITS_MIN, DIGITS_MAX = 7, 15  # the cluster's limits; some countries have valid numbers beyond them
 EXTENSION_DIGITS_MAX: Final = 11
 DIGITS_BEFORE_MIN: Final = 5  # a number has more characters than this before a second one can begin
@@ -84,7 +86,7 @@ def phone_number(text: str, country: str) -> str:
     text = _INVISIBLE.sub("", text).translate(_WIDE).strip(" \t\n\r\"',;")
     if text.endswith("+") and "+" not in text[:-1]:
         text = f"+{text[:-1]}"  # as it is shown among Arabic or Hebrew words
-    if _EXPONENT.fullmatch(text):
+    if _EXPONENT.fullmatch(text := written_out(text)):
         raise NoPhoneNumber(
             "a spreadsheet has shortened this number; take the file from before, and open its column as text"
         )

@@ -36,10 +36,14 @@ def in_configuration(text: str) -> str:
 
 @dataclass(slots=True)
 class Report:
-    """The text for the person who dropped the file. `good`: all of it was imported."""
+    """The text for the person who dropped the file. `good`: all of it was imported.
+
+    `has_questions`: a terminal would have been asked about some rows.
+    """
 
     lines: list[str] = field(default_factory=list)
     good: bool = False
+    has_questions: bool = False
 
     def add_problem(self, problem: Problem) -> None:
         self.lines.append(f"line {problem.line}: {in_configuration(problem.what)}")
@@ -79,6 +83,7 @@ async def _people(
     checkpoint = Checkpoint.beside(path, await asyncio.to_thread(work.identity, cluster, partial=partial))
     outcome = await work.run(client, checkpoint, lease, partial=partial)
     report.lines += map(in_configuration, work.notes + work.doubts)
+    report.has_questions = bool(work.doubts)
     return outcome
 
 
@@ -107,4 +112,5 @@ async def _tokens(client: Client, configuration: Configuration, source: SourceFi
         domain=configuration.options.without_domain,
     )
     report.lines += map(in_configuration, assigned.findings(source.name))
+    report.has_questions = bool(found.questions or assigned.questions or assigned.findings(source.name))
     return outcome

@@ -57,6 +57,8 @@ async def import_from(
                     report = await import_file(client, configuration, path, lease)
                     if folder.finish(path, report.lines, good=report.good, imported=imported):
                         log.info("file_imported" if report.good else "file_failed", file=path.name)
+                        if report.good and report.has_questions:
+                            log.warning("file_has_doubtful_rows", file=path.name)
                     else:
                         log.warning("file_changed", file=path.name)
                 changed.clear()

@@ -36,6 +36,7 @@ from connectors.phones import NoPhoneNumber, e164, phone_number
         ("491701234567,0", "DE", "+491701234567"),
         ("41791234567.000000", "CH", "+41791234567"),
         ("1.701.234.567,00", "DE", "+491701234567"),
+        ("4.91701234567E+11", "DE", "+491701234567"),
         ("491.701.234.567", "DE", "+491701234567"),
         # People write it in many ways.
         ("+49 (0)30 12345678", "", "+493012345678"),
@@ -79,7 +80,7 @@ def test_a_number_is_read_as_it_is_meant(text: str, country: str, number: str) -
         ("030 1234567/68", "DE", "two numbers"),
         ("+49 171 1234567 +49 30 123456", "", "two numbers"),
         ("4,91701E+11", "DE", "has shortened"),
-        ("4.91701234567E+11", "DE", "has shortened"),
+        ("4.9170123457E+11", "DE", "has shortened"),
         ("491701234567.5", "DE", "fraction"),
         ("+49 89 123456.0", "", "zeros at its end"),  # a switchboard
         ("+4989123456.000", "", "zeros at its end"),

@@ -98,6 +98,7 @@ OF_CONNECTORS: Final = {
     "trunk_registered": "The PBX has accepted the registration.",
     "file_changed": "A program wrote to a file during or after its import. The file is imported again.",
     "file_failed": "A file was not imported, or only in part; the report beside it says why.",
+    "file_has_doubtful_rows": "A file was imported, but its report names rows that a person should look at.",
     "file_imported": "A file was imported.",
     "file_not_taken": "A file in the folder cannot be moved to `importing/` yet.",
     "folder_unavailable": "The folder cannot be read or written.",

@@ -10,6 +10,7 @@ from typing import Final
 from unicodedata import normalize
 
 from connectors.imports.people.columns import COLUMNS, is_our_export
+from connectors.imports.people.cut_cells import CutCells
 from connectors.imports.people.not_people import is_no_person
 from connectors.imports.people.places import Places
 from connectors.imports.people.state_columns import StateColumns, value_in
@@ -28,7 +29,7 @@ LEFT_BY_NAME: Final = Leaver("something in the names seems to say that these peo
 AWAY_BY_NAME: Final = "something in the names seems to say that these people are away"
 LACKS_CELLS: Final = Rare("an address or other cells are empty here, unlike those of the others; is each a person?")
 OTHERS_MAIL: Final = "the address has nothing of the name, unlike most; is it a shared one, or that of another row?"
-NOT_REACHED: Final = "these rows have neither a number nor an address, unlike most; is each a person?"
+NOT_REACHED: Final = "these rows have neither a number nor an address, unlike others; is each a person?"
 _USER_HEADINGS: Final = frozenset(map(folded, ("user", *COLUMNS["user"])))
 _MOST: Final = 4  # three of four
 # Of columns with last names or first ones only, which may have several words, too.
@@ -88,15 +89,16 @@ class DoubtfulRows:
             if table.columns[place] in ("", "mail") and _MOST * sum(map(bool, cells)) >= (_MOST - 1) * len(cells) > 1
         ]
         self._has_named_mail = 2 * sum(_is_named(mail, names_of_all) for mail in mails) >= len(mails) > 1
-        self._are_reached = 2 * sum(map(_is_reached, rows)) > len(rows) and not is_our_export(table)
+        self._are_reached = 3 * sum(map(_is_reached, rows)) > len(rows) and not is_our_export(table)
         self._has_examples = 2 * sum(map(bool, map(_EXAMPLE.search, mails))) >= len(mails)
         if is_our_export(table):  # its users are of all kinds, so no form is the usual one
             self._has_words_as_names = True
             self._forms, self._usual, self._has_named_mail, self._is_more_than_names = {}, [], False, False
+        self._cut = CutCells(table)
         self._places = Places(table)
         self._states = StateColumns(table, rows, self._names)
 
-    def about(self, row: Row, person: Person, title: str = "") -> Iterator[str]:
+    def about(self, row: Row, person: Person, title: str = "", *, is_last: bool = False) -> Iterator[str]:
         """What is doubtful in a row. `person`: as it was understood. `title`: of its section."""
         cells = row.all_cells
         if STRUCK_OUT in cells:
@@ -121,6 +123,7 @@ class DoubtfulRows:
             yield "enabled: an empty cell changes nothing, so new people may sign in; for no, say --value enabled:=no"
         if "locked" in row.cells.get("enabled", "").lower() and person.enabled:
             yield "enabled: these people may sign in, since a lockout ends by itself; if they may not, write no"
+        yield from self._cut.about(row, is_last=is_last)
         yield from self._places.about(row, person, title)
         if (
             _MADE_UP_NUMBER.search(person.phone)

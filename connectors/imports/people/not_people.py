@@ -227,6 +227,14 @@ minőség fejlesztés szakszervezet egyesület alapítvány plébánia templom n
 lojistik şantiye vinç kiralama emlak noter avukat kuaför havuz kreş üniversite hemşire dişçi laboratuvar vezne kalite
 sendika dernek vakıf elçilik mahkeme bakanlık personel kargo
 """
+# The accounts that systems make for themselves, and what forms have in the row that shows how to fill them in.
+_OF_SYSTEMS_AND_FORMS: Final = """
+krbtgt msol defaultaccount wdagutilityaccount healthmailbox azureadssoacc aadconnect adsync iusr sshd daemon nobody
+firstname lastname surname forename givenname yourname vorname nachname prénom nombre apellido apellidos nome cognome
+sobrenome voornaam achternaam förnamn efternamn fornavn etternavn efternavn etunimi sukunimi imię nazwisko jméno
+příjmení priezvisko keresztnév vezetéknév prenume soyad prezime фамилия beispiel exemple ejemplo esempio voorbeeld
+exempel eksempel esimerkki przykład příklad példa örnek sample
+"""
 # Parts of longer words, mostly German and Dutch ones: Besprechungsraum, Bauamt, vergaderzaal.
 _COMPOUND: Final = re.compile(
     ".{3,}(?:raum|zimmer|saal|buero|buro|halle|handy|telefon|gerat|geraet|drucker|[sn]stelle|dienst|amt|zentrum|center"
@@ -256,7 +264,7 @@ def _plain(text: str) -> str:
 _TEXTS: Final = (_ENGLISH, _GERMAN, _FRENCH, _SPANISH_AND_PORTUGUESE, _ITALIAN_AND_ROMANIAN, _DUTCH_AND_NORDIC, _SLAVIC)
 _WORDS: Final = frozenset(
     form
-    for text in (*_TEXTS, _OTHERS)
+    for text in (*_TEXTS, _OTHERS, _OF_SYSTEMS_AND_FORMS)
     for word in text.split()
     for form in (_plain(word), _plain(word.translate(_UMLAUTS)))
 )

@@ -5,6 +5,7 @@ import unicodedata
 from typing import Final
 
 from connectors.alphabets import MIXED_SCRIPTS
+from connectors.exponents import written_out
 
 # Whitespace, and what is invisible: byte-order marks, zero-width and directional characters, and NUL.
 _EDGES: Final = "\u00ad\ufeff\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\0"
@@ -34,10 +35,8 @@ _TYPED: Final = {  # hyphens, apostrophes, and letters of full width
 _ERROR: Final = re.compile(
     r"#(?:N/\w{1,4}|I/T|NV|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}", re.IGNORECASE
 )
-_DECIMAL: Final = re.compile(r"(\d+)[.,]0")
+_DECIMAL: Final = re.compile(r"(\d+)[.,]00?")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
-_SCIENTIFIC: Final = re.compile(r"([1-9])[.,](\d+)E\+(\d\d?)", re.IGNORECASE)
-_EXACT_DIGITS_MAX: Final = 15  # that a spreadsheet keeps of a number
 GROUPED: Final = re.compile(r"\d{1,3}(?:([.,' \u00a0\u202f])\d{3})(?:\1\d{3})*")
 _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
@@ -229,10 +228,7 @@ def serial_number(text: str) -> str:
 
     A number with an exponent is read if it has all of its digits.
     """
-    if (scientific := _SCIENTIFIC.fullmatch(text)) and not isinstance(text, MarkedText):
-        digits, length = scientific[1] + scientific[2], int(scientific[3]) + 1
-        if length <= min(len(digits), _EXACT_DIGITS_MAX) and not digits[length:].strip("0"):
-            return digits[:length]
+    text = text if isinstance(text, MarkedText) else written_out(text)
     grouped = GROUPED.fullmatch(text)
     return "".join(filter(str.isdecimal, text)) if grouped and grouped[1] != "." else unformatted(text)
 

@@ -26,6 +26,7 @@ OTHER_SCRIPTS: Final = ("cp1251", "cp1253", "cp1255", "cp1256", "cp932", "gbk", 
 EAST_ASIAN: Final = frozenset(("cp932", "gbk", "cp949", "big5"))  # Chinese names are letters in the others, too
 # What müller is in Chinese encodings, m黮ler, and the letters of half width that Korean is in the Japanese one.
 _MISREAD: Final = re.compile("[A-Za-z][^\\x00-\\x7f]{1,2}[A-Za-z]|[\uff61-\uff9f]")
+_PADDING: Final = re.compile(rb"(?:\0\0){4,}")  # room for a part that was never copied
 NAMES: Final = {"ansi": "cp1252", "windows": "cp1252", "excel": "cp1252", "dos": "cp850", "mac": "mac_roman"}
 CHAOS_MORE_MAX: Final = 0.05  # more disorder than in the most orderly reading, which makes another one unlikely
 
@@ -60,7 +61,7 @@ def encoding_of(head: bytes, pieces: Iterable[bytes], country: str = "") -> str 
     for mark, encoding in MARKS:
         if head.startswith(mark):
             return encoding
-    if unmarked := utf_16_order(head.rstrip(b"\0")):
+    if unmarked := utf_16_order(_PADDING.sub(b"", head.rstrip(b"\0"))):
         return unmarked
     strange = bytearray()
     for piece in pieces:

@@ -13,6 +13,7 @@ REPLACED: Final = "\ufffd"
 _ERRORS_BEGIN: Final = ("=", "#", "Err:", " ")
 # Below the header or the last row, as database programs print it; and what old programs write behind the last one.
 RULE: Final = re.compile(r"[-=_+*`\s]{3,}|`{3}\w*|[\s\0\x1a\ufeff]*")
+_NOT_COPIED: Final = re.compile(r"[^\0\s]\0{4}")
 _SPECIAL: Final = re.compile(r"[^\n -~]|[\"'#=]|Err:")  # what may have to be corrected
 
 Cells = list[str]
@@ -70,6 +71,8 @@ class RowReader:
             cells = unwrapped(cells, self._separator)
         if RULE.fullmatch(text := "".join(cells)) or ROW_COUNT.fullmatch(text):
             return None
+        if _NOT_COPIED.search(text):
+            return Problem(line, "it ends in NUL bytes, as where a file wasn't copied completely; take the file again")
         if len(cells) != width:
             if any(map(str.strip, cells[width:])):
                 if not self._words:

@@ -180,10 +180,6 @@ class Table:
 
     def _ends_early(self, line: int, cells: Cells) -> bool:
         """Whether the last cell has the beginning of the others' domain, or lacks the state that all others have."""
-        if (
-            cells and cells[-1].strip("\0 ") and cells[-1].endswith("\0" * 4)
-        ):  # room for the rest, which was never copied
-            return True
         others = [row.all_cells[-1].strip() for row in self.first_rows() if row.line < line]
         if len(cells) != len(self.columns) or len(others) < 2:
             return False

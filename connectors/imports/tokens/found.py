@@ -8,6 +8,7 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import Final
 
+from connectors.exponents import EXACT_DIGITS_MAX
 from connectors.imports.errors import Problem
 from connectors.imports.problem_list import LineList, lines_in_words
 from watchword.names import normalised_name
@@ -30,7 +31,6 @@ PERIOD_S: Final = 30
 UNKNOWN: Final = -1  # a period that the file doesn't say
 SECRET_BYTES: Final = range(10, 129)
 COUNTERS: Final = range(2**63)
-SPREADSHEET_DIGITS: Final = 15
 USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
 SERIAL: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")
 
@@ -201,7 +201,7 @@ def without_contradictions(found: Iterable[FoundToken | Problem]) -> Iterator[Fo
     for each in rows:
         if isinstance(each, Problem) or not each.serial:
             yield each
-        elif are_rounded and len(each.serial) > SPREADSHEET_DIGITS:
+        elif are_rounded and len(each.serial) > EXACT_DIGITS_MAX:
             yield Problem(each.line, "a spreadsheet has rounded its serial number; ask for the list again")
         elif lines := same_serial.get(_number_of(each)):
             yield Problem(
@@ -226,9 +226,7 @@ def without_zeros(found: Iterable[FoundToken | Problem]) -> list[int]:
 
 def _are_rounded(serials: Iterable[str]) -> bool:
     """Whether all long numbers, of which there are several, have only zeros where spreadsheets have no digits."""
-    long = [
-        serial[SPREADSHEET_DIGITS:] for serial in serials if serial.isdecimal() and len(serial) > SPREADSHEET_DIGITS
-    ]
+    long = [serial[EXACT_DIGITS_MAX:] for serial in serials if serial.isdecimal() and len(serial) > EXACT_DIGITS_MAX]
     return len(long) > 1 and not any(rest.strip("0") for rest in long)
 
 

@@ -148,3 +148,17 @@ def test_a_doubtful_row_that_says_the_same_again_is_left_out() -> None:
         lambda: io.StringIO(f"{text}anne d'arcy,anne@x.test\n"), headings_of(reading), reading.layout
     )
     assert isinstance([*without_duplicates(people_in(table, reading), b"key")][-1], LeftOut)
+
+
+def test_accounts_of_systems_and_the_example_row_of_a_form() -> None:
+    people = "".join(f"{name},{name}@x.test\n" for name in ("a.berg", "o.tal", "e.lang"))
+    assert list(doubtful(f"user,mail\n{people}krbtgt,\nmsol_4f2a,\nxq7,\n")) == [5, 6, 7]
+    assert list(doubtful(f"user,mail\nfornamn.efternamn,fornamn.efternamn@x.test\n{people}")) == [2]
+
+
+def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
+    mails = "user,mail\nanna,anna@x.co.uk\nben,ben@x.co.uk\ncarl,carl@x.co"
+    phones = "user,phone\nanna,+436640761192\nben,+436642619503\ncarl,+4366493629"
+    for cut, rest in ((mails, ".uk"), (phones, "46")):
+        assert list(doubtful(f"{cut}\n")) == [4]
+        assert not doubtful(f"{cut}{rest}\n")

@@ -42,6 +42,7 @@ async def test_tokens_are_decrypted_and_assigned_by_serial_number(tmp_path: Path
     report = await import_file(client, configuration, dropped, HeldLease())
     assert (report.good, report.lines[0]) == (True, "rows: 1, in the cluster: 1, wrong: 0")
     assert ["names another user" in line for line in report.lines[1:]] == [True] * data.startswith(b"<")
+    assert report.has_questions is data.startswith(b"<")
     assert cluster.tokens == {"": [], "anna": [], "berta": [b"other", SECRET]}
 
 

@@ -78,3 +78,17 @@ def test_methods_and_modes_in_the_words_of_azure_mfa_server() -> None:
 )
 def test_languages_in_columns_of_other_programs(heading: str, cell: str, language: str) -> None:
     assert only(f"user,{heading}\nanna,{cell}\n").person.language == language
+
+
+@pytest.mark.parametrize("address", ["-anna@example.org", "anna@example.org-"])
+def test_the_dash_of_a_list_is_no_part_of_an_address(address: str) -> None:
+    assert isinstance(read(f"user,mail\nanna,{address}\n")[0], Problem)
+
+
+def test_a_list_of_addresses_as_powershell_prints_it() -> None:
+    (found,) = read('user,EmailAddresses\nanna,"{smtp:a@other.test, SMTP:anna@x.test}"\n')
+    assert found.change.person.mail == "anna@x.test"
+
+
+def test_a_name_with_two_decimals() -> None:
+    assert read("user;mail\n200451,00;a@x.test\n")[0].change.user_id == "200451"

@@ -490,8 +490,3 @@ def test_an_exported_user_is_read_back_unchanged() -> None:
     assert change.person == people.Person(
         **{name: getattr(person, name) for name in GIVEN}, notify=False, enabled=False
     )
-
-
-@pytest.mark.parametrize("address", ["-anna@example.org", "anna@example.org-"])
-def test_the_dash_of_a_list_is_no_part_of_an_address(address: str) -> None:
-    assert isinstance(read(f"user,mail\nanna,{address}\n")[0], Problem)

@@ -214,7 +214,7 @@ def test_marks_of_many_leavers(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("heading", "usual", "last"),
-    [("mail", "{}@acme.com", "carl@acme.co"), ("enabled", "yes", ""), ("group", "sales", "sal\0\0\0\0\0")],
+    [("mail", "{}@acme.com", "carl@acme.co"), ("enabled", "yes", "")],
 )
 def test_a_last_cell_that_is_cut(tmp_path: Path, heading: str, usual: str, last: str) -> None:
     rows = "".join(f"{name},{usual.format(name)}\n" for name in ("anna", "ben"))

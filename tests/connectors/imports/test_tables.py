@@ -293,3 +293,11 @@ def test_turkish_letters_are_not_taken_for_icelandic_ones() -> None:
     assert encoding("user;phone\nayşe.doğan;+491712492949\n", "cp1254") is None
     assert encoding("Kullanıcı Adı;Cep\ntom;+905322396424\n", "cp1254") == "cp1254"
     assert encoding("user;phone\nþórður;+3546111234\n", "cp1252") == "cp1252"
+
+
+@pytest.mark.parametrize("end", [b"", b"\r\n"])
+def test_a_file_whose_end_was_never_copied(tmp_path: Path, end: bytes) -> None:
+    (tmp_path / "list").write_bytes(b"user,phone\r\nanna,+48601066140\r\nben,+4860" + bytes(400) + end)
+    with SourceFile(tmp_path / "list") as file:
+        _, last = read_table(file, Headings({"user": (), "phone": ()})).rows()
+    assert "NUL bytes" in last.what
