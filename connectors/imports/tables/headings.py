@@ -116,7 +116,7 @@ class Headings:
             same = [quoted(cell) for cell, column in zip(cells, columns, strict=True) if column == name]
             if len(same) > 1 and _is_doubled(columns):
                 raise FileRefused(
-                    f"line {line} has the same headings twice, for two people beside each other",
+                    f"line {line} has the same headings twice, for two tables beside each other",
                     advice="put the right half of the table below the left one",
                 )
             if len(same) > 1:

@@ -77,7 +77,11 @@ class RowReader:
             if any(map(str.strip, cells[width:])):
                 if not self._words:
                     return Problem(line, "the row has more cells than others; put each form of list into its own file")
-                how = "quote separators" if self._separator else "remove what is beside the table, or give it a heading"
+                how = (
+                    "quote separators, or add a heading"
+                    if self._separator
+                    else "remove what is beside the table, or give it a heading"
+                )
                 return Problem(line, f"the row has {len(cells)} cells, and the header has {width}; {how}")
             if len(cells) < width and is_cut:
                 return Problem(

@@ -30,6 +30,8 @@ from watchword.names import normalised_name
 ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"serial": COLUMNS["serial"], "user": COLUMNS["user"]}
 ALONE: Final = 'save that table alone, with "serial" and "user" above its columns'
 _FURTHER: Final = "has further serial numbers, which nobody gets; if they are to work, give each a row of its own"
+_ZEROS: Final = re.compile(r"\d{4,}0{5}")
+_ROUNDED: Final = "a spreadsheet seems to have rounded the serial numbers; take the list from before"
 WRONG_SHOWN: Final = 20
 _GROUPS: Final = re.compile(r"\w{3,}(?:-\w{3,})+")
 _LABEL: Final = re.compile(
@@ -117,7 +119,7 @@ class Assignments:
         """Note whether this list says something else of a token's codes than its file."""
         number = self._number(token.serial) if self._codes else ""
         for what in contradictions(self._codes.get(number, {}), token) if number in self._lines else ():
-            self._contradicted.add(self._lines[number], f"a remark or model {what}")
+            self._contradicted.add(self._lines[number], f"a remark or model {what}, or write it beside these tokens")
 
     @property
     def unused(self) -> int:
@@ -188,7 +190,7 @@ class _Assigned:
             self.wrong.append(Problem(line, what))
         elif normalised_name(self.users.setdefault(number, user)) != normalised_name(user):
             what = f"line {before} gives the same token to somebody else; remove the line of who no longer has it"
-            self.wrong.append(Problem(line, what))
+            self.wrong.append(Problem(line, _ROUNDED if _ZEROS.fullmatch(number) else what))
             self.unclear.add(number)
 
     def take_back(self, row: Row, verdict: Verdict) -> None:

@@ -23,7 +23,7 @@ _VALUES: Final[Mapping[str, re.Pattern[str]]] = {
     "digits": re.compile("[68]"),
     "algorithm": re.compile(r"(?:hmac-?)?sha-?(?:1|256|512)|256|512", re.IGNORECASE),
     "type": re.compile(
-        "(?:oath-?)?[ht]otp|(?:event|time|counter)(?:[- ]?based)?|(?:ereignis|zeit)basiert", re.IGNORECASE
+        "(?:oath-?)?[ht]otp|hmac|(?:event|time|counter)(?:[- ]?based)?|(?:ereignis|zeit)basiert", re.IGNORECASE
     ),
     "user": re.compile(r"\S+@\S+|[^\W\d_][\w-]*\.[\w.-]*[^\W\d_][\w.-]*"),
     "counter": re.compile(r"\d{1,10}|0{8}[0-9A-Fa-f]{8}"),  # also as eight bytes
@@ -184,9 +184,14 @@ def further_serials(table: Table) -> list[str]:
     return [
         heading
         for heading, cells in _unused(table)
-        if _HEADINGS["serial"].search(heading) and all(map(_VALUES["serial"].fullmatch, cells))
-        if taken.isdisjoint(cells)
+        if all(map(_VALUES["serial"].fullmatch, cells)) and taken.isdisjoint(cells)
+        if _HEADINGS["serial"].search(heading) or {*map(_series, cells)} <= {*map(_series, taken)}
     ]
+
+
+def _series(serial: str) -> tuple[int, str]:
+    """What the serial numbers in one box have in common."""
+    return len(serial), serial[: (len(serial) + 1) // 2]
 
 
 def has_numeric_identifiers(table: Table) -> bool:

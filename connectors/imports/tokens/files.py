@@ -50,6 +50,7 @@ from watchword.names import normalised_name
 URIS: Final = (f"{SCHEME}:", f"{MIGRATION}:")
 HEAD_BYTES: Final = 64
 SHA2_SECRET_BYTES: Final = (32, 64)
+FIRST_TOKENS_S: Final = 1_100_000_000  # late in 2004: no OATH token was in use before
 SECRET_CHARACTERS_MIN: Final = 16
 SERVICES_SHOWN: Final = 3
 HEAD_LINES: Final = 20
@@ -150,6 +151,10 @@ def _of_xml(file: SourceFile, opening: Opening) -> TokenFile:
     if long and not opening.given.algorithm:
         what = "SHA1 is taken, but secrets of this length are mostly for SHA256 or SHA512"
         tokens.questions.append(f"{lines_in_words(long)}: {what}; ask the maker, and say --algorithm")
+    timed = (each for each in tokens.found if isinstance(each, FoundToken))
+    if early := [each.line for each in timed if 0 < (each.last_step or 0) * each.period_s < FIRST_TOKENS_S]:
+        what = "their clocks seem to count from another day than 1 January 1970; if so, their codes will be rejected"
+        tokens.questions.append(f"{lines_in_words(early)}: {what}")
     return tokens
 
 

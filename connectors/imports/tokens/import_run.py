@@ -37,7 +37,7 @@ OTHER_SETTINGS: Final = (
 )
 NO_SUCH_USER: Final = (
     "its user does not exist: write the name for signing in, add the user, or take a domain off the names with "
-    "--without-domain; for a token in stock, write no name"
+    "--without-domain; for a token in stock, write its serial number in a column serial, and no user"
 )
 NO_USER: Final = (
     "it has neither a user nor a serial number: write one of these beside its secret, in a column user or serial"

@@ -47,6 +47,7 @@ _SECRET: Final = re.compile(
 )
 _SETTINGS: Final = frozenset(("interval", "intervall", "time interval", "time step", "digits"))
 _NORMAL: Final = IN_USE | EMPTY_CELLS
+_DATE_CHARACTERS: Final = 10
 STATES_MAX: Final = 3  # different values of a column that may have states, whatever its heading
 TEXTS_MAX: Final = 100  # of a column
 ADVICE: Final = "if such a token is lost, returned or the like, remove all its rows"
@@ -133,7 +134,10 @@ class TokenRemarks:
         for column in self._columns:
             cell = row.all_cells[column.place].strip()
             if cell and _is_special(cell, column.usual):
-                text = quoted(without_private(cells[column.place])) if column.is_open else ""
+                shown = (
+                    cell if dates_in(cell) and len(cell) <= _DATE_CHARACTERS else without_private(cells[column.place])
+                )
+                text = quoted(shown) if column.is_open else ""
                 self._special[not _is_special(cell, None), column.heading].add(row.line, text)
         has_user = row.cells.get("user", "").lower() not in EMPTY_CELLS
         if has_user and any(

@@ -1,4 +1,4 @@
-"""Reads lists that have only spaces between serial number and secret. Their titles have spaces, too."""
+"""Reads lists that have only spaces, = or : between serial number and secret. Their titles have these, too."""
 
 import re
 from collections.abc import Iterator
@@ -15,6 +15,7 @@ HEAD_LINES: Final = 20
 _ROW: Final = re.compile(
     r"\s*(?!#)(?:\S+\s+)+?(?:(?=\S*\d)\S{16}|[A-Z]{16})|\s*\d{4}\S*\s+\S+\s*$"
 )  # perhaps with a wrong secret
+_PAIR: Final = re.compile(r"^([\w.-]{1,64}) ?[=:] ?(?=[A-Za-z0-9]{16,}=*\s*$)")
 
 
 def table_of_tokens(file: SourceFile, headings: Headings, layout: Layout) -> Table:
@@ -23,7 +24,7 @@ def table_of_tokens(file: SourceFile, headings: Headings, layout: Layout) -> Tab
         return read_table(file, headings, layout, columns_without_header)
 
     def lines() -> Iterator[str]:
-        for line in file.lines():
+        for line in _spaced_lines(file):
             words = line.split()
             yield "\t".join(words) + "\n" if _ROW.match(line) or all(headings.columns(words)) else line
 
@@ -38,9 +39,12 @@ def table_of_tokens(file: SourceFile, headings: Headings, layout: Layout) -> Tab
     return replace(table, source=replace(table.source, form=table.source.form.removesuffix("tab") + "space"))
 
 
+def _spaced_lines(file: SourceFile) -> Iterator[str]:
+    return (_PAIR.sub(r"\1 ", line) for line in file.lines())
+
+
 def _has_spaces(file: SourceFile) -> bool:
-    below_titles = dropwhile(
-        lambda line: not columns_without_header([line.split() or [""]]), islice(file.lines(), HEAD_LINES)
-    )
+    lines = islice(_spaced_lines(file), HEAD_LINES)
+    below_titles = dropwhile(lambda line: not columns_without_header([line.split() or [""]]), lines)
     rows = [line for line in below_titles if _ROW.match(line)]
     return bool(rows) and "\t" not in rows[0] and all(columns_without_header([row.split()]) for row in rows)

@@ -31,7 +31,7 @@ _CUT: Final = "the last line has no end, and fewer parameters than others, so th
 SCANNED: Final = "QR-Code:"  # as zbarimg writes it before a URI
 _TRASHED: Final = re.compile(r'"trashed":\s*true')  # Ente Auth exports deleted tokens, too
 _NOTE: Final = re.compile(r'"note":\s*"([^"]*)"')
-_PARAMETER: Final = re.compile(rf"[?&;,](?:amp;)?(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
+_PARAMETER: Final = re.compile(rf"(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\s\ufffd\"'<>]")
 
 

@@ -251,7 +251,7 @@ def test_problems_name_every_error_and_quote_no_value() -> None:
         ("phone\n1\n", PLAIN, "no column for user"),
         ("anna,+493012345678\n", PLAIN, "the file has no header"),
         ("user,upn\n", PLAIN, "2 columns for user"),
-        ("user,phone,,user,phone\n", PLAIN, "two people beside each other"),
+        ("user,phone,,user,phone\n", PLAIN, "two tables beside each other"),
         ("user\n", Reading({"phone": "Telefon"}), 'has no column "Telefon"'),
     ],
 )

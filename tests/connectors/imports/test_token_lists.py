@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 import pytest
 from openpyxl import Workbook
+from pskc import PSKC
 
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.source import SourceFile
@@ -50,6 +51,10 @@ def hotp(line: int, serial: str, counter: int = 0) -> FoundToken:
         (f"Serial No.;Seed (HEX)\n1;{HEX[0]}\n", FoundToken(2, SECRETS[0], "", "1")),
         (f"serial,seed\n1,\\x{HEX[0]}\n", FoundToken(2, SECRETS[0], "", "1")),  # PostgreSQL
         (f"1,26009001,{HEX[0]},\n", FoundToken(1, SECRETS[0], "", "26009001")),  # a numbered list
+        (f"# TimeStep=60\n26009001={HEX[0]}\n", FoundToken(2, SECRETS[0], "", "26009001", period_s=60)),
+        (f"26009001: {BASE32[0]}\n", FoundToken(1, SECRETS[0], "", "26009001")),
+        (f"26009001,{HEX[0]},60,2025-11-03,PO 4711,\n", FoundToken(1, SECRETS[0], "", "26009001", period_s=60)),
+        (f"serial,seed,LinOtpTokenType\n1,{HEX[0]},HMAC\n", hotp(2, "1")),
         (f"SN,Secret\n1,{BASE64[0]}\n", FoundToken(2, SECRETS[0], "", "1")),
         # Microsoft Entra ID: by its page, and by its programming interface
         (
@@ -172,6 +177,7 @@ def test_a_row_that_could_be_another_token_is_refused(tmp_path: Path, text: str,
         ("otpauth://totp/anna?secret={}&digits=six", "digits is not a number"),
         ("otpauth://totp/anna?secret={}&issuer=Corp?period=60", "within another"),
         ("otpauth://totp/anna?secret={}&issuer=Corp%26digits%3D8", "within another"),
+        ("otpauth://totp/anna?secret={}&issuer=Corp\\u0026period=60", "within another"),
         ("otpauth://totp/anna?secret={}&issuer=R&D", "write %26"),
         ("otpauth://totp/anna?secret={}&counter=120", "says totp, but has a counter"),
         ("otpauth://hotp/anna?secret={}&period=60", "says hotp, but has a period"),
@@ -436,8 +442,23 @@ def test_yubikeys_with_identifiers_of_digits_alone_are_asked_about(tmp_path: Pat
     assert not read(tmp_path / "list", text.format("ubhe")).questions
 
 
-def test_further_serial_numbers_of_a_user_are_asked_about(tmp_path: Path) -> None:
-    (tmp_path / "who").write_text("user,serial,backup serial\nanna,26001,26002\ncarl,26003,26004\n")
+@pytest.mark.parametrize("heading", ["backup serial", "backup token"])
+def test_further_serial_numbers_of_a_user_are_asked_about(tmp_path: Path, heading: str) -> None:
+    (tmp_path / "who").write_text(f"user,serial,{heading}\nanna,26001,26002\ncarl,26003,26004\n")
     with SourceFile(tmp_path / "who") as file:
         (question,) = assignments_in(file).questions
-    assert '"backup serial" has further serial numbers' in question
+    assert f'"{heading}" has further serial numbers' in question
+
+
+def test_rounded_serial_numbers_in_a_list_of_users_are_called_so(tmp_path: Path) -> None:
+    (tmp_path / "who").write_text("serial,user\n2632900000000,anna\n2632900000000,ben\n")
+    with SourceFile(tmp_path / "who") as file, pytest.raises(FileRefused, match="rounded the serial numbers"):
+        assignments_in(file)
+
+
+@pytest.mark.parametrize(("step", "is_asked"), [(17_864_850, True), (57_000_000, False), (0, False)])
+def test_a_clock_that_does_not_count_from_1970_is_asked_about(tmp_path: Path, step: int, is_asked: bool) -> None:
+    container = PSKC()
+    container.add_key(serial="1", secret=SECRETS[0], algorithm="totp", time_interval=30, time_offset=step)
+    container.write(data := io.BytesIO())
+    assert ("another day" in "".join(read(tmp_path / "keys", data.getvalue()).questions)) is is_asked
