@@ -3,6 +3,9 @@
 import codecs
 from itertools import dropwhile
 
+# Without a byte-order mark, the hyphens of word processors, and the signs with which mail programs quote.
+_TYPED = str.maketrans("\u2010\u2011\u2013", "---", "\ufeff\u00ad\u200b>")
+
 
 def encoding_of(data: bytes) -> str:
     """UTF-8, or UTF-16 as Windows' editor saves it."""
@@ -11,10 +14,15 @@ def encoding_of(data: bytes) -> str:
 
 def decoded(data: bytes) -> str:
     """The text of a key file, without a byte-order mark. Keys are ASCII, so other bytes are in comments."""
-    return data.decode(encoding_of(data), "replace").removeprefix("\ufeff")
+    return data.decode(encoding_of(data), "replace").translate(_TYPED)
 
 
 def words_of(text: str) -> list[str]:
     """From the key's first word on: a mail program may have broken the comments above it into lines."""
     words = [word for line in text.splitlines() for word in line.partition("#")[0].split()]
     return [*dropwhile(lambda word: not word.startswith("watchword-"), words)] or words
+
+
+def is_other_text(words: list[str]) -> bool:
+    """Whether the words behind a key are no second one, but for instance the end of a mail."""
+    return not any(word.startswith("watchword-") for word in words)

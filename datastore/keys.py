@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
 from datastore.errors import DatastoreError, NotFound, UnusableKey
 from datastore.files import Files, RealFiles, read_file, write_file
-from datastore.key_text import decoded, encoding_of, words_of
+from datastore.key_text import decoded, encoding_of, is_other_text, words_of
 from datastore.wrapping import KEY_BYTES, DataKey, KeyEncryptionKey, KeyRing, Random, new_data_key, new_kek
 
 __all__ = [
@@ -112,7 +112,9 @@ def load_kek(
 def parse_kek(source: str, data: bytes, passphrase: Passphrase | None = None) -> KeyEncryptionKey:
     """The key that the text holds or describes. UnusableKey names the source, and never the text."""
     match words_of(decoded(data)):
-        case ["watchword-kek", "1", "id", kek_id, "key", key] if len(data) <= TEXT_BYTES_MAX:
+        case ["watchword-kek", "1", "id", kek_id, "key", key, *more] if len(data) <= TEXT_BYTES_MAX and is_other_text(
+            more
+        ):
             kek = KeyEncryptionKey.of(_hex(source, key, KEY_BYTES))
             problem = "the key does not match its id: the text is damaged"
         case ["watchword-kek", "1", "id", kek_id, "argon2id", salt, *costs] if len(costs) == len(_ARGON2_BOUNDS):

@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from datastore.errors import UnusableKey
 from datastore.files import Files, read_file
-from datastore.key_text import decoded, words_of
+from datastore.key_text import decoded, is_other_text, words_of
 from datastore.wrapping import (
     KEY_BYTES,
     KEY_ID_BYTES,
@@ -188,7 +188,9 @@ def is_recovery_text(data: bytes) -> bool:
 def parse_recovery_key(source: str, data: bytes) -> RecoveryKey:
     """The private key in a text. UnusableKey names the source, and never the text."""
     match words_of(decoded(data)):
-        case ["watchword-recovery", "1", "id", key_id, "key", key] if len(data) <= TEXT_BYTES_MAX:
+        case ["watchword-recovery", "1", "id", key_id, "key", key, *more] if len(
+            data
+        ) <= TEXT_BYTES_MAX and is_other_text(more):
             recovery = RecoveryKey.of(_hex(source, key))
         case ["watchword-recovery", version, *_] if version != "1":
             raise UnusableKey(source, "it has a newer format; install a newer release")

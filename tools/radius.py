@@ -57,7 +57,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
     from cluster.node.logs import Threshold, make_logger, take_standard_logs
     from frontends.errors import ConfigurationError
     from frontends.radius.configuration import load_configuration
-    from frontends.radius.running import first_factors_of, run, warn_of_secrets
+    from frontends.radius.running import first_factors_of, run, warn_of_copied_texts
     from watchword.credentials import load_credentials
     from watchword.profile import load_profile
 
@@ -70,7 +70,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
         if check:
             load_credentials(load_profile(configuration.profile), datetime.now(UTC))
             first_factors_of(configuration)
-            warn_of_secrets(configuration, log)
+            warn_of_copied_texts(configuration, log)
             options = [client.options for client in configuration.clients]
             if not all(each.require_token and each.require_user_match for each in options):
                 asyncio.run(check_role(load_profile(configuration.profile)))

@@ -96,7 +96,12 @@ def _check_key(credentials: Credentials, profile: Profile) -> None:
         raise CredentialsError(
             f"{profile.key_file} holds no unencrypted private key in PEM", advice=_CORRECT_THE_PROFILE
         ) from error
-    certificate = _certificates(credentials.certificate, profile.certificate_file)[0]
+    certificate, *others = _certificates(credentials.certificate, profile.certificate_file)
+    if key.public_key() != certificate.public_key() and any(key.public_key() == each.public_key() for each in others):
+        raise CredentialsError(
+            f"{profile.certificate_file} begins with another certificate than the client's",
+            advice="move that of the client to the top, above its issuer's",
+        )
     if key.public_key() != certificate.public_key():
         raise CredentialsError(
             f"the key {profile.key_file} does not belong to the certificate {profile.certificate_file}",

@@ -31,7 +31,8 @@ _ARMOUR: Final = re.compile(rf"{_DASHES}(BEGIN|END)[\s\ufffd]([A-Z0-9][A-Z0-9\s]
 _PEM_LINE: Final = re.compile(".{1,64}")
 _BETWEEN_LINES: Final = re.compile(r"[\s>]")  # a mail program quotes with >
 _MIXED: Final = "a part of it is UTF-16 and a part is not, as after PowerShell's >>"
-_NOT_UTF16: Final = re.compile(rb"[A-Za-z -]{14}")
+# Words, or a last line. Japanese syllables have a 0 in each second place.
+_NOT_UTF16: Final = re.compile(rb"[A-Za-z -]{14}|\n\0(?!(?:.0){2})[\t\r\n -~]{8,}\Z")
 _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
@@ -58,6 +59,7 @@ _MISTAKES: Final = tuple(
         (r"`str[^`]*`, got `(int|float|bool)`", "write it in quotes"),
     )
 )
+_COMMENT: Final = re.compile(rb"^[ \t]*#[^\r\n]*", re.MULTILINE)
 _LINE: Final = re.compile(r"at line ([0-9]+)")
 _QUOTES: Final = re.compile("[\u2018-\u201f\u00ab\u00bb\u2039\u203a\u00b4`]")
 # Characters without a width, which come along when an id is copied from a web page. They mean nothing here.
@@ -70,11 +72,11 @@ _HARD_SPACE: Final = re.compile(rf"(?<!«){_HARD}(?![:;?!»])")
 _GARBLED: Final = re.compile(r"(?<![^\0-\x7f])[ÂÃÄÅâï][^\0-\x7f]+")
 _SPACES: Final = re.compile("[\u00a0\u2000-\u200f\u2028\u2029\u202f\u2060\u3000\ufeff]")
 # Options that name a file. In double quotes, the backslashes of "C:\new" are escapes: it would be another name.
-_PATH_OPTIONS: Final = ("file", "directory", "folder", "profile", "templates", "dictionaries")
+_PATH_OPTION: Final = re.compile("[a-z_]*(?:file|directory|folder|templates|dictionaries)")
 _ESCAPED: Final = re.compile(r"[\b\t\n\f\r]")
 _DOMAIN_NAME: Final = re.compile(r"^[A-Z][A-Z0-9._-]+(?:\n[a-z]|[\b\t\f\r]\w)|\w[\b\f\r]\w")  # was CORP\new
 CREDENTIALS_VARIABLE: Final = "CREDENTIALS_DIRECTORY"  # systemd's
-_USE_SLASHES: Final = "write / instead of \\, or use single quotes"
+_USE_SLASHES: Final = "write / instead of \\"
 
 
 class UnusableFile(ValueError):
@@ -143,7 +145,7 @@ def renaming(path: Path) -> str:
     with suppress(OSError):
         if not path.exists():
             if "\\" in path.name:
-                return "write / instead of \\"
+                return _USE_SLASHES
             for name in sorted(os.listdir(path.parent)):
                 if name.lower() in (path.name.lower(), f"{path.name.lower()}.txt"):
                     return f"rename {name}, which is beside it, to {path.name}"
@@ -174,8 +176,8 @@ def plain(data: bytes) -> bytes:
 
 
 def _unmixed(data: bytes) -> bytes:
-    """As `plain`, for what must be text."""
-    data = plain(data)
+    """As `plain`, for what must be text. Windows' `copy a+b` ends it with Ctrl-Z."""
+    data = plain(data).removesuffix(b"\x1a")
     if _UTF16.search(data):
         raise UnusableFile(_MIXED, _SAVE_AGAIN)
     return data
@@ -211,13 +213,18 @@ def as_typed(text: str) -> str:
 
 def toml_of(data: bytes) -> dict[str, Any]:
     """The contents of a TOML file. Raises UnusableFile, which names the line and the usual mistakes."""
-    text = as_typed(text_of(data))
+    text = as_typed(text_of(_COMMENT.sub(_readable, plain(data))))
     try:
         found = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         raise UnusableFile(f"this is not valid TOML: {error}", _toml_advice(text, str(error))) from error
     _check_escapes(found)
     return found
+
+
+def _readable(comment: re.Match[bytes]) -> bytes:
+    """An umlaut in a comment may be in any encoding."""
+    return comment[0].decode(errors="replace").encode()
 
 
 def _toml_advice(text: str, error: str) -> str:
@@ -231,7 +238,7 @@ def _toml_advice(text: str, error: str) -> str:
     if space := _SPACES.search(line):
         return f"that line has an invisible character (U+{ord(space[0]):04X}): type its spaces again"
     if "\\" in line and '"' in line:
-        return f"in double quotes, a backslash begins an escape: {_USE_SLASHES}"
+        return f"in double quotes, a backslash begins an escape: {_USE_SLASHES} in paths, or else use single quotes"
     if "Invalid value" in error:
         return 'put texts in double quotes, such as name = "text", and write true or false in small letters'
     return "correct that line"
@@ -262,11 +269,13 @@ def _check_escapes(fields: Mapping[str, Any]) -> None:
         for each in value if isinstance(value, list) else [value]:
             if isinstance(each, Mapping):
                 _check_escapes(each)
-            elif isinstance(each, str) and _ESCAPED.search(each):
-                if name.endswith(_PATH_OPTIONS) or each.startswith("file:"):
+            elif isinstance(each, str) and (_PATH_OPTION.fullmatch(name) or each.startswith("file:")):
+                if _ESCAPED.search(each):
                     raise UnusableFile(f"{escape}, so this is another file name", _USE_SLASHES)
-                if _DOMAIN_NAME.search(each):
-                    raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
+                if "\\" in each.replace("\\x2d", ""):  # systemd's way to write a hyphen
+                    raise UnusableFile(f"{name}: this is a path as Windows writes it", _USE_SLASHES)
+            elif isinstance(each, str) and (_DOMAIN_NAME.search(each) or ("\\" in each and _ESCAPED.search(each))):
+                raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
 
 
 def secret_of(data: bytes) -> bytes:

@@ -90,4 +90,4 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
     if _enhanced(text) in _NO_PASSWORDS or "basic authentication" in text.lower():
         return f"this server takes no passwords: {_OAUTH}"
-    return "correct server.user and server.password; each blank and quotation mark in its file counts"
+    return "correct server.user and server.password; each blank, quotation mark and long dash in its file counts"

@@ -50,7 +50,8 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
 }
 # Placeholders of other programs, which this one would send as they are.
 _PLACEHOLDER: Final = re.compile(r"(?:%|\$\{?|\{|\[)(pin|user|url|organisation|contact)\b[%}\]]?")
-_HEADER: Final = re.compile(r"(?:From|To|Cc|Bcc|Reply-To|Content-Type|MIME-Version|Importance):", re.IGNORECASE)
+_SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
+_JOINED: Final = "the line below the subject begins the text, and is no header: put an empty line between them"
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
 _HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block|extends|include)\b")
 _BETWEEN: Final = re.compile(r"<[^>]*>|\s|-")  # what may stand between the digits of a PIN
@@ -142,8 +143,10 @@ class Templates:
         found = ours | read((each.name.lower().replace("_", "-"), each) for each in theirs)
         templates = cls(found, language, known, files)
         templates.built_in = cls(ours, language, known, set())
-        for tag, kind in found:
+        for (tag, kind), parts in found.items():
             templates.check(tag, kind)
+            if _SECOND_LINE.match(_source(Path(parts.plain.filename or ""))):
+                templates.doubts[f"{parts.plain.filename}: {_JOINED}"] = None
         return templates
 
     def check(self, language: str, kind: str) -> None:
@@ -163,8 +166,6 @@ class Templates:
                     self.doubts[f"{template.filename} does not show the link: write {{{{ url }}}} at its place"] = None
                 if found := _PLACEHOLDER.search(f"{subject}\n{shown}"):
                     self.doubts[f"{template.filename} has {found[0]}: write {{{{ {found[1]} }}}} instead"] = None
-                if found := _HEADER.match(shown):
-                    self.doubts[f"{template.filename} has {found[0]} in its text: only Subject: is a header"] = None
 
     def fill(self, kind: str, language: str, values: Mapping[str, Any]) -> Text:
         """Fill in the template in the language, its parent ("pt" for "pt-BR"), the configured language, or English.

@@ -30,13 +30,14 @@ from frontends.radius.packets import VALUE_BYTES_MAX, Attribute
 from frontends.radius.typed import is_encoding
 
 MANUAL = "docs/radius.md"
+_TYPED = str.maketrans("–—’", "--'")
 
 
 @dataclass(frozen=True, slots=True)
 class RadiusClient:
     """A RADIUS client, its shared secret, and the attributes of an Access-Accept for it.
 
-    `groups`: by their names, and also by these in small letters.
+    `groups`: by their names, and also by `_forms_of` these.
     """
 
     options: ClientOptions
@@ -165,6 +166,11 @@ def _check_password_option(client: ClientOptions, options: Options) -> None:
             raise ConfigurationError(f"client {client.name}: {what}; see {MANUAL}")
 
 
+def _forms_of(group: str) -> set[str]:
+    """A configured name in small letters, also without what a word processor and a careless copy do to it."""
+    return {group.casefold(), " ".join(group.translate(_TYPED).casefold().split())}
+
+
 def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
     try:
         groups = {group: dictionary.encoded(names, each) for group, each in options.groups.items()}
@@ -174,7 +180,7 @@ def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
             secret=read_secret(options.secret, base, "secret"),
             attributes=dictionary.encoded(names, options.attributes),
             exempt_networks=tuple(parse_network(each) for each in options.exempt_networks),
-            groups={group.casefold(): each for group, each in groups.items()} | groups,
+            groups={form: each for group, each in groups.items() for form in _forms_of(group)} | groups,
         )
     except ConfigurationError as error:
         raise ConfigurationError(f"client {options.name}: {error}") from error

@@ -26,10 +26,13 @@ class Line(NamedTuple):
 def lines_of(file: Path, depth: int = 0) -> Iterator[Line]:
     """Raises ConfigurationError, which names the file."""
     try:
-        # Names are ASCII, so other bytes are in comments.
-        text = as_typed(plain(read_limited(file, BYTES_MAX)).decode(errors="replace"))
+        data = plain(read_limited(file, BYTES_MAX))
     except UnusableFile as error:
         raise ConfigurationError(f"{file}: {error}; {error.advice or 'name another file'}") from error
+    try:
+        text = as_typed(data.decode())
+    except UnicodeDecodeError:  # names are ASCII, so other bytes are spaces, dashes, or in comments
+        text = as_typed(data.decode("cp1252", "replace"))
     for number, whole in enumerate(re.split(r"\r\n?|\n", text), 1):
         line = _DASHES.sub("-", whole.partition("#")[0].strip())
         if not (include := _INCLUDE.fullmatch(line)):

@@ -22,6 +22,8 @@ from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.credentials import load_credentials
 from watchword.profile import load_profile
 
+TYPOGRAPHIC = frozenset("–—‘’“”„…")
+
 
 async def run(
     configuration: Configuration, log: FilteringBoundLogger, stop: asyncio.Event, ready: Callable[[], object]
@@ -41,7 +43,7 @@ async def run(
         server = Server(configuration, sign_in, log)
         sockets = listen_on_all(server.receive, configuration.listen)
         log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.clients))
-        warn_of_secrets(configuration, log)
+        warn_of_copied_texts(configuration, log)
         ready()
         await stop.wait()
         await server.drain()
@@ -74,10 +76,15 @@ def first_factors_of(configuration: Configuration) -> dict[str, FirstFactor]:
     return found
 
 
-def warn_of_secrets(configuration: Configuration, log: FilteringBoundLogger) -> None:
-    """Log a warning for each client whose secret has blanks or quotation marks around it, or is not ASCII."""
+def warn_of_copied_texts(configuration: Configuration, log: FilteringBoundLogger) -> None:
+    """Log a warning for each client whose secret or attributes seem to have changed when they were copied."""
     for gateway in configuration.clients:
-        if gateway.secret != gateway.secret.strip(b" \t\"'") or b" = " in gateway.secret:
-            log.warning("secret_has_spaces", client=gateway.options.name)
-        if not gateway.secret.isascii():
-            log.warning("secret_is_not_ascii", client=gateway.options.name)
+        secret, options = gateway.secret, gateway.options
+        if secret != secret.strip(b" \t\"'") or b" = " in secret or b": " in secret:
+            log.warning("secret_has_spaces", client=options.name)
+        if not (secret.isascii() and secret.decode().isprintable()):
+            log.warning("secret_is_not_ascii", client=options.name)
+        for attributes in (options.attributes, *options.groups.values()):
+            for name, values in attributes.items():
+                if name != "Reply-Message" and not TYPOGRAPHIC.isdisjoint(str(values)):
+                    log.warning("attribute_is_typographic", client=options.name, attribute=name)

@@ -283,6 +283,13 @@ async def test_a_key_of_another_certificate_is_refused(fake_cluster: FakeCluster
         Client(profile)
 
 
+async def test_a_chain_in_the_wrong_order_is_called_so(fake_cluster: FakeCluster, authority: Authority) -> None:
+    profile = fake_cluster.profile("127.0.0.1:1")
+    profile.certificate_file.write_bytes(authority.certificate_pem + profile.certificate_file.read_bytes())
+    with pytest.raises(errors.CredentialsError, match="begins with another certificate"):
+        Client(profile)
+
+
 @pytest.mark.parametrize("name", ["ca_file", "certificate_file", "key_file"])
 @pytest.mark.parametrize("contents", [None, b"", b"nonsense"])
 def test_errors_name_unusable_files(fake_cluster: FakeCluster, name: str, contents: bytes | None) -> None:

@@ -56,6 +56,9 @@ def test_a_file_means_the_same_however_it_was_saved(data: bytes) -> None:
         (rb'[groups."CORP\new"]', "CORP\\new: in double quotes", "use single quotes"),
         (rb'Filter-Id = "CORP\restricted"', "Filter-Id: in double quotes", "use single quotes"),
         (rb'user = "CORP\network admin"', "user: in double quotes", "use single quotes"),
+        (rb"file = 'logs\node.log'", "file: this is a path as Windows writes it", "write / instead"),
+        (rb'contact = "see \\srv\news"', "contact: in double quotes", "use single quotes"),
+        (TEXT.encode("utf-16") + b"Your IT team", "a part of it is UTF-16", "in an editor"),
         (b"a = " + b"[" * 10_000, "not valid TOML", "correct"),
     ],
 )
@@ -75,6 +78,11 @@ def test_a_name_is_what_it_looks_like() -> None:
     assert toml_of(text.encode()) == {"VPN Admins": "CORP", "a": "Filter-Müller", "b": "Code\u00a0:"}
 
 
+def test_what_is_around_the_options_does_not_count() -> None:
+    assert toml_of("# für uns\r\na = 1\r\n\x1a".encode("cp1252")) == {"a": 1}
+    assert text_of("Subject: a\nありがとうございました".encode("utf-16")).endswith("ました")
+
+
 def test_letters_that_powershell_has_garbled() -> None:
     text = 'a = "Müller – Größe"\n'
     assert toml_of(text.encode("utf-8-sig").decode("cp1252").encode()) == {"a": "Müller – Größe"}
@@ -90,7 +98,8 @@ def test_an_option_that_was_added_at_the_end_of_the_file() -> None:
 
 
 def test_escapes_in_other_texts_stay() -> None:
-    assert toml_of(rb'prompt = "Code:\n"' + b"\nfile = 'C:\\new'") == {"prompt": "Code:\n", "file": "C:\\new"}
+    assert toml_of(rb'prompt = "Code:\n"' + b"\nuser = 'CORP\\new'") == {"prompt": "Code:\n", "user": "CORP\\new"}
+    assert toml_of(rb"Fortinet-Access-Profile = 'CORP\new'") == {"Fortinet-Access-Profile": "CORP\\new"}
 
 
 @pytest.mark.parametrize("data", [b"s3cret", b"\xef\xbb\xbfs3cret\r\n", "s3cret\r\n".encode("utf-16"), b"\ns3cret\n\n"])

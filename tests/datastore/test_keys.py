@@ -69,6 +69,9 @@ async def test_a_key_file_as_windows_saves_it(randbytes: Random) -> None:
     for encoding in ("utf-8-sig", "utf-16", "cp1252"):
         assert parse_kek("kek", text.encode(encoding)) == kek
     assert parse_kek("kek", f"# a comment that a mail\nprogram has broken\n{text}".encode()) == kek
+    assert parse_kek("kek", f"{text}Regards, Tom".replace("-", "\u2011").replace("\n", "\n> ").encode()) == kek
+    with pytest.raises(UnusableKey):
+        parse_kek("kek", (text + key_text(new_kek(randbytes))).encode())
 
 
 async def test_environment_and_credential(tmp_path: Path, randbytes: Random) -> None:

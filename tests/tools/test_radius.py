@@ -45,3 +45,5 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert (check(""), "secret_has_spaces" in capsys.readouterr().err) == (0, True)
     (tmp_path / "secret").write_text("“0123456789abcdef0123456789abcdef”")
     assert (check(""), "secret_is_not_ascii" in capsys.readouterr().err) == (0, True)
+    assert check('attributes = { Filter-Id = "vpn–users" }\n') == 0
+    assert "attribute_is_typographic" in capsys.readouterr().err

@@ -125,8 +125,9 @@ OF_CONNECTORS: Final = {
 OF_RADIUS_SERVERS: Final = {
     "answered": "A request was answered.",
     "certificate_ends": "The server's certificate ends soon: `watchword client renew`.",
-    "secret_has_spaces": "The client's secret has a space or quotation mark at its edge, or ` = `, which counts.",
-    "secret_is_not_ascii": "The client's secret has characters beyond ASCII, which the gateway may write otherwise.",
+    "secret_has_spaces": "The client's secret has a space or quotation mark at its edge, or a label; it counts.",
+    "secret_is_not_ascii": "The client's secret has control characters, or some beyond ASCII.",
+    "attribute_is_typographic": "An attribute has a word processor's dash or quotation mark, and is sent with it.",
     "discarded": "Packets were ignored.",
     "listening": "The server has started.",
     "malformed": "A request was malformed.",

@@ -164,9 +164,7 @@ def test_further_headers_are_named_and_garbled_letters_mended(tmp_path: Path) ->
     write(tmp_path, "de/new-user.txt", "Subject: GrÃ¼ÃŸe\nFrom: it@example.org\n\n{{ pin }}")
     templates = Templates.load(tmp_path, "en", KNOWN)
     assert templates.fill("new-user", "de", NEW).subject == "Grüße"
-    assert [doubt.partition(".txt ")[2] for doubt in templates.doubts] == [
-        "has From: in its text: only Subject: is a header"
-    ]
+    assert ["is no header" in doubt for doubt in templates.doubts] == [True]
 
 
 def test_a_missing_template_directory_is_an_error(tmp_path: Path) -> None:
