@@ -15,6 +15,9 @@ _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
 _OF_ACCESS: Final = re.compile(r"^([^#]*)#mailto:\1#$")  # a link, with what it shows
 _LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)
 _BEFORE: Final = re.compile(r"[^\w+=-]")  # such as a bullet, or %20
+_CODED: Final = re.compile(
+    r"%(?:[23][0-9A-F]|40|C[2-5])|=(?:3D|C[2-5]=)|&#\d|_x0[0-9A-F]{3}_"
+)  # of links, mails, Excel
 _AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 
 
@@ -30,6 +33,7 @@ def mail_address(text: str) -> str:
         and len(text) <= MAIL_BYTES_MAX
         and MAIL.fullmatch(text)
         and text[0].isalnum()
+        and not _CODED.search(text)
     ):
         return text
     address = _address_in(text)
@@ -37,6 +41,8 @@ def mail_address(text: str) -> str:
         raise ValueError("this is no mail address; write it like user@example.org")
     if _BEFORE.match(address):
         raise ValueError("there is a sign before the address; remove it")
+    if _CODED.search(address):
+        raise ValueError("a program has written a code for a character in it, such as %3A; type it again")
     if MIXED_SCRIPTS.search(address):
         raise ValueError("it has Latin letters beside others that look like them; type it again")
     return address

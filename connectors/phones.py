@@ -154,7 +154,7 @@ def _number(text: str, country: str) -> PhoneNumber:
     has_zero = home is not None and (phonenumbers.ndd_prefix_for_region(country, True) or "").startswith("0")
     if home is not None and has_zero and _may_be_local(home, digits, country):
         raise NoPhoneNumber("is its area code missing? Write the number with its first 0")
-    is_doubtful = has_zero and _may_lack_digits(digits, code)
+    is_doubtful = has_zero and _may_lack_digits(digits, code) and not (home and _is_mobile(home))
     if home is not None and abroad is None and not text.strip().isdecimal() and _lacks_zero(home, digits):
         if country == "IN" and _AS_IN_INDIA.fullmatch(text):
             return home
@@ -192,7 +192,11 @@ def _lacks_zero(number: PhoneNumber, digits: str) -> bool:
 
 def _is_mobile_without_zero(number: PhoneNumber, digits: str) -> bool:
     """Whether people in that country write no 0 before a mobile number, but one before others, as in China."""
-    return not _lacks_zero(number, digits) and phonenumbers.number_type(number) == phonenumbers.PhoneNumberType.MOBILE
+    return not _lacks_zero(number, digits) and _is_mobile(number)
+
+
+def _is_mobile(number: PhoneNumber) -> bool:
+    return phonenumbers.number_type(number) == phonenumbers.PhoneNumberType.MOBILE
 
 
 def _check_end(number: PhoneNumber, text: str, country: str) -> None:
@@ -210,8 +214,7 @@ def _may_be_local(number: PhoneNumber, digits: str, country: str) -> bool:
     """Whether these may be the digits behind an area code, which people dial alone if area codes differ in length."""
     plan: Any = phonenumbers.PhoneMetadata.metadata_for_region(country, None)
     lengths = plan.fixed_line.possible_length or plan.general_desc.possible_length
-    is_mobile = phonenumbers.number_type(number) == phonenumbers.PhoneNumberType.MOBILE
-    return len(digits) <= LOCAL_DIGITS_MAX and len(lengths) > 1 and not is_mobile
+    return len(digits) <= LOCAL_DIGITS_MAX and len(lengths) > 1 and not _is_mobile(number)
 
 
 def _may_lack_digits(digits: str, code: int) -> bool:

@@ -113,7 +113,7 @@ class DoubtfulRows:
             or any(is_no_person(cells[place], is_whole=place in self._forms) for place in self._names)
         ):
             yield NO_PERSON
-        elif self._has_named_mail and row.cells["mail"] and not _is_named(row.cells["mail"], _beginnings(row)):
+        elif self._has_named_mail and person.mail and not _is_named(person.mail, _beginnings(row)):
             yield OTHERS_MAIL
         elif self._are_reached and not _is_reached(row):
             yield NOT_REACHED

@@ -88,7 +88,7 @@ def without_duplicates(
 
 
 def _all_of(row: PersonRow) -> str:
-    return "\n".join((row.change.SerializeToString().hex(), *row.doubts))
+    return "\n".join((normalised_name(row.change.user_id), row.change.person.SerializeToString().hex(), *row.doubts))
 
 
 def _where(person: Person) -> Iterator[str]:

@@ -35,7 +35,7 @@ class Findings:
         self._columns = doubts_about_columns(table, reading.columns, reading.country)
         self._titles = [*about_titles(table)]
         self._without_mail = _without_mail(table, reading)
-        self._has_leavers = self._has_others = False
+        self._has_leavers = self._has_others = self._has_wrong_names = False
         self._disables = reading.disable_leavers
         self._decisions = reading.decisions
         self._places = {name: table.columns.index(name) for name in reading.decisions.values if name in table.columns}
@@ -70,9 +70,10 @@ class Findings:
         for note in self._phones.about(row):
             self._without_phone.add(row.line, note)
 
-    def reach(self, line: int) -> None:
+    def reach(self, row: PersonRow | Problem) -> None:
         """Call it for each row that is not left out."""
-        self._last_line = line
+        self._last_line = row.line
+        self._has_wrong_names |= isinstance(row, Problem) and row.what.startswith("user")
 
     def leave_out(self, row: LeftOut) -> None:
         self._left_out.add(row.line, row.what)
@@ -109,6 +110,7 @@ class Findings:
             *self._without_phone.texts(),
             *self._left_out.texts(),
             *self._disabled.texts(),
+            *[FOR_OTHERS] * (self._has_wrong_names and not self._has_others),
         ]
 
     def doubts(self) -> list[str]:
@@ -134,7 +136,7 @@ class Findings:
 
     def _about_sections(self) -> list[str]:
         titles = ", ".join(f"line {line} ({text})" for line, text in self._sections.items() if line < self._last_line)
-        return [f"titles: {titles}; if the people below one have left, begin it with Leavers"] if titles else []
+        return [f"titles: {titles}; if the people below one have left, say --disable-lines"] if titles else []
 
 
 def _chosen(table: Table, reading: Reading) -> str:
@@ -172,7 +174,7 @@ def people_only(
     for row in rows:
         if not isinstance(row, LeftOut):
             if findings is not None:
-                findings.reach(row.line)
+                findings.reach(row)
             yield row
         elif findings is not None:
             findings.leave_out(row)

@@ -33,7 +33,7 @@ _TYPED: Final = {  # hyphens, apostrophes, and letters of full width
 }
 # "#N/A" and the like, in Excel's and LibreOffice's languages; "####" is a column that was too narrow.
 _ERROR: Final = re.compile(
-    r"#(?:N/\w{1,4}|I/T|NV|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}", re.IGNORECASE
+    r"#[¡¿]?(?:N/\w{1,4}|I/T|NV|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}", re.IGNORECASE
 )
 _DECIMAL: Final = re.compile(r"(\d+)[.,]00?")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
@@ -75,7 +75,9 @@ DITTO: Final = frozenset(form for word in _SAME_WORDS for form in (word, word.ca
 # A letter that a program didn't know became ?, as in m?ller. A list of values became the name of its kind.
 _LOST: Final = re.compile(r"\w\?|\?\w|\w\"\w")
 # A letter in the form of web pages, mails, addresses and JSON; and a backslash that a program has doubled.
-_CODED: Final = re.compile(r"&#?\w+;|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|\\u[0-9a-fA-F]{4}|\w\\\\\w")
+_CODED: Final = re.compile(
+    r"&#?\w+;|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|%(?:20|40|5C)|=(?:20|0D|0A)|\\u[0-9a-fA-F]{4}|\w\\\\\w"
+)
 _KIND: Final = re.compile(r"(?:System|Microsoft)\.[\w.`]+(?:\[.*\]|Collection)")
 # A name for signing in has none of these: they say something about it, or stand between two names.
 _BESIDE_NAME: Final = re.compile(r"""["“”„/\[\]:;|=*?<>&]|[\s,].*@|@.*[\s,]|^\d+[.)]\s""", re.DOTALL)
@@ -90,6 +92,8 @@ _SIGNS: Final = re.compile(
     "[¡¢£¤¥¦§¨©¬®¯±²³´¶¸¹¼½¾¿×÷†‡ˆ‰˜][^\\W\\d_]|[^\\W\\d_](?:[¡¢¥¦§¨¬¯±³´¶¸¹¼½¾¿×÷†‡ˆ‰˜]|[“”„‟«»‹›][^\\W\\d_])"
 )
 _HEX: Final = re.compile("X'((?:[0-9a-f]{2})+)'", re.IGNORECASE)  # csvde's form of names with umlauts
+
+_ESCAPE: Final = re.compile("_x(0[0-9A-Fa-f]{3})_")  # Excel's and SharePoint's: _x000D_ is the end of a line
 
 STRUCK_OUT: Final = "#struck out"  # in place of a workbook's text that has a line through it
 
@@ -108,6 +112,8 @@ class MarkedText(str):
 
 def plain(cell: str) -> str:
     """The cell without spaces, invisible characters and typographic quotation marks around it."""
+    if "_x0" in cell and not cell.startswith("'"):
+        cell = _ESCAPE.sub(lambda found: chr(int(found[1], 16)), cell)
     cell = cell.strip()
     if cell.isascii() and cell[:1] not in _BEGIN and "\0" not in cell:
         return cell
@@ -140,7 +146,7 @@ def _is_markable(text: str) -> bool:
 
 def _is_corrected(text: str) -> bool:
     """Whether an import would read another name than this, or none, if it were not marked."""
-    if _QUOTED.fullmatch(text) or _HEX.fullmatch(text) or cell_error(text.lstrip("'")):
+    if _QUOTED.fullmatch(text) or _HEX.fullmatch(text) or _ESCAPE.search(text) or cell_error(text.lstrip("'")):
         return True
     if is_empty(text) or is_total(text) or is_ditto(text):
         return True

@@ -130,14 +130,20 @@ def _page_in(sample: bytes, country: str) -> str | None:
     text = next((text for text, page in readings.items() if page == best), "")
     if odd.get(best, (0, 0))[0] and (_OTHER_SCRIPT.search(sample) or not has_words(text)):
         return None  # these are no Latin letters
-    if best == USUAL and country not in ("IS", "FO") and _ICELANDIC.search(text) and _may_be_turkish(sample):
+    is_strange = odd.get(USUAL, (0, 0))[0] or (country not in ("IS", "FO") and _ICELANDIC.search(text))
+    if best == USUAL and is_strange and _has_names_elsewhere(sample):
         return None
     return None if best != usual and odd.get(usual, (1, 0))[0] == 0 else best or None
 
 
-def _may_be_turkish(sample: bytes) -> bool:
-    alphabets = (*WESTERN, frozenset(LETTERS["TR"]))
-    return any(not _odd_words(text, alphabets) for text in _readings(sample, ["cp1254"]))
+def _has_names_elsewhere(sample: bytes) -> bool:
+    """Whether Excel's code page in another part of Europe gives names, as where people from there wrote the list."""
+    return any(
+        not _odd_words(text, (*WESTERN, frozenset(letters)))
+        for country, letters in LETTERS.items()
+        if country in USUAL_IN
+        for text in _readings(sample, [USUAL_IN[country]])
+    )
 
 
 def _page_anywhere(sample: bytes) -> str | None:

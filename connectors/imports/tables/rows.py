@@ -14,7 +14,7 @@ _ERRORS_BEGIN: Final = ("=", "#", "Err:", " ")
 # Below the header or the last row, as database programs print it; and what old programs write behind the last one.
 RULE: Final = re.compile(r"[-=_+*`\s]{3,}|`{3}\w*|[\s\0\x1a\ufeff]*")
 _NOT_COPIED: Final = re.compile(r"[^\0\s]\0{4}")
-_SPECIAL: Final = re.compile(r"[^\n -~]|[\"'#=]|Err:")  # what may have to be corrected
+_SPECIAL: Final = re.compile(r"[^\n -~]|[\"'#=]|Err:|_x0")  # what may have to be corrected
 
 Cells = list[str]
 

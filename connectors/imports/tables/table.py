@@ -355,7 +355,8 @@ def _no_header(head: Sequence[tuple[int, Cells]], headings: Headings) -> FileRef
         _SPACED.search("".join(row)) for _, row in head
     ):
         return FileRefused(
-            "the columns are separated by spaces only", advice="export it as CSV, in PowerShell with Export-Csv"
+            "the columns are separated by spaces only",
+            advice="use PowerShell's Export-Csv or, if no cell is empty or has a space, say --separator space",
         )
     names = [found[1] for _, cells in head if (found := _NAMED_VALUE.match(" ".join(cells)))]
     if 2 * len(names) > len(head) and len({*names}) < len(names):

@@ -20,7 +20,7 @@ from connectors.imports.tables.workbooks import Workbook
 from connectors.imports.tokens.column_choice import further_serials, only_place_for
 from connectors.imports.tokens.columns import COLUMNS, is_heading
 from connectors.imports.tokens.fates import Fate, Verdict, fate_in_title
-from connectors.imports.tokens.found import FoundToken
+from connectors.imports.tokens.found import HIGHER_COUNTER, FoundToken, is_behind
 from connectors.imports.tokens.hints import contradictions
 from connectors.imports.tokens.lists import is_remark
 from connectors.imports.tokens.review import Review
@@ -46,7 +46,8 @@ class Assignments:
     tokens that nobody should use.
     `doubts`: what the operator should check. `questions`: what an operator at a terminal is asked about. `sheet`: of a
     workbook. `replaced`: the lines that give a token to another user than its file does.
-    `renamed`: those that were found by a name. `codes`: what a model or a remark says of a token's codes.
+    `renamed`: those that were found by a name. `codes`: what a model or a remark says of a token's codes, and
+    `counters`: what the list has for it.
     """
 
     def __init__(
@@ -60,7 +61,9 @@ class Assignments:
         lost: Collection[str] = (),
         sheet: str = "",
         codes: Mapping[str, Mapping[str, str]] | None = None,
+        counters: Mapping[str, int] | None = None,
     ) -> None:
+        self._counters = counters or {}
         self._codes = codes or {}
         self._contradicted = LineList()
         self._lost = frozenset(map(comparable, lost))
@@ -117,7 +120,9 @@ class Assignments:
 
     def compare(self, token: FoundToken) -> None:
         """Note whether this list says something else of a token's codes than its file."""
-        number = self._number(token.serial) if self._codes else ""
+        number = self._number(token.serial) if self._codes or self._counters else ""
+        if number in self._lines and is_behind(token, self._counters.get(number, 0)):
+            self._contradicted.add(self._lines[number], f"it {HIGHER_COUNTER}; `watchword token resync` corrects that")
         for what in contradictions(self._codes.get(number, {}), token) if number in self._lines else ():
             self._contradicted.add(self._lines[number], f"a remark or model {what}, or write it beside these tokens")
 
@@ -153,12 +158,13 @@ class _Assigned:
         self.lost: dict[str, int] = {}
         self.returned: Counter[tuple[str, str]] = Counter()  # serial numbers, with who returned the token
         self.codes: dict[str, Mapping[str, str]] = {}
+        self.counters: dict[str, int] = {}
         self.wrong: list[Problem] = []
         self._numbers: dict[str, str] = {}  # serial numbers, by what is left without zeros at the beginning
         self.unclear: set[str] = set()
         self._given: list[tuple[int, str, str]] = []  # line, serial number, user
 
-    def add(self, row: Row, codes: Mapping[str, str]) -> None:
+    def add(self, row: Row, codes: Mapping[str, str], counter: int) -> None:
         try:
             serial, user = _assignment(row)
         except ValueError as error:
@@ -166,6 +172,7 @@ class _Assigned:
         else:
             self._given.append((row.line, normalised_name(serial), user))
             self.codes |= {normalised_name(serial): codes} if codes else {}
+            self.counters |= {normalised_name(serial): counter} if counter else {}
 
     def finish(self) -> list[int]:
         """Call it after the last row. Returns the lines whose users have lost or returned the token, by others."""
@@ -234,7 +241,7 @@ def assignments_in(
         elif verdict := review.verdict(row):
             found.take_back(row, verdict)
         elif row.cells["user"] not in ("", "-") or not table.header_line:  # otherwise nobody has it
-            found.add(row, review.codes_of(row))
+            found.add(row, review.codes_of(row), review.counter_of(row))
     ended = found.finish()
     if found.wrong and not partial:
         first, more = found.wrong[0], len(found.wrong) - 1
@@ -263,6 +270,7 @@ def assignments_in(
         lost={*found.lost, *review.lost_elsewhere},
         sheet=table.source.sheet if has_tokens else "",
         codes=found.codes,
+        counters=found.counters,
     )
 
 
@@ -297,12 +305,11 @@ def _table_in(file: SourceFile, layout: Layout) -> Table:
     try:
         table = read_table(file, Headings(ASSIGNED, ignore_others=True), layout, _two_columns)
     except FileRefused as refused:
-        if "--" not in refused.advice or "--encoding" in refused.advice:
-            raise
+        advice = ALONE if "--" in refused.advice and "--encoding" not in refused.advice else refused.advice
         if "--sheet" in refused.advice:
             advice = f"choose one with --sheet, which is for this list if the tokens are in no Excel file; or {ALONE}"
-            raise FileRefused(f"{file.name}: {refused.message}", advice=advice) from None
-        raise FileRefused(refused.message, advice=ALONE) from None
+        where = "" if refused.message.startswith(file.name) else f"{file.name}: "
+        raise FileRefused(where + refused.message, advice=advice) from None
     columns = [*table.columns]
     for name in ASSIGNED.keys() - {*columns} if len(columns) > len(ASSIGNED) else ():
         if (place := only_place_for(name, table)) is not None:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from difflib import get_close_matches
+from functools import partial
 from typing import Final
 
 from connectors.imports.errors import ColumnsNeeded
@@ -34,11 +35,12 @@ _ASKED: Final = frozenset({"interval", "digits", "algorithm", "type"})  # others
 _HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     "interval": re.compile(
         r"interv|second|sek|\(s\)|time.?(?:step|window)|period|okres|perio|dur[ée]e|durata|duraci|dauer|wechsel|takt|cycle"
-        r"|zyklus|refresh|change",
+        r"|zyklus|refresh|change|период",
         re.IGNORECASE,
     ),
     "digits": re.compile(
-        r"digit|length|längd?e?\b|ziffer|stelle|chiffre|cifr|cijfer|cyfr|siffr|číslic|numer[oi] di|code|otp|format",
+        r"digit|length|längd?e?\b|ziffer|stelle|chiffre|cifr|cijfer|cyfr|siffr|číslic|numer[oi] di|code|otp|format"
+        r"|longueur|longitud|lunghezza|длина",
         re.IGNORECASE,
     ),
     "algorithm": re.compile(""),
@@ -52,6 +54,8 @@ _HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
 }
 _IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
 _TWELVE_DIGITS: Final = re.compile(r"\d{12}")
+_COUNTER: Final = re.compile(r"([0-9]{1,10})(?:[.,]0)?")
+_NO_COUNTER: Final = re.compile(r"account|country|conta[ckbt]|compte\b|fail|fehl|max|window|fenster", re.IGNORECASE)
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
     r"\b(?:by|von|par|por|da|old|alt|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
@@ -81,7 +85,8 @@ def with_found_columns(table: Table, *, are_ignored: bool) -> tuple[Table, dict[
             columns[clear[0]] = name
             found[name] = quoted(table.headings[clear[0]])
         elif unclear := clear or meant or (places if name in _ASKED else []):
-            asked[name] = " ".join(table.headings[unclear[0]].split())
+            best = max(unclear, key=partial(_highest, table)) if name == "counter" else unclear[0]
+            asked[name] = " ".join(table.headings[best].split())
     if asked:
         what = ", ".join(f"the column {quoted(heading)} may be meant for {name}" for name, heading in asked.items())
         how = " ".join(f"--column {name}={quoted(heading)}" for name, heading in asked.items())
@@ -89,6 +94,26 @@ def with_found_columns(table: Table, *, are_ignored: bool) -> tuple[Table, dict[
             what, advice=f"say {how}, or leave out unknown columns with --ignore-columns", columns=asked
         )
     return replace(table, columns=columns), found
+
+
+def _highest(table: Table, place: int) -> int:
+    """Of two counters, the lower one is that of an earlier day. With it, used codes would be accepted again."""
+    return max((counter_in(row.all_cells[place]) for row in table.first_rows()), default=0)
+
+
+def counter_in(cell: str) -> int:
+    """0 if it is none."""
+    found = _COUNTER.fullmatch(cell.strip())
+    return int(found[1]) if found else 0
+
+
+def further_counters(table: Table) -> list[int]:
+    """The places of unused columns that may have counters."""
+    return [
+        place
+        for place, heading in enumerate(table.headings)
+        if not table.columns[place] and _HEADINGS["counter"].search(heading) and not _NO_COUNTER.search(heading)
+    ]
 
 
 def _is_like(name: str, place: int, table: Table) -> bool:

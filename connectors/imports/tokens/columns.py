@@ -76,6 +76,7 @@ _WORDS: Final[Mapping[str, tuple[str, ...]]] = {
         "assigned_user",
         "current_user",
         "users",
+        "login_username",
         *PEOPLE["user"],
     ),
     "type": ("Typ", "Tipo"),

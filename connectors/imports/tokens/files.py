@@ -63,6 +63,7 @@ NUMERIC_IDENTIFIERS: Final = (
     "these keys seem to type an identifier of digits alone before each code, so that their codes will be rejected; "
     "program them with letters in it, or without one"
 )
+USERS_OF_URIS: Final = "the names in the URIs are taken for users; if a column has these, say --column user=HEADING"
 USUAL: Final = {"type": "totp", "digits": "6", "algorithm": "SHA1", "interval": ""}
 _DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 _WEB_PAGE: Final = re.compile(rb"<(?:!doctype\s+)?(?:html|table)\b", re.IGNORECASE)  # some programs call it .xls
@@ -202,7 +203,8 @@ def _of_uris_in_table(file: SourceFile, opening: Opening) -> TokenFile:
     review = Review(table, file.name, ignore_remarks=opening.ignore_remarks)
     services: set[str] = set()
     found = [*tokens_in_rows(table, review, lambda row: token_of_uri(row, opening.given, services))]
-    return _list_file(table, found, review, opening, _doubts_about(services))
+    notes = [USERS_OF_URIS] * ("user" not in table.columns and bool(table.unused))
+    return _list_file(table, found, review, opening, notes + _doubts_about(services))
 
 
 def read_exported_tokens(lines: Callable[[], Iterable[str]], opening: Opening) -> TokenFile:

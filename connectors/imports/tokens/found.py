@@ -32,6 +32,7 @@ UNKNOWN: Final = -1  # a period that the file doesn't say
 SECRET_BYTES: Final = range(10, 129)
 COUNTERS: Final = range(2**63)
 USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
+HIGHER_COUNTER: Final = "has a higher counter than is taken, so that used codes would be accepted, and new ones not"
 SERIAL: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")
 
 
@@ -80,6 +81,11 @@ def settings_of(token: FoundToken) -> dict[str, str]:
         "digits": str(token.digits),
         "algorithm": _ALGORITHM_NAMES[token.algorithm],
     }
+
+
+def is_behind(token: FoundToken, counter: int) -> bool:
+    """Whether another source has a higher counter for a token."""
+    return token.type == TOKEN_TYPE_HOTP and counter > token.counter
 
 
 @lru_cache

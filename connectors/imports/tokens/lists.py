@@ -128,9 +128,12 @@ def tokens_in_rows(table: Table, review: Review, read: Callable[[Row], FoundToke
                 yield refusal(row.line, verdict.where)
                 continue
             try:
-                yield replace(read(row), user="") if verdict else read(row)
+                token = read(row)
             except ValueError as error:
                 yield Problem(row.line, str(error))
+            else:
+                review.compare_counter(row, token)
+                yield replace(token, user="") if verdict else token
 
 
 def _is_header(row: Row) -> bool:

@@ -4,11 +4,12 @@ from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 from typing import Final
 
-from connectors.imports.problem_list import lines_in_words
+from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, LineList, lines_in_words
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import UNFINISHED, Table
+from connectors.imports.tokens.column_choice import counter_in, further_counters
 from connectors.imports.tokens.fates import Fate, Verdict
-from connectors.imports.tokens.found import PERIOD_S, UNKNOWN, FoundToken, settings_of
+from connectors.imports.tokens.found import HIGHER_COUNTER, PERIOD_S, UNKNOWN, FoundToken, is_behind, settings_of
 from connectors.imports.tokens.remarks import TokenRemarks
 from connectors.imports.tokens.surroundings import Surroundings
 from connectors.imports.tokens.unused_columns import UnusedTokenColumns
@@ -38,6 +39,8 @@ class Review:
         self._without_counter: list[int] = []
         self._returned: dict[str, list[int]] = {}
         self._settings: set[tuple[str, str]] = set()
+        self._counters = further_counters(table)
+        self._behind = LineList(DOUBTFUL_LINES_MAX)
         self._columns.check()
 
     def leave_out(self, row: Row) -> None:
@@ -66,6 +69,14 @@ class Review:
         """The same, and what the title of its section says. Call it after `verdict`."""
         beside = self.codes_beside(row)
         return {**self._around.codes, **beside} if self._around.codes else beside
+
+    def counter_of(self, row: Row) -> int:
+        """The highest counter in the columns that are not used."""
+        return max((counter_in(row.all_cells[place]) for place in self._counters), default=0)
+
+    def compare_counter(self, row: Row, token: FoundToken) -> None:
+        if is_behind(token, self.counter_of(row)):
+            self._behind.add(row.line, f"another column {HIGHER_COUNTER}; say --column counter=HEADING")
 
     def compare(self, token: FoundToken, said: Mapping[str, str]) -> None:
         """Note whether a token was understood otherwise than `codes_of` said."""
@@ -106,4 +117,9 @@ class Review:
             for other, taken in sorted(self._settings)
             if other == name and taken not in ("", value)
         ]
-        return self._remarks.questions() + ([] if self._ignores else self._around.questions()) + below
+        return (
+            self._remarks.questions()
+            + ([] if self._ignores else self._around.questions())
+            + self._behind.texts()
+            + below
+        )

@@ -15,7 +15,7 @@ from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tokens.fates import is_title
 from connectors.imports.tokens.found import ALGORITHMS, TYPES, USUAL_SECRET_BYTES, FoundToken, Given, algorithm_of
 from connectors.imports.tokens.hints import said_in
-from connectors.imports.tokens.secrets import base32
+from connectors.imports.tokens.secrets import FORMS, base32
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 
 SCHEME: Final = "otpauth"
@@ -32,6 +32,7 @@ SCANNED: Final = "QR-Code:"  # as zbarimg writes it before a URI
 _TRASHED: Final = re.compile(r'"trashed":\s*true')  # Ente Auth exports deleted tokens, too
 _NOTE: Final = re.compile(r'"note":\s*"([^"]*)"')
 _PARAMETER: Final = re.compile(rf"(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
+_WORD: Final = re.compile("[a-z_]{3,12}")
 _BREAKS: Final = re.compile(r"[\s\ufffd\"'<>]")
 
 
@@ -113,8 +114,12 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
         raise ValueError("the line does not begin with otpauth://totp/ or otpauth://hotp/")
     said = _parameters(parts.query)
     if parts.fragment or said.keys() - KNOWN - IGNORED:
-        known = ", ".join(sorted(KNOWN | {"issuer"}))
-        raise ValueError(f"its URI has other parameters than {known}; in a name, write %26 for & and %23 for #")
+        # Other names may be a part of the secret.
+        named = ", ".join(sorted(filter(_WORD.fullmatch, said.keys() - KNOWN - IGNORED))[:3])
+        raise ValueError(
+            f"its URI has other parameters than are known{named and f' ({named})'}; remove those that don't change "
+            "its codes, and in a name write %26 for & and %23 for #"
+        )
     if any(map(_PARAMETER.search, (unquote(parts.path), *said.values()))):
         raise ValueError("one parameter stands within another; write a ? before the first, and an & before the others")
     # Some programs write counter=0 or counter=1 into each URI, and others both parameters.
@@ -134,6 +139,7 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
         raise ValueError("it was copied from the source of a mail, which writes = as =3D; copy it as the mail shows it")
     if not secret:
         why = ": a part may be missing; if not, remove the = at its end" if base32(text.rstrip("=")) else ""
+        why = ", but hexadecimal: write a list with the headings user and secret" if FORMS["hex"](text) else why
         raise ValueError(f"its secret is not valid base 32{why}")
     return FoundToken(
         line,

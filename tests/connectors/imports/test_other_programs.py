@@ -80,8 +80,8 @@ def test_languages_in_columns_of_other_programs(heading: str, cell: str, languag
     assert only(f"user,{heading}\nanna,{cell}\n").person.language == language
 
 
-@pytest.mark.parametrize("address", ["-anna@example.org", "anna@example.org-"])
-def test_the_dash_of_a_list_is_no_part_of_an_address(address: str) -> None:
+@pytest.mark.parametrize("address", ["-anna@example.org", "anna@example.org-", "SMTP%3Aanna@example.org", "#¡REF!"])
+def test_what_came_along_is_no_part_of_an_address(address: str) -> None:
     assert isinstance(read(f"user,mail\nanna,{address}\n")[0], Problem)
 
 
@@ -92,3 +92,8 @@ def test_a_list_of_addresses_as_powershell_prints_it() -> None:
 
 def test_a_name_with_two_decimals() -> None:
     assert read("user;mail\n200451,00;a@x.test\n")[0].change.user_id == "200451"
+
+
+def test_the_ends_of_lines_as_excel_writes_them_into_cells() -> None:
+    found = only("user,mail\nanna_x000D_,anna@x.test_x000D_\n")
+    assert (found.user_id, found.person.mail) == ("anna", "anna@x.test")

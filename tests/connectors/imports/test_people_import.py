@@ -104,7 +104,8 @@ async def test_a_full_outbox_is_tried_again(tmp_path: Path) -> None:
 
 async def test_a_second_row_for_a_person_is_a_problem(tmp_path: Path) -> None:
     """Also if the names differ in case, which the cluster ignores."""
-    path = written(tmp_path / "a.csv", "anna", "berta", "Anna", "carl", "ANNA")
+    path = tmp_path / "a.csv"
+    path.write_text("user,group\nanna,a\nberta,a\nAnna,b\ncarl,a\nANNA,c\nBerta,a\n")
     outcome, problems = await run(path, cluster := Cluster())
     assert (outcome, cluster.users) == (Outcome(5, 2, 0), [])
     assert [(problem.line, problem.what) for problem in problems] == [

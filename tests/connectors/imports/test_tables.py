@@ -286,11 +286,12 @@ def test_french_text_is_not_taken_for_arabic_and_a_named_encoding_is_not_doubted
             assert len([doubt for doubt in table.doubts_about_form if "Windows-1252" in doubt]) == doubts
 
 
-def test_turkish_letters_are_not_taken_for_icelandic_ones() -> None:
+def test_letters_of_other_countries_are_not_taken_for_western_ones() -> None:
     def encoding(text: str, page: str) -> str | None:
         return encoding_of(text.encode(page), [text.encode(page)])
 
     assert encoding("user;phone\nayşe.doğan;+491712492949\n", "cp1254") is None
+    assert encoding("user;phone\njiří.dvořák;+491712492949\n", "cp1250") is None
     assert encoding("Kullanıcı Adı;Cep\ntom;+905322396424\n", "cp1254") == "cp1254"
     assert encoding("user;phone\nþórður;+3546111234\n", "cp1252") == "cp1252"
 

@@ -5,13 +5,11 @@ from __future__ import annotations
 import io
 from base64 import b32encode, b64encode
 from dataclasses import replace
-from itertools import permutations
 from pathlib import Path
 from urllib.parse import quote
 
 import pytest
 from openpyxl import Workbook
-from pskc import PSKC
 
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.source import SourceFile
@@ -173,7 +171,7 @@ def test_a_row_that_could_be_another_token_is_refused(tmp_path: Path, text: str,
         ("otpauth://totp/anna?secret={}&secret={}", "a parameter twice"),
         ("otpauth://totp/anna?secret=3D{}", "the source of a mail"),
         ("otpauth://totp/anna?secret={}=", "not valid base 32"),
-        ("otpauth://totp/anna?secret={}&encoder=steam", "other parameters"),
+        ("otpauth://totp/anna?secret={}&encoder=steam", "other parameters than are known (encoder)"),
         ("otpauth://totp/anna?secret={}&digits=six", "digits is not a number"),
         ("otpauth://totp/anna?secret={}&issuer=Corp?period=60", "within another"),
         ("otpauth://totp/anna?secret={}&issuer=Corp%26digits%3D8", "within another"),
@@ -390,75 +388,3 @@ def test_advice_on_who_has_which_names_no_options_for_the_tokens(tmp_path: Path,
     with SourceFile(tmp_path / "who") as file, pytest.raises(FileRefused) as refused:
         assignments_in(file)
     assert refused.value.advice == 'save that table alone, with "serial" and "user" above its columns'
-
-
-@pytest.mark.parametrize("serial", ["2.600135004010E+12", "2,600135004010E+12", "2.600135004010000000e+12"])
-def test_a_serial_number_with_an_exponent_is_read_if_it_has_all_digits(tmp_path: Path, serial: str) -> None:
-    found = read(tmp_path / "list", f"{serial};{HEX[0]};60\n").found
-    assert found == [FoundToken(1, SECRETS[0], "", "2600135004010", period_s=60)]
-
-
-def test_the_columns_of_a_list_without_a_header_may_be_in_any_order(tmp_path: Path) -> None:
-    rows = [("OATH0101", HEX[0], "HOTP", "6", "189"), ("OATH0102", HEX[1], "HOTP", "6", "54")]
-    meant = [hotp(1, "OATH0101", 189), replace(hotp(2, "OATH0102", 54), secret=SECRETS[1])]
-    for order in {*permutations(range(5))} - {(0, 4, 1, 2, 3), (4, 0, 1, 2, 3)}:  # privacyIDEA's, with a user first
-        text = "".join(",".join(row[place] for place in order) + "\n" for row in rows)
-        assert read(tmp_path / "list", text).found == meant, order
-
-
-def test_columns_without_a_header_that_fit_two_orders_are_refused(tmp_path: Path) -> None:
-    (tmp_path / "list").write_text(f"{HEX[0]},hotp,10189,50101\n{HEX[1]},hotp,10054,50102\n")
-    with SourceFile(tmp_path / "list") as file, pytest.raises(FileRefused, match="no header"):
-        read_tokens(file, Opening())
-
-
-def test_the_numbers_of_rows_are_no_counters(tmp_path: Path) -> None:
-    found = read(tmp_path / "list", f"1,26009001,{HEX[0]}\n2,26009002,{HEX[1]}\n", Given(type="hotp")).found
-    assert found == [hotp(1, "26009001"), replace(hotp(2, "26009002"), secret=SECRETS[1])]
-
-
-def test_columns_beside_uris_complete_them(tmp_path: Path) -> None:
-    rows = (
-        f"anna,60,,otpauth://totp/a?secret={BASE32[0]}",
-        f"ben,,120,otpauth://hotp/b?secret={BASE32[1]}&counter=1",
-        f"carl,60,,otpauth://totp/c?secret={BASE32[0]}&period=30",
-    )
-    anna, ben, carl = read(tmp_path / "list", "\n".join(("user,interval,counter,uri", *rows, ""))).found
-    assert (anna.period_s, ben.counter) == (60, 120)
-    assert "its URI says interval 30" in carl.what
-
-
-@pytest.mark.parametrize("line", ["otpauth://totp/u{0}?secret={1}", "2600{0},{1},30"])
-def test_a_secret_that_was_cut_to_another_usual_length_is_asked_about(tmp_path: Path, line: str) -> None:
-    secrets = (BASE32[0], b32encode(b"Another-seed-0103").decode()[:26], BASE32[1])
-    text = "".join(f"{line.format(*each)}\n" for each in enumerate(secrets))
-    (question,) = read(tmp_path / "list", text).questions
-    assert question.startswith("line 2: these secrets are shorter")
-
-
-def test_yubikeys_with_identifiers_of_digits_alone_are_asked_about(tmp_path: Path) -> None:
-    text = f"serial,token identifier,secret,type,counter\n16900001,{{}}16900001,{HEX[0]},hotp,0\n"
-    assert "digits alone" in read(tmp_path / "list", text.format("0101")).questions[0]
-    assert not read(tmp_path / "list", text.format("ubhe")).questions
-
-
-@pytest.mark.parametrize("heading", ["backup serial", "backup token"])
-def test_further_serial_numbers_of_a_user_are_asked_about(tmp_path: Path, heading: str) -> None:
-    (tmp_path / "who").write_text(f"user,serial,{heading}\nanna,26001,26002\ncarl,26003,26004\n")
-    with SourceFile(tmp_path / "who") as file:
-        (question,) = assignments_in(file).questions
-    assert f'"{heading}" has further serial numbers' in question
-
-
-def test_rounded_serial_numbers_in_a_list_of_users_are_called_so(tmp_path: Path) -> None:
-    (tmp_path / "who").write_text("serial,user\n2632900000000,anna\n2632900000000,ben\n")
-    with SourceFile(tmp_path / "who") as file, pytest.raises(FileRefused, match="rounded the serial numbers"):
-        assignments_in(file)
-
-
-@pytest.mark.parametrize(("step", "is_asked"), [(17_864_850, True), (57_000_000, False), (0, False)])
-def test_a_clock_that_does_not_count_from_1970_is_asked_about(tmp_path: Path, step: int, is_asked: bool) -> None:
-    container = PSKC()
-    container.add_key(serial="1", secret=SECRETS[0], algorithm="totp", time_interval=30, time_offset=step)
-    container.write(data := io.BytesIO())
-    assert ("another day" in "".join(read(tmp_path / "keys", data.getvalue()).questions)) is is_asked
