@@ -7,12 +7,15 @@ from connectors.alphabets import MIXED_SCRIPTS
 from watchword.names import is_visible
 
 MAIL_BYTES_MAX: Final = 254  # RFC 5321, section 4.5.3.1.3
+_TEXT_CHARACTERS_MAX: Final = 1_000  # with a name beside the address
 MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*(?<!-)")
 # What directories, mail programs and spreadsheets put around an address.
 _MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
 _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
 _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
 _OF_ACCESS: Final = re.compile(r"^([^#]*)#mailto:\1#$")  # a link, with what it shows
+_LINKED: Final = re.compile(r"(?<![^\s<])([^\s<>]+) ?<(?:mailto:)?\1>")  # the same, as Outlook writes it
+_BREAK: Final = re.compile(r"<br ?/?>", re.IGNORECASE)
 _LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)
 _BEFORE: Final = re.compile(r"[^\w+=-]")  # such as a bullet, or %20
 _CODED: Final = re.compile(
@@ -51,8 +54,10 @@ def mail_address(text: str) -> str:
 def _address_in(text: str) -> str:
     """The address, without what is around it. Raises ValueError if there are two."""
     text = _LABEL.sub("", _OF_ACCESS.sub(r"\1", text))
-    if "<" in text:
-        text = _NAMED_MAIL.sub(r"\1", text.strip(" \"';,"))
+    if "<" in text and len(text) <= _TEXT_CHARACTERS_MAX:
+        text = _LINKED.sub(r"\1", _BREAK.sub(" ", text)).strip(" \"';,")
+        if named := _NAMED_MAIL.fullmatch(text.rstrip(".")):
+            text = named[1]
     address = _MAIL_BEGINS.sub("", text.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)
     if address[:1] == "'":  # around it, or before it to mark it as text
         address = address[1:].removesuffix("'")

@@ -10,8 +10,8 @@ from typing import Final
 from unicodedata import normalize
 
 from connectors.imports.people.columns import COLUMNS, is_our_export
-from connectors.imports.people.cut_cells import CutCells
 from connectors.imports.people.not_people import is_no_person
+from connectors.imports.people.odd_cells import OddCells
 from connectors.imports.people.places import Places
 from connectors.imports.people.state_columns import StateColumns, value_in
 from connectors.imports.problem_list import Leaver, Rare
@@ -22,7 +22,7 @@ from connectors.imports.tables.headings import folded
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
-from watchword.v1.people_pb2 import Person
+from watchword.v1.people_pb2 import PersonChange
 
 NO_PERSON: Final = "is each of these one person? Names, addresses or empty cells are unlike those of the others"
 LEFT_BY_NAME: Final = Leaver("something in the names seems to say that these people have left")
@@ -94,13 +94,13 @@ class DoubtfulRows:
         if is_our_export(table):  # its users are of all kinds, so no form is the usual one
             self._has_words_as_names = True
             self._forms, self._usual, self._has_named_mail, self._is_more_than_names = {}, [], False, False
-        self._cut = CutCells(table)
+        self._odd = OddCells(table)
         self._places = Places(table)
         self._states = StateColumns(table, rows, self._names)
 
-    def about(self, row: Row, person: Person, title: str = "", *, is_last: bool = False) -> Iterator[str]:
-        """What is doubtful in a row. `person`: as it was understood. `title`: of its section."""
-        cells = row.all_cells
+    def about(self, row: Row, change: PersonChange, title: str = "", *, is_last: bool = False) -> Iterator[str]:
+        """What is doubtful in a row. `change`: as it was understood. `title`: of its section."""
+        cells, person = row.all_cells, change.person
         if STRUCK_OUT in cells:
             is_name = any(cells[place] == STRUCK_OUT for place in self._names)
             yield Leaver("their names are struck out, as if they had left") if is_name else STRUCK
@@ -123,7 +123,7 @@ class DoubtfulRows:
             yield "enabled: an empty cell changes nothing, so new people may sign in; for no, say --value enabled:=no"
         if "locked" in row.cells.get("enabled", "").lower() and person.enabled:
             yield "enabled: these people may sign in, since a lockout ends by itself; if they may not, write no"
-        yield from self._cut.about(row, is_last=is_last)
+        yield from self._odd.about(row, change.user_id, person.mail, is_last=is_last)
         yield from self._places.about(row, person, title)
         if (
             _MADE_UP_NUMBER.search(person.phone)

@@ -78,7 +78,7 @@ class PhoneColumns:
     area: int | None = None  # the place of the only column with area codes, if there is one column of numbers
     national: frozenset[str] = frozenset()  # the columns whose numbers have lost their first 0
     labels: Mapping[str, int] = field(default_factory=dict)  # the places of columns that call most numbers mobile
-    lengths: Mapping[str, int] = field(default_factory=dict)  # how many digits most numbers without + or 0 have
+    bare: "Mapping[str, _BareDigits]" = field(default_factory=dict)
 
     @classmethod
     def of(cls, table: Table, country: str, *, ignore_others: bool) -> Self:
@@ -122,10 +122,8 @@ class PhoneColumns:
             for place in places
             if abs(place - table.columns.index(name)) == 1 and _calls_most_mobile(table, place)
         }
-        lengths = {name: _usual_length(table, name) for name in kinds if area is None}
-        return cls(
-            apart, parts, frozenset(elsewhere), kinds, mobile, countries, country, area, national, labels, lengths
-        )
+        bare = {name: _BareDigits(table, name) for name in kinds if area is None}
+        return cls(apart, parts, frozenset(elsewhere), kinds, mobile, countries, country, area, national, labels, bare)
 
     def unused_places(self, table: Table) -> list[int]:
         """The columns that are of no use, also those with parts of numbers, such as extensions beside mobile ones."""
@@ -199,8 +197,8 @@ class PhoneColumns:
             label = row.all_cells[place].strip()
             if getattr(person, name) and label and not _CALLED_MOBILE.search(label):
                 yield f"{name}: {_OTHER_LABEL}"
-        for name, length in self.lengths.items():
-            if not self._has_country(name, row) and _may_be_foreign(row.cells[name], getattr(person, name), length):
+        for name, bare in self.bare.items():
+            if bare.may_be_foreign(row.cells[name], getattr(person, name)) and not self._has_country(name, row):
                 yield f"{name}: {_LOST_PLUS}"
         for name in self.mobile:
             number = getattr(person, name)
@@ -250,23 +248,24 @@ def _lost_zeros(table: Table, name: str, country: str) -> bool:
     return 2 * sum(e164(f"+{cell}", "") is None for cell in cells) >= len(cells)
 
 
-def _usual_length(table: Table, name: str) -> int:
-    amounts = (_AMOUNT.fullmatch(row.cells[name]) for row in table.first_rows())
-    lengths = Counter(len(amount[1]) for amount in amounts if amount)
-    (length, count), (_, second), *_ = [*lengths.most_common(2), (0, 0), (0, 0)]
-    return length if count > second else 0
+class _BareDigits:
+    """What is usual for the numbers in a column that have neither a + nor a first 0."""
 
+    def __init__(self, table: Table, name: str) -> None:
+        found = [amount[1] for row in table.first_rows() if (amount := _AMOUNT.fullmatch(row.cells[name]))]
+        (length, count), (_, second), *_ = [*Counter(map(len, found)).most_common(2), (0, 0), (0, 0)]
+        self._length = length if count > second else 0
 
-def _may_be_foreign(cell: str, number: str, usual_length: int) -> bool:
-    """Whether digits that are taken for `number` are another one with a + before them.
+    def may_be_foreign(self, cell: str, number: str) -> bool:
+        """Whether digits that are taken for `number` are another one with a + before them.
 
-    Very many are a landline somewhere. So that counts only if most numbers in the column are longer or shorter.
-    """
-    if not (amount := _AMOUNT.fullmatch(cell)) or (abroad := f"+{amount[1]}") == number or not number:
-        return False
-    if len(amount[1]) == usual_length and not _fits_mobile_plan(abroad):  # for speed, too
-        return False
-    return e164(abroad, "") not in (None, number)
+        Very many are a landline somewhere. So that counts only if most numbers in the column are longer or shorter.
+        """
+        if not (amount := _AMOUNT.fullmatch(cell)) or (abroad := f"+{amount[1]}") == number or not number:
+            return False
+        if len(amount[1]) == self._length and not _fits_mobile_plan(abroad):  # for speed, too
+            return False
+        return e164(abroad, "") not in (None, number)
 
 
 def _is_mobile_only_here(number: str, country: str) -> bool:

@@ -157,7 +157,7 @@ def people_in(
                         person.enabled = False
                     doubts = (
                         *above,
-                        *doubtful.about(row, person, title, is_last=following is None),
+                        *doubtful.about(row, found.change, title, is_last=following is None),
                         *sheets.about(row),
                         *phones.doubts(row, person),
                     )

@@ -162,3 +162,19 @@ def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
     for cut, rest in ((mails, ".uk"), (phones, "46")):
         assert list(doubtful(f"{cut}\n")) == [4]
         assert not doubtful(f"{cut}{rest}\n")
+
+
+@pytest.mark.parametrize(
+    ("user", "mail", "what"),
+    [
+        *(("anna", f"anna@{domain}", "the domain") for domain in ("firma.de1", "frima.de", "firmade", "firma.de_")),
+        *(("anna", f"{local}@firma.de", "almost the same") for local in ("1.anna", "_anna", "ann")),
+        *((user, "", "come along") for user in ("b'anna'", "_anna_", "1.anna", "annaÂ", "NA")),
+        *(("anna", mail, "") for mail in ("anna@firma.at", "anna@it.firma.de")),
+        ("o'neil", "o'neil@firma.de", ""),
+    ],
+)
+def test_a_cell_with_a_part_too_few_or_too_many(user: str, mail: str, what: str) -> None:
+    others = "".join(f"{name},{name}@firma.de\n" for name in ("otto", "eva", "max"))
+    found = doubtful(f"user,mail\n{others}{user},{mail}\n").get(5, "")
+    assert what in found if what else not found

@@ -97,3 +97,12 @@ def test_a_name_with_two_decimals() -> None:
 def test_the_ends_of_lines_as_excel_writes_them_into_cells() -> None:
     found = only("user,mail\nanna_x000D_,anna@x.test_x000D_\n")
     assert (found.user_id, found.person.mail) == ("anna", "anna@x.test")
+
+
+@pytest.mark.parametrize("cell", ["{0}<br>", "{0}<mailto:{0}>", "{0} <{0}>", "Anna <{0}<mailto:{0}>>;"])
+def test_an_address_from_a_web_page_or_a_mail(cell: str) -> None:
+    assert only(f"user,mail\nanna,{cell.format('anna@x.test')}\n").person.mail == "anna@x.test"
+
+
+def test_what_stands_in_angle_brackets_behind_an_address_is_not_its_domain() -> None:
+    assert isinstance(read("user,mail\nanna,anna@x.test<td>\n")[0], Problem)

@@ -1,0 +1,79 @@
+"""Finds names, addresses and numbers that are valid, but seem to have lost a part, or to have got one too many."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from difflib import SequenceMatcher
+from functools import lru_cache
+from typing import Final
+
+from connectors.imports.people.columns import is_our_export
+from connectors.imports.tables.rows import Row
+from connectors.imports.tables.table import Table
+from connectors.mail_addresses import mail_address
+
+LIKE_DOMAIN: Final = "mail: the domain is almost that of others; is the address complete, and spelt right?"
+LIKE_NAME: Final = "the name and the address are the same in most rows, and almost the same here; are both right?"
+ODD_NAME: Final = "user: something seems to have come along with the name, or to stand for none; is it right?"
+SHORT_NUMBER: Final = "the file ends with a number that is shorter than all like it; is it complete?"
+LIKENESS_MIN: Final = 0.85
+_ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
+# The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
+_ODD_NAME: Final = re.compile(r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$")
+
+
+class OddCells:
+    """Compares rows with the first ones of their table."""
+
+    def __init__(self, table: Table) -> None:
+        rows = [] if is_our_export(table) else table.first_rows()
+        mails = [(row.cells["user"], mail) for row in rows if (mail := _address(row))]
+        domains = Counter(mail.rpartition("@")[2] for _, mail in mails)
+        self._domains = frozenset(domain for domain, count in domains.items() if count > 1)
+        self._has_same_names = 2 * sum(_local(user) == _local(mail) for user, mail in mails) > len(mails)
+        self._has_plain_names = 2 * sum(not _ODD_NAME.search(row.cells["user"]) for row in rows) >= len(rows) > 0
+        self._column = table.columns[-1] if table.columns[-1] in ("phone", "backup_phone") else ""
+        self._numbers = {row.line: self._digits(row) for row in rows} if self._column else {}
+
+    def about(self, row: Row, user: str, mail: str, *, is_last: bool) -> Iterator[str]:
+        """`user` and `mail`: as they were understood. `is_last`: a cut file may have got its last line end later."""
+        domain = (mail or user * ("@" in user)).rpartition("@")[2].casefold()
+        if domain and domain not in self._domains and _is_like_one(domain, self._domains):
+            yield LIKE_DOMAIN
+        if self._has_plain_names and _ODD_NAME.search(user):
+            yield ODD_NAME
+        elif self._has_same_names and mail:
+            shorter, longer = sorted((_local(user), _local(mail)), key=len)
+            if shorter != longer and shorter in longer:
+                yield LIKE_NAME
+        if is_last and self._column and (digits := self._digits(row)):
+            start = digits[:_ALIKE_DIGITS]
+            alike = [other for line, other in self._numbers.items() if line != row.line and other.startswith(start)]
+            if alike and len(digits) < min(map(len, alike)):
+                yield f"{self._column}: {SHORT_NUMBER}"
+
+    def _digits(self, row: Row) -> str:
+        return "".join(filter(str.isdecimal, row.cells[self._column]))
+
+
+def _address(row: Row) -> str:
+    """People may sign in with theirs. "" if there is none."""
+    try:
+        return mail_address(row.cells.get("mail") or row.cells["user"]).casefold()
+    except ValueError:
+        return ""
+
+
+def _local(name: str) -> str:
+    """Without a domain."""
+    return name.casefold().partition("@")[0].rpartition("\\")[2]
+
+
+@lru_cache(maxsize=1_000)
+def _is_like_one(domain: str, usual: frozenset[str]) -> bool:
+    return any(
+        other.startswith(domain)
+        or domain.startswith(other)
+        or (not domain.endswith(f".{other}") and SequenceMatcher(None, domain, other).ratio() >= LIKENESS_MIN)
+        for other in usual
+    )
