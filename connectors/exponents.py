@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-_SCIENTIFIC: Final = re.compile(r"([1-9])[.,](\d+)E\+(\d\d?)", re.IGNORECASE)
+_SCIENTIFIC: Final = re.compile(r"([1-9])[.,](\d+)E\+?(\d\d?)", re.IGNORECASE)
 EXACT_DIGITS_MAX: Final = 15  # that a spreadsheet keeps of a number
 
 

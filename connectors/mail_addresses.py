@@ -39,6 +39,8 @@ def mail_address(text: str) -> str:
         and not _CODED.search(text)
     ):
         return text
+    if text.rstrip("}>\"' ").endswith(("..", "…")):
+        raise ValueError("a program has cut it to the width of its column; export the list as CSV")
     address = _address_in(text)
     if not MAIL.fullmatch(address) or len(address.encode()) > MAIL_BYTES_MAX or not is_visible(address):
         raise ValueError("this is no mail address; write it like user@example.org")

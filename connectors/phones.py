@@ -39,7 +39,7 @@ _BESIDE: Final = re.compile(
     re.IGNORECASE,
 )
 _EXTENSION: Final = re.compile(
-    r"(.*\d[\s)]*?)[\s,;-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|доб\.?)"
+    r"(.*\d[\s)]*?)[\s,;-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?)"
     r"[\s:.]*(\d+)",
     re.IGNORECASE | re.DOTALL,
 )

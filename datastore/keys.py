@@ -146,7 +146,10 @@ def _hex(source: str, text: str, length: int) -> bytes:
     except ValueError:
         value = b""
     if len(value) != length:
-        raise UnusableKey(source, f"a field must have {length} bytes in hex and has not; the text is damaged")
+        raise UnusableKey(
+            source,
+            f"a field must have {length} bytes in hex and has not; it is damaged, or broken into lines",
+        )
     return value
 
 

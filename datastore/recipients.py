@@ -156,7 +156,7 @@ def recovery_text(key: RecoveryKey) -> str:
 
 def parse_recipient(source: str, text: str) -> Recipient:
     """The recipient in a text. `#` begins a comment. UnusableKey names the source."""
-    words = words_of(text)
+    words = [word for word in words_of(text) if word.count(":") == _WORD_PARTS - 1]  # others may be those of a mail
     parts = words[0].split(":") if len(words) == 1 and len(text) <= TEXT_BYTES_MAX else []
     if len(parts) != _WORD_PARTS or parts[0] != PREFIX:
         what = "it is no recipient; give the word from `watchword key recovery-pair` that begins with recipient:1:"
@@ -207,5 +207,8 @@ def _hex(source: str, text: str) -> bytes:
     except ValueError:
         value = b""
     if len(value) != KEY_BYTES:
-        raise UnusableKey(source, f"the key must have {KEY_BYTES} bytes in hex and has not; the text is damaged")
+        raise UnusableKey(
+            source,
+            f"the key must have {KEY_BYTES} bytes in hex and has not; it is damaged, or broken into lines",
+        )
     return value

@@ -99,7 +99,7 @@ def checked_endpoint(endpoint: object) -> str:
     Raises:
         ProfileError: it has another form.
     """
-    match = _ENDPOINT.match(endpoint) if isinstance(endpoint, str) else None
+    match = _ENDPOINT.match(endpoint.strip()) if isinstance(endpoint, str) else None
     if match is None or not 1 <= int(match["port"]) <= 65_535:
         raise ProfileError(f"{endpoint!r} is not an endpoint", advice="write HOST:PORT, or [ADDRESS]:PORT for IPv6")
     return match[0]

@@ -29,10 +29,11 @@ _WORD_PROCESSOR: Final = b"{\\rtf"
 _DASHES: Final = "[-\u2010-\u2015\ufffd]{1,8}"
 _ARMOUR: Final = re.compile(rf"{_DASHES}(BEGIN|END)[\s\ufffd]([A-Z0-9][A-Z0-9\s]{{2,40}}){_DASHES}")
 _PEM_LINE: Final = re.compile(".{1,64}")
-_BETWEEN_LINES: Final = re.compile(r"[\s>]")  # a mail program quotes with >
+_BETWEEN_LINES: Final = re.compile(r"<br ?/?>|[\s>]", re.IGNORECASE)  # a mail program quotes with >
 _MIXED: Final = "a part of it is UTF-16 and a part is not, as after PowerShell's >>"
 # Words, or a last line. Japanese syllables have a 0 in each second place.
 _NOT_UTF16: Final = re.compile(rb"[A-Za-z -]{14}|\n\0(?!(?:.0){2})[\t\r\n -~]{8,}\Z")
+_ADDED_ENDS: Final = re.compile(rb"(?<=\n\0)(?:\r?\n)+\Z")  # by Add-Content, to a file in UTF-16
 _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
@@ -52,6 +53,8 @@ _MISTAKES: Final = tuple(
         (r"regex '\^\(?https:", "write an address that begins with https://"),
         (r"regex '\^\(?\[A-Z\]\{2\}", 'write two capital letters, such as "DE"'),
         (r"regex '\^\[A-Za-z\]\{2,3\}\(-", 'write a language\'s code, such as "de"'),
+        (r"regex '\^\[\^\\+x00", "write it on one line, and in single quotes if it has a backslash"),
+        (r"regex '\^\(comma", 'write "comma", "semicolon", "tab", "pipe", "space", or one character'),
         (r"`array`, got `object`", "write the name of that table in double brackets, such as [[clients]]"),
         (r"`array[^`]*`, got `str`", 'put it in brackets, such as ["text"]'),
         (r"`(int|float)[^`]*`, got `str`", "write the number without quotes"),
@@ -68,6 +71,8 @@ _ZERO_WIDTH: Final = dict.fromkeys(map(ord, "\u00ad\u200b\u2060\ufeff"))
 _HARD: Final = "[\u00a0\u2007\u202f]"
 _HARD_AT_EDGE: Final = re.compile(rf"(?<=[\"']){_HARD}{{1,80}}|{_HARD}{{1,80}}(?=[\"'])")
 _HARD_SPACE: Final = re.compile(rf"(?<!«){_HARD}(?![:;?!»])")
+# An address with its link, as Outlook writes it into a text.
+_LINKED: Final = re.compile(r"(?<![^\s\"'<])([^\s\"'<>]{4,2000}) ?<(?:mailto:|https?://)?\1/?>")
 # UTF-8 that a program has read as Windows-1252, so that ü became Ã¼. No language has these pairs.
 _GARBLED: Final = re.compile(r"(?<![^\0-\x7f])[ÂÃÄÅâï][^\0-\x7f]+")
 _SPACES: Final = re.compile("[\u00a0\u2000-\u200f\u2028\u2029\u202f\u2060\u3000\ufeff]")
@@ -164,12 +169,13 @@ def plain(data: bytes) -> bytes:
         if data.startswith(mark):
             if encoding == "utf-8":
                 return data.removeprefix(mark)
+            data = _ADDED_ENDS.sub(b"", data)
             if _NOT_UTF16.search(data):
                 raise UnusableFile(_MIXED, _SAVE_AGAIN)
             try:
                 return data.removeprefix(mark).decode(encoding).encode()
             except UnicodeError as error:
-                raise UnusableFile("it is damaged UTF-16", _SAVE_AS_UTF8) from error
+                raise UnusableFile("it is damaged UTF-16, or a part of it is something else", _SAVE_AS_UTF8) from error
     if len(data) >= 2 and (not any(data[1::2]) or not any(data[::2])):
         raise UnusableFile("it seems to be UTF-16", _SAVE_AS_UTF8)
     return data
@@ -208,7 +214,7 @@ def ungarbled(text: str) -> str:
 def as_typed(text: str) -> str:
     """Settings as they look: without what word processors and web pages put into them, and nobody can see."""
     text = unicodedata.normalize("NFC", ungarbled(text)).translate(_ZERO_WIDTH).replace("\u2011", "-")
-    return _HARD_SPACE.sub(" ", _HARD_AT_EDGE.sub("", text))
+    return _HARD_SPACE.sub(" ", _HARD_AT_EDGE.sub("", _LINKED.sub(r"\1", text)))
 
 
 def toml_of(data: bytes) -> dict[str, Any]:

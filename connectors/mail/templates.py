@@ -49,7 +49,10 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
     "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": "805316"}],
 }
 # Placeholders of other programs, which this one would send as they are.
-_PLACEHOLDER: Final = re.compile(r"(?:%|\$\{?|\{|\[)(pin|user|url|organisation|contact)\b[%}\]]?")
+_PLACEHOLDER: Final = re.compile(
+    r"(?:%|\$\{?|\{ ?|\[|«|&laquo;|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b[%}\]»]?", re.IGNORECASE
+)
+_TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces
 _SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
 _JOINED: Final = "the line below the subject begins the text, and is no header: put an empty line between them"
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
@@ -129,7 +132,8 @@ class Templates:
             for tag, path in ((tag, path) for tag, folder in folders for path in sorted(folder.glob("*.txt"))):
                 if path.stem not in KINDS:
                     raise ConfigurationError(
-                        f"{path}: there is no kind of mail with this name", advice=f"name it {' or '.join(KINDS)}"
+                        f"{path}: there is no kind of mail with this name",
+                        advice=f"name it {'.txt or '.join(KINDS)}.txt",
                     )
                 html = path.with_suffix(".html")
                 files.update((path, html))
@@ -164,8 +168,9 @@ class Templates:
                     )
                 if SAMPLES[kind].get("url", "") not in shown:
                     self.doubts[f"{template.filename} does not show the link: write {{{{ url }}}} at its place"] = None
-                if found := _PLACEHOLDER.search(f"{subject}\n{shown}"):
-                    self.doubts[f"{template.filename} has {found[0]}: write {{{{ {found[1]} }}}} instead"] = None
+                if found := _PLACEHOLDER.search(f"{subject}\n{shown}\n{_TAG.sub('', shown)}"):
+                    meant = f"{{{{ {found[1].lower()} }}}}"
+                    self.doubts[f"{template.filename} has {found[0]}: write {meant} instead"] = None
 
     def fill(self, kind: str, language: str, values: Mapping[str, Any]) -> Text:
         """Fill in the template in the language, its parent ("pt" for "pt-BR"), the configured language, or English.

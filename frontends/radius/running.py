@@ -1,6 +1,7 @@
 """Runs the server process: opens the sockets and the connection to the cluster, and stops in order."""
 
 import asyncio
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import cast
@@ -22,6 +23,7 @@ from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.credentials import load_credentials
 from watchword.profile import load_profile
 
+_LABEL = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
 TYPOGRAPHIC = frozenset("–—‘’“”„…")
 
 
@@ -80,7 +82,7 @@ def warn_of_copied_texts(configuration: Configuration, log: FilteringBoundLogger
     """Log a warning for each client whose secret or attributes seem to have changed when they were copied."""
     for gateway in configuration.clients:
         secret, options = gateway.secret, gateway.options
-        if secret != secret.strip(b" \t\"'") or b" = " in secret or b": " in secret:
+        if secret != secret.strip(b" \t\"'") or _LABEL.search(secret):
             log.warning("secret_has_spaces", client=options.name)
         if not (secret.isascii() and secret.decode().isprintable()):
             log.warning("secret_is_not_ascii", client=options.name)

@@ -83,6 +83,11 @@ def test_what_is_around_the_options_does_not_count() -> None:
     assert text_of("Subject: a\nありがとうございました".encode("utf-16")).endswith("ました")
 
 
+def test_an_address_as_outlook_writes_it() -> None:
+    text = 'url = "https://x.test/a<https://x.test/a>"\nsender = "IT <it@x.test<mailto:it@x.test>>"'
+    assert toml_of(text.encode()) == {"url": "https://x.test/a", "sender": "IT <it@x.test>"}
+
+
 def test_letters_that_powershell_has_garbled() -> None:
     text = 'a = "Müller – Größe"\n'
     assert toml_of(text.encode("utf-8-sig").decode("cp1252").encode()) == {"a": "Müller – Größe"}
@@ -102,7 +107,9 @@ def test_escapes_in_other_texts_stay() -> None:
     assert toml_of(rb"Fortinet-Access-Profile = 'CORP\new'") == {"Fortinet-Access-Profile": "CORP\\new"}
 
 
-@pytest.mark.parametrize("data", [b"s3cret", b"\xef\xbb\xbfs3cret\r\n", "s3cret\r\n".encode("utf-16"), b"\ns3cret\n\n"])
+@pytest.mark.parametrize(
+    "data", [b"s3cret", b"\xef\xbb\xbfs3cret\r\n", "s3cret\r\n".encode("utf-16") + b"\r\n", b"\ns3cret\n\n"]
+)
 def test_a_secret_is_the_same_however_it_was_saved(data: bytes) -> None:
     assert secret_of(data) == b"s3cret"
 
@@ -135,7 +142,7 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
     saved = [
         *(pem, b"\xef\xbb\xbf" + pem, pem.decode().encode("utf-16"), ssl.PEM_cert_to_DER_cert(pem.decode())),
         *(pem.rstrip(), pem.replace(b"\n", b"\r"), pem.replace(b"\n", b" \n  "), "# für alle\n".encode() + pem),
-        *(pem.replace(b"\n", line_end) for line_end in (b"\n\n", b" ", b"\n> ")),
+        *(pem.replace(b"\n", line_end) for line_end in (b"\n\n", b" ", b"\n> ", b"<br>\n")),
         *(pem.decode().replace("-----", "—–").replace(" ", "\u00a0").encode(each) for each in ("utf-8", "utf-16")),
         pem.decode().replace("-----", "——").encode("cp1252"),
     ]

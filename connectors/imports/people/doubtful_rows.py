@@ -15,7 +15,7 @@ from connectors.imports.people.odd_cells import OddCells
 from connectors.imports.people.places import Places
 from connectors.imports.people.state_columns import StateColumns, value_in
 from connectors.imports.problem_list import Leaver, Rare
-from connectors.imports.tables.cells import STRUCK_OUT
+from connectors.imports.tables.cells import STRUCK_OUT, plain_name
 from connectors.imports.tables.departure_words import says_left, says_only_away
 from connectors.imports.tables.heading_words import JOB_HEADING, NAME_HEADING, REMARK_HEADING
 from connectors.imports.tables.headings import folded
@@ -191,6 +191,7 @@ def _is_reached(row: Row) -> bool:
 
 def _form(name: str) -> _Form:
     """Whether a name has a comma, no space, digits beside a space, and signs. Without a space, digits are usual."""
+    name = plain_name(name)
     has_space = len(name.split()) > 1
     return "," in name, not has_space, has_space and any(map(str.isdecimal, name)), bool(_SIGN.search(name))
 

@@ -16,8 +16,10 @@ LIKE_DOMAIN: Final = "mail: the domain is almost that of others; is the address 
 LIKE_NAME: Final = "the name and the address are the same in most rows, and almost the same here; are both right?"
 ODD_NAME: Final = "user: something seems to have come along with the name, or to stand for none; is it right?"
 SHORT_NUMBER: Final = "the file ends with a number that is shorter than all like it; is it complete?"
+LOST_ZEROS: Final = "user: a program took the names for numbers; have these shorter ones lost zeros at the beginning?"
 LIKENESS_MIN: Final = 0.85
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
+_MEASURE: Final = re.compile(r"(\d+)[.,]00?")
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
 _ODD_NAME: Final = re.compile(r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$")
 
@@ -32,6 +34,8 @@ class OddCells:
         self._domains = frozenset(domain for domain, count in domains.items() if count > 1)
         self._has_same_names = 2 * sum(_local(user) == _local(mail) for user, mail in mails) > len(mails)
         self._has_plain_names = 2 * sum(not _ODD_NAME.search(row.cells["user"]) for row in rows) >= len(rows) > 0
+        numbers = [found[1] for row in rows if (found := _MEASURE.fullmatch(row.cells["user"]))]
+        self._digits_max = max(map(len, numbers), default=0)
         self._column = table.columns[-1] if table.columns[-1] in ("phone", "backup_phone") else ""
         self._numbers = {row.line: self._digits(row) for row in rows} if self._column else {}
 
@@ -46,6 +50,8 @@ class OddCells:
             shorter, longer = sorted((_local(user), _local(mail)), key=len)
             if shorter != longer and shorter in longer:
                 yield LIKE_NAME
+        if len(user) < self._digits_max and _MEASURE.fullmatch(row.cells["user"]):
+            yield LOST_ZEROS
         if is_last and self._column and (digits := self._digits(row)):
             start = digits[:_ALIKE_DIGITS]
             alike = [other for line, other in self._numbers.items() if line != row.line and other.startswith(start)]

@@ -53,13 +53,14 @@ LETTERS: Final = {
     "TR": "çğıöşüâî",
 }
 _SLAVIC: Final = frozenset("áéíóúýšž")  # as far as Western Europe's code page has them
-_ICELANDIC: Final = re.compile("[þðÞÐ]")  # the Turkish page has ş and ğ there
+# Icelandic and Estonian letters, where the Turkish page has ş and ğ, and the Hungarian one ő.
+_NORTHERN: Final = re.compile("[þð]|õ(?!e)", re.IGNORECASE)
 SAME_LETTERS: Final = {"AT": "DE", "AZ": "TR", "BA": "HR", "ME": "HR", "SI": "HR"}
 _WORD: Final = re.compile(r"[^\x00-\x40\x5b-\x60\x7b-\x7f\s]+")
 _WIDE: Final = re.compile("[\uff08-\uff19\uff20\u2212\u2010]")  # digits and signs of East Asian keyboards
 _JOINED: Final = re.compile("[a-z]\u00a0[a-z]")  # á of DOS is this space in Windows
 _TWO_SCRIPTS: Final = re.compile("[a-zß-ɏ][Ͱ-ۿ]|[Ͱ-ۿ][a-zß-ɏ]", re.IGNORECASE)
-_AROUND: Final = "“”„‟«»‘’–—…€§°·•²½µ©®"
+_AROUND: Final = "“”„‟«»‘’–—…€§°·•²½µ©®¡¿"
 _WITHIN: Final = str.maketrans("", "", "’–・")  # d’Arcy
 # What ñ and á would often become: in Polish and German, no name has these.
 _NO_NAME: Final = re.compile("ń[aeiouyó]|[^aeiouyäöü]ß", re.IGNORECASE)
@@ -130,7 +131,7 @@ def _page_in(sample: bytes, country: str) -> str | None:
     text = next((text for text, page in readings.items() if page == best), "")
     if odd.get(best, (0, 0))[0] and (_OTHER_SCRIPT.search(sample) or not has_words(text)):
         return None  # these are no Latin letters
-    is_strange = odd.get(USUAL, (0, 0))[0] or (country not in ("IS", "FO") and _ICELANDIC.search(text))
+    is_strange = odd.get(USUAL, (0, 0))[0] or (country not in ("IS", "FO") and _NORTHERN.search(text))
     if best == USUAL and is_strange and _has_names_elsewhere(sample):
         return None
     return None if best != usual and odd.get(usual, (1, 0))[0] == 0 else best or None

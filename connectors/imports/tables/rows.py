@@ -14,6 +14,11 @@ _ERRORS_BEGIN: Final = ("=", "#", "Err:", " ")
 # Below the header or the last row, as database programs print it; and what old programs write behind the last one.
 RULE: Final = re.compile(r"[-=_+*`\s]{3,}|`{3}\w*|[\s\0\x1a\ufeff]*")
 _NOT_COPIED: Final = re.compile(r"[^\0\s]\0{4}")
+_FAILURE: Final = re.compile(
+    r"ORA-\d{5}:|Msg \d+, ?Level|ERROR(?::| \d{4} \()|Traceback \(most|(?:PHP )?Fatal error:|Exception in thread"
+)
+_BROKEN_OFF: Final = "this is a program's error message, so the export seems to have broken off; repeat it"
+_NUL_BYTES: Final = "it ends in NUL bytes, as where a file wasn't copied completely; take the file again"
 _SPECIAL: Final = re.compile(r"[^\n -~]|[\"'#=]|Err:|_x0")  # what may have to be corrected
 
 Cells = list[str]
@@ -71,8 +76,8 @@ class RowReader:
             cells = unwrapped(cells, self._separator)
         if RULE.fullmatch(text := "".join(cells)) or ROW_COUNT.fullmatch(text):
             return None
-        if _NOT_COPIED.search(text):
-            return Problem(line, "it ends in NUL bytes, as where a file wasn't copied completely; take the file again")
+        if _FAILURE.match(text) or _NOT_COPIED.search(text):
+            return Problem(line, _BROKEN_OFF if _FAILURE.match(text) else _NUL_BYTES)
         if len(cells) != width:
             if any(map(str.strip, cells[width:])):
                 if not self._words:

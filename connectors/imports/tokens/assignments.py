@@ -19,7 +19,7 @@ from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table
 from connectors.imports.tables.workbooks import Workbook
 from connectors.imports.tokens.column_choice import further_serials, only_place_for
 from connectors.imports.tokens.columns import COLUMNS, is_heading
-from connectors.imports.tokens.fates import Fate, Verdict, fate_in_title
+from connectors.imports.tokens.fates import Fate, Verdict, fate_in_title, is_nobody
 from connectors.imports.tokens.found import HIGHER_COUNTER, FoundToken, is_behind
 from connectors.imports.tokens.hints import contradictions
 from connectors.imports.tokens.lists import is_remark
@@ -240,7 +240,7 @@ def assignments_in(
             without_token += [row.line] if row.cells["user"] else []
         elif verdict := review.verdict(row):
             found.take_back(row, verdict)
-        elif row.cells["user"] not in ("", "-") or not table.header_line:  # otherwise nobody has it
+        elif not (table.header_line and is_nobody(row.cells["user"])):
             found.add(row, review.codes_of(row), review.counter_of(row))
     ended = found.finish()
     if found.wrong and not partial:

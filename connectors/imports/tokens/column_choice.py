@@ -226,6 +226,14 @@ def has_numeric_identifiers(table: Table) -> bool:
     )
 
 
+def has_other_start(table: Table) -> bool:
+    """Whether the time of some tokens is counted from another moment than the usual one (RFC 6238, section 4.1)."""
+    return any(
+        folded(heading) in ("t0", "epoch", "timeorigin") and any(map(counter_in, cells))
+        for heading, cells in _unused(table)
+    )
+
+
 def _unused(table: Table) -> Iterator[tuple[str, list[str]]]:
     """The headings of unused columns that aren't empty, with their first values."""
     for place, heading in enumerate(table.headings):

@@ -118,6 +118,12 @@ def is_title(comment: str) -> bool:
     return bool(fate_mentioned(comment) and _SEVERAL.search(comment))
 
 
+def is_nobody(user: str) -> bool:
+    """Whether a cell says that a token has no user. Without brackets, most such words are names, too."""
+    word = user.lower()
+    return word in ("", "-", "spare", "unassigned") or (word[:1] == "(" and word.strip("()") in (*IN_STOCK, "spare"))
+
+
 def fate_in_name(text: str) -> Fate | None:
     """What people write in the place of a user, or behind one. Some words of other languages are names, too."""
     found = _IN_NAME.search(text)

@@ -1,8 +1,8 @@
 """Reads tokens from a file, and recognises its format."""
 
 import re
-from collections import defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from itertools import islice
@@ -18,23 +18,23 @@ from connectors.imports.tokens import freeipa, rcdevs, xml_text
 from connectors.imports.tokens.column_choice import (
     further_secrets,
     has_numeric_identifiers,
+    has_other_start,
     heading_of_secrets,
     with_found_columns,
 )
 from connectors.imports.tokens.columns import COLUMNS, is_heading
+from connectors.imports.tokens.doubts import OTHER_START, notes_on, notes_on_uris, questions_on, questions_on_xml
 from connectors.imports.tokens.found import (
-    ALGORITHMS,
     NOTHING_GIVEN,
     FoundToken,
     Given,
+    good,
     overruled,
-    with_odd_secrets,
     with_periods,
     without_contradictions,
     without_cut,
     without_damage,
     without_repetitions,
-    without_zeros,
 )
 from connectors.imports.tokens.hints import FILE_NAME, contradictions, said_above, said_in
 from connectors.imports.tokens.key_containers import FILE_BYTES_MAX, tokens_in_container
@@ -44,15 +44,10 @@ from connectors.imports.tokens.remarks import by_remarks
 from connectors.imports.tokens.review import Review
 from connectors.imports.tokens.spaced import table_of_tokens
 from connectors.imports.tokens.uris import MIGRATION, SCANNED, SCHEME, ends_in_secret, tokens_in_uris
-from watchword.errors import one_line
-from watchword.names import normalised_name
 
 URIS: Final = (f"{SCHEME}:", f"{MIGRATION}:")
 HEAD_BYTES: Final = 64
-SHA2_SECRET_BYTES: Final = (32, 64)
-FIRST_TOKENS_S: Final = 1_100_000_000  # late in 2004: no OATH token was in use before
 SECRET_CHARACTERS_MIN: Final = 16
-SERVICES_SHOWN: Final = 3
 HEAD_LINES: Final = 20
 ENTRIES_LINES: Final = 100  # comments and the folder of the tokens come first
 DRIFT_LEFT_OUT: Final = (
@@ -142,20 +137,7 @@ def _of_xml(file: SourceFile, opening: Opening) -> TokenFile:
     data = file.contents(FILE_BYTES_MAX)
     keys = tokens_in_container(data, key=opening.key, password=opening.password, given=opening.given)
     tokens = _token_file("XML", keys, opening, [])
-    long = [
-        each.line
-        for each in tokens.found
-        if isinstance(each, FoundToken)
-        and each.algorithm == ALGORITHMS["sha1"]
-        and len(each.secret) in SHA2_SECRET_BYTES
-    ]
-    if long and not opening.given.algorithm:
-        what = "SHA1 is taken, but secrets of this length are mostly for SHA256 or SHA512"
-        tokens.questions.append(f"{lines_in_words(long)}: {what}; ask the maker, and say --algorithm")
-    timed = (each for each in tokens.found if isinstance(each, FoundToken))
-    if early := [each.line for each in timed if 0 < (each.last_step or 0) * each.period_s < FIRST_TOKENS_S]:
-        what = "their clocks seem to count from another day than 1 January 1970; if so, their codes will be rejected"
-        tokens.questions.append(f"{lines_in_words(early)}: {what}")
+    tokens.questions += questions_on_xml(good(tokens.found), has_algorithm=bool(opening.given.algorithm))
     return tokens
 
 
@@ -165,7 +147,7 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
         services: set[str] = set()
         rows = list(tokens_in_uris(file.lines(), opening.given, services))
         found = without_cut(rows, is_unfinished=not file.has_last_end and ends_in_secret(deque(file.lines(), 1)[0]))
-        return _reviewed("otpauth:// URIs", found, opening, _doubts_about(services))
+        return _reviewed("otpauth:// URIs", found, opening, [*notes_on_uris(good(rows), services)])
     if _has_uris_in_cells(file):
         return _of_uris_in_table(file, opening)
     if _is_of_pam_oath(file):
@@ -204,7 +186,7 @@ def _of_uris_in_table(file: SourceFile, opening: Opening) -> TokenFile:
     services: set[str] = set()
     found = [*tokens_in_rows(table, review, lambda row: token_of_uri(row, opening.given, services))]
     notes = [USERS_OF_URIS] * ("user" not in table.columns and bool(table.unused))
-    return _list_file(table, found, review, opening, notes + _doubts_about(services))
+    return _list_file(table, found, review, opening, [*notes, *notes_on_uris(good(found), services)])
 
 
 def read_exported_tokens(lines: Callable[[], Iterable[str]], opening: Opening) -> TokenFile:
@@ -264,6 +246,8 @@ def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
     ]
     if has_numeric_identifiers(table):
         found.questions.append(NUMERIC_IDENTIFIERS)
+    if has_other_start(table):
+        found.questions.append(f"the column for T0 is not 0 for some tokens, so {OTHER_START}")
     return found
 
 
@@ -288,31 +272,8 @@ def _reviewed(
 ) -> TokenFile:
     remarked = LineList()
     found = list(tokens if opening.ignore_remarks else by_remarks(tokens, remarked))
-    for line in with_odd_secrets(found):
-        remarked.add(line, "these secrets are shorter or longer than most; is a part missing, or too much?")
-    return TokenFile(description, found, doubts + _doubts_of(found) + overruled(found, opening.given), remarked.texts())
-
-
-def _doubts_of(found: Sequence[FoundToken | Problem]) -> list[str]:
-    """A person may have one token under two names, so this is only a doubt."""
-    users: defaultdict[bytes, dict[str, int]] = defaultdict(dict)
-    for each in found:
-        if isinstance(each, FoundToken) and not each.serial:
-            users[each.secret].setdefault(normalised_name(each.user), each.line)
-    doubts = []
-    if lines := next((sorted(lines.values()) for lines in users.values() if len(lines) > 1), []):
-        doubts.append(f"lines {lines[0]} and {lines[1]} give one token to two users; check that it is one person")
-    if lines := without_zeros(found):
-        doubts.append(f"serial numbers that may have lost zeros at their beginning: {lines_in_words(lines)}")
-    return doubts
-
-
-def _doubts_about(services: set[str]) -> list[str]:
-    named = sorted(filter(None, services))
-    if len(named) < 2:
-        return []
-    some = ", ".join(named[:SERVICES_SHOWN])
-    return [f"these tokens are of {len(named)} services, such as {one_line(some)}; remove those that aren't yours"]
+    notes = [*doubts, *notes_on(good(found)), *overruled(found, opening.given)]
+    return TokenFile(description, found, notes, remarked.texts() + questions_on(good(found)))
 
 
 def _headings(opening: Opening) -> Headings:

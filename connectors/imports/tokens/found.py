@@ -1,7 +1,7 @@
 """OATH tokens from files of any format, with a serial number, a user, or both."""
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass, field, fields, replace
 from functools import lru_cache
@@ -32,6 +32,10 @@ UNKNOWN: Final = -1  # a period that the file doesn't say
 SECRET_BYTES: Final = range(10, 129)
 COUNTERS: Final = range(2**63)
 USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
+NO_COUNTER: Final = (
+    "no counter is given, so 0 is taken; tokens that were in use need `watchword token resync`, "
+    "or their old codes are accepted instead of new ones"
+)
 HIGHER_COUNTER: Final = "has a higher counter than is taken, so that used codes would be accepted, and new ones not"
 SERIAL: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")
 
@@ -70,6 +74,10 @@ class FoundToken:
     last_step: int | None = None
     drift_steps: int = 0
     remarks: tuple[str, ...] = field(default=(), compare=False, repr=False)
+
+
+def good(found: Iterable[FoundToken | Problem]) -> list[FoundToken]:
+    return [each for each in found if isinstance(each, FoundToken)]
 
 
 def settings_of(token: FoundToken) -> dict[str, str]:
@@ -150,15 +158,6 @@ def without_damage(rows: Sequence[FoundToken | Problem], *, is_unfinished: bool)
             yield each
 
 
-def with_odd_secrets(found: Iterable[FoundToken | Problem]) -> list[int]:
-    """The lines of secrets whose length is not that of most others for the same algorithm."""
-    tokens = [each for each in found if isinstance(each, FoundToken)]
-    sizes = Counter((each.algorithm, len(each.secret)) for each in tokens)
-    counts = Counter(each.algorithm for each in tokens)
-    usual = {algorithm: size for (algorithm, size), count in sizes.items() if 2 * count > counts[algorithm]}
-    return [each.line for each in tokens if len(each.secret) != usual.get(each.algorithm, len(each.secret))]
-
-
 def without_cut(rows: Sequence[FoundToken | Problem], *, is_unfinished: bool) -> Iterator[FoundToken | Problem]:
     """The same rows, with a Problem in place of the last one if its secret is shorter than others.
 
@@ -221,13 +220,6 @@ def without_contradictions(found: Iterable[FoundToken | Problem]) -> Iterator[Fo
             )
         else:
             yield each
-
-
-def without_zeros(found: Iterable[FoundToken | Problem]) -> list[int]:
-    """The lines of serial numbers that are shorter than those with zeros at the beginning."""
-    numbers = {each.line: each.serial for each in found if isinstance(each, FoundToken) and each.serial.isdecimal()}
-    size = max((len(serial) for serial in numbers.values() if serial.startswith("0")), default=0)
-    return [line for line, serial in numbers.items() if len(serial) < size]
 
 
 def _are_rounded(serials: Iterable[str]) -> bool:

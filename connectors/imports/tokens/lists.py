@@ -13,7 +13,7 @@ from connectors.imports.tables.headings import Headings, folded
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.columns import COLUMNS
-from connectors.imports.tokens.fates import Fate
+from connectors.imports.tokens.fates import Fate, is_nobody
 from connectors.imports.tokens.found import (
     ALGORITHMS,
     TYPES,
@@ -28,9 +28,9 @@ from connectors.imports.tokens.headerless import COMMENT, serial_of_yubikey
 from connectors.imports.tokens.hints import is_sentence, known_by_columns, said_in
 from connectors.imports.tokens.remarks import refusal
 from connectors.imports.tokens.review import Review
-from connectors.imports.tokens.secrets import ENCODED, FORMS, form_of
+from connectors.imports.tokens.secrets import ENCODED, FORMS, base32, form_of
 from connectors.imports.tokens.units import in_our_units
-from connectors.imports.tokens.uris import token_in_uri
+from connectors.imports.tokens.uris import SCHEME, token_in_uri
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, Algorithm, TokenType
 
 NEEDED: Final = ("secret",)
@@ -151,14 +151,18 @@ def token_of_uri(row: Row, given: Given, services: set[str]) -> FoundToken:
         said |= {"algorithm": said_in(cell).get("algorithm", cell)}
     if kind := _type_of(cells.get("type", "")):  # password managers write "login" there
         said |= {"type": "totp" if kind == TOKEN_TYPE_TOTP else "hotp"}
-    token = token_in_uri(row.line, cells["secret"], _with(given, tuple(said.items())), services)
+    uri = cells["secret"]
+    if cells.get("user") and base32(uri):  # password managers keep what was typed in
+        uri = f"{SCHEME}://totp/-?secret={uri.replace(' ', '')}"
+    token = token_in_uri(row.line, uri, _with(given, tuple(said.items())), services)
     for name, taken in settings_of(token).items():
         if taken not in ("", said.get(name, taken)):
             raise ValueError(f"its URI says {name} {taken}, and the column beside it something else; correct one")
     if token.type != TOKEN_TYPE_TOTP:  # the URI has the counter of the first day
         token = replace(token, counter=max(token.counter, _number("counter", cells.get("counter") or "0")))
     serial = _unformatted("serial number", row.cells.get("serial", ""), serial_number)
-    user = _unformatted("user", row.cells.get("user", "" if token.user == serial else token.user))
+    is_in_stock = serial and (is_nobody(cells["user"]) if "user" in cells else token.user == serial)
+    user = "" if is_in_stock else _unformatted("user", cells.get("user") or token.user)
     return replace(token, user=user, serial=serial)
 
 
@@ -267,7 +271,9 @@ def _token(row: Row, usual: _Usual, given: Given) -> FoundToken:
     return FoundToken(
         row.line,
         secret,
-        "" if cells.get("user") == "-" else _unformatted("user", cells.get("user", "")).replace("''", "'"),  # for Entra
+        ""
+        if is_nobody(cells.get("user", ""))
+        else _unformatted("user", cells.get("user", "")).replace("''", "'"),  # for Entra
         _unformatted("serial number", cells.get("serial", ""), serial_number),
         kind,
         algorithm,

@@ -2,22 +2,24 @@
 
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
-from typing import Final
 
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, LineList, lines_in_words
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import UNFINISHED, Table
 from connectors.imports.tokens.column_choice import counter_in, further_counters
 from connectors.imports.tokens.fates import Fate, Verdict
-from connectors.imports.tokens.found import HIGHER_COUNTER, PERIOD_S, UNKNOWN, FoundToken, is_behind, settings_of
+from connectors.imports.tokens.found import (
+    HIGHER_COUNTER,
+    NO_COUNTER,
+    PERIOD_S,
+    UNKNOWN,
+    FoundToken,
+    is_behind,
+    settings_of,
+)
 from connectors.imports.tokens.remarks import TokenRemarks
 from connectors.imports.tokens.surroundings import Surroundings
 from connectors.imports.tokens.unused_columns import UnusedTokenColumns
-
-NO_COUNTER: Final = (
-    "no counter is given, so 0 is taken; tokens that were in use need `watchword token resync`, "
-    "or their old codes are accepted instead of new ones"
-)
 
 
 class Review:

@@ -8,7 +8,14 @@ from connectors.imports.tables.rows import Row
 
 _MINUTES: Final = re.compile(r"(?<![a-z])min", re.IGNORECASE)
 _OF_MINUTES: Final = {"1": "60", "1.0": "60", "0.5": "30", "0,5": "30"}
-_OF_TIMES: Final = {"0:01:00": "60", "00:01:00": "60", "0:00:30": "30", "00:00:30": "30"}
+_OF_TIMES: Final = {
+    "60000": "60",
+    "30000": "30",
+    "0:01:00": "60",
+    "00:01:00": "60",
+    "0:00:30": "30",
+    "00:00:30": "30",
+}  # or of milliseconds
 _LAST_USED: Final = re.compile("last|letzt|derni[eè]r|ultimo|último")
 _HEX: Final = re.compile("(?:0x)?[0-9A-Fa-f]{1,16}")
 _DECIMAL: Final = re.compile("([0-9]{1,19})(?:[.,]00?)?")

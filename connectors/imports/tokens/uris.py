@@ -111,7 +111,7 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
     parts = urlsplit(uri)
     kind = TYPES.get(parts.netloc.lower())
     if parts.scheme != SCHEME or kind is None:
-        raise ValueError("the line does not begin with otpauth://totp/ or otpauth://hotp/")
+        raise ValueError("its URI does not begin with otpauth://totp/ or otpauth://hotp/")
     said = _parameters(parts.query)
     if parts.fragment or said.keys() - KNOWN - IGNORED:
         # Other names may be a part of the secret.

@@ -178,3 +178,7 @@ def test_a_cell_with_a_part_too_few_or_too_many(user: str, mail: str, what: str)
     others = "".join(f"{name},{name}@firma.de\n" for name in ("otto", "eva", "max"))
     found = doubtful(f"user,mail\n{others}{user},{mail}\n").get(5, "")
     assert what in found if what else not found
+
+
+def test_staff_numbers_that_may_have_lost_their_zeros() -> None:
+    assert list(doubtful("user,group\n9999.0,a\n10000.0,a\n10001.0,a\n")) == [2]

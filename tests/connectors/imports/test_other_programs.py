@@ -80,7 +80,9 @@ def test_languages_in_columns_of_other_programs(heading: str, cell: str, languag
     assert only(f"user,{heading}\nanna,{cell}\n").person.language == language
 
 
-@pytest.mark.parametrize("address", ["-anna@example.org", "anna@example.org-", "SMTP%3Aanna@example.org", "#¡REF!"])
+@pytest.mark.parametrize(
+    "address", ["-anna@example.org", "anna@example.org-", "SMTP%3Aanna@example.org", "#¡REF!", "anna@exam..."]
+)
 def test_what_came_along_is_no_part_of_an_address(address: str) -> None:
     assert isinstance(read(f"user,mail\nanna,{address}\n")[0], Problem)
 
@@ -106,3 +108,8 @@ def test_an_address_from_a_web_page_or_a_mail(cell: str) -> None:
 
 def test_what_stands_in_angle_brackets_behind_an_address_is_not_its_domain() -> None:
     assert isinstance(read("user,mail\nanna,anna@x.test<td>\n")[0], Problem)
+
+
+def test_an_export_that_has_broken_off() -> None:
+    _, last = read("user,mail\nanna,anna@x.test\nORA-03113: end-of-file on communication channel\n")
+    assert "broken off" in last.what

@@ -111,3 +111,30 @@ def test_a_higher_counter_in_the_list_of_users_is_asked_about(tmp_path: Path) ->
         users.compare(token)
     (finding,) = users.findings("box")
     assert "line 2: it has a higher counter" in finding
+
+
+@pytest.mark.parametrize(
+    ("text", "what"),
+    [
+        ("otpauth://hotp/anna?secret={2}\n", "no counter is given"),
+        ("2630410000000,{0},30\n2630411000000,{1},30\n", "rounded these serial numbers"),
+        ("serial,key,step,t0\n1,{0},30,1600000020\n", "another day"),
+        ("".join(f"# {n}\notpauth://totp/{u}?secret={{2}}\n" for n, u in ("aa", "bb", "ca")), "doesn't name the user"),
+    ],
+)
+def test_what_would_reject_right_codes_is_said(tmp_path: Path, text: str, what: str) -> None:
+    found = read(tmp_path / "list", text.format(*HEX, *BASE32))
+    assert what in " ".join(found.doubts + found.questions)
+
+
+@pytest.mark.parametrize(
+    ("text", "user", "serial"),
+    [
+        ("1,26001,{0},60,PO-4471,\n", "", "26001"),
+        ("serial,secret,interval,user\n26001,{0},60000,(unassigned)\n", "", "26001"),
+        ("user,interval,totp\nanna,60,{2}\nben,60,otpauth://totp/ben?secret={3}\n", "anna", ""),
+    ],
+)
+def test_further_forms_of_lists(tmp_path: Path, text: str, user: str, serial: str) -> None:
+    first = read(tmp_path / "list", text.format(*HEX, *BASE32)).found[0]
+    assert first == FoundToken(first.line, SECRETS[0], user, serial, period_s=60)

@@ -160,6 +160,12 @@ def test_what_no_mail_uses_is_named(tmp_path: Path) -> None:
     assert templates.fill("new-user", "de-CH", NEW).subject == "x"
 
 
+@pytest.mark.parametrize("field", ["«User»", "<<username>>", "{<span class=GramE>{ user</span> }}"])
+def test_the_fields_of_a_word_processor_are_named(tmp_path: Path, field: str) -> None:
+    write(tmp_path, "de/new-user.txt", f"Subject: x\n\nHallo {field}, {{{{ pin }}}}")
+    assert ["write {{ user }}" in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True]
+
+
 def test_further_headers_are_named_and_garbled_letters_mended(tmp_path: Path) -> None:
     write(tmp_path, "de/new-user.txt", "Subject: GrÃ¼ÃŸe\nFrom: it@example.org\n\n{{ pin }}")
     templates = Templates.load(tmp_path, "en", KNOWN)
