@@ -58,7 +58,7 @@ def _address_in(text: str) -> str:
     text = _LABEL.sub("", _OF_ACCESS.sub(r"\1", text))
     if "<" in text and len(text) <= _TEXT_CHARACTERS_MAX:
         text = _LINKED.sub(r"\1", _BREAK.sub(" ", text)).strip(" \"';,")
-        if named := _NAMED_MAIL.fullmatch(text.rstrip(".")):
+        if named := _NAMED_MAIL.fullmatch(text.rstrip(".)]")):
             text = named[1]
     address = _MAIL_BEGINS.sub("", text.strip(_AROUND_MAIL), count=1).strip(_AROUND_MAIL)
     if address[:1] == "'":  # around it, or before it to mark it as text

@@ -47,7 +47,7 @@ _DIRECT: Final = re.compile(r"\d[\s,;/()-]*(?:durchwahl|dw)\b", re.IGNORECASE)  
 _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
 _EXPONENT: Final = re.compile(r"[+-]?\d+(?:[.,]\d+)?\s*E\s*\+?\d+", re.IGNORECASE)
 _DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})|(\+?[1-9]\d{6,})[.,](0+)", re.DOTALL)
-_AMOUNT: Final = re.compile(r"\d{1,3}([.,' \u00a0\u202f])\d{3}(?:\1\d{3})+(?!\1)(?=[.,]0+$)")  # 1.701.234.567,00
+_AMOUNT: Final = re.compile(r"[1-9]\d?\d?([.,' \u00a0\u202f])\d{3}(?:\1\d{3})+(?!\1)(?=[.,]0+$)")  # 1.701.234.567,00
 _PUNCTUATED: Final = re.compile(r"\+?[\d\s()\[\]/.,;|+\u2010-\u2015\u2212-]+")
 # Between two numbers, or the ends of a range such as 030 12345-10 - 19.
 _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d\d)) [-\u2010-\u2015] ")

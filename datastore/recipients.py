@@ -156,7 +156,7 @@ def recovery_text(key: RecoveryKey) -> str:
 
 def parse_recipient(source: str, text: str) -> Recipient:
     """The recipient in a text. `#` begins a comment. UnusableKey names the source."""
-    words = [word for word in words_of(text) if word.count(":") == _WORD_PARTS - 1]  # others may be those of a mail
+    words = [word for word in words_of(text) if f"{PREFIX}:" in word]  # others may be those of a mail
     parts = words[0].split(":") if len(words) == 1 and len(text) <= TEXT_BYTES_MAX else []
     if len(parts) != _WORD_PARTS or parts[0] != PREFIX:
         what = "it is no recipient; give the word from `watchword key recovery-pair` that begins with recipient:1:"

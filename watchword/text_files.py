@@ -9,7 +9,6 @@ import os
 import re
 import stat
 import tomllib
-import unicodedata
 from base64 import encodebytes
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -26,19 +25,21 @@ _MARKS: Final = (
 )
 _WORD_PROCESSOR: Final = b"{\\rtf"
 # The first and last lines of PEM, also with the dashes and spaces of a word processor.
-_DASHES: Final = "[-\u2010-\u2015\ufffd]{1,8}"
-_ARMOUR: Final = re.compile(rf"{_DASHES}(BEGIN|END)[\s\ufffd]([A-Z0-9][A-Z0-9\s]{{2,40}}){_DASHES}")
+_DASHES: Final = "[-\u2010-\u2015\ufffd]{2,8}"
+_LABEL: Final = r"[A-Z0-9\s]{0,40}(?:CERTIFICATE|KEY|REQUEST|PARAMETERS|CRL)"
+_ARMOUR: Final = re.compile(rf"{_DASHES}(BEGIN|END)[\s\ufffd]({_LABEL}){_DASHES}")
 _PEM_LINE: Final = re.compile(".{1,64}")
 _BETWEEN_LINES: Final = re.compile(r"<br ?/?>|[\s>]", re.IGNORECASE)  # a mail program quotes with >
 _MIXED: Final = "a part of it is UTF-16 and a part is not, as after PowerShell's >>"
-# Words, or a last line. Japanese syllables have a 0 in each second place.
-_NOT_UTF16: Final = re.compile(rb"[A-Za-z -]{14}|\n\0(?!(?:.0){2})[\t\r\n -~]{8,}\Z")
-_ADDED_ENDS: Final = re.compile(rb"(?<=\n\0)(?:\r?\n)+\Z")  # by Add-Content, to a file in UTF-16
+# Words, or a last line with a space or an end of its own.
+_NOT_UTF16: Final = re.compile(rb"[A-Za-z -]{14}|\n\0(?=[!-~]{1,200}[ \r][^\0])[\t\r\n -~]{8,}\Z")
+_ADDED_ENDS: Final = re.compile(rb"(?<=\n\0)(?:\r\n)+\Z")  # by Add-Content, to a file in UTF-16
 _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
 _DER: Final = b"\x30\x82"  # how a certificate in DER begins: a sequence with a length of two bytes
 _BUNDLE: Final = bytes.fromhex("06092a864886f70d010702")  # what follows in PKCS #7: the identifier of signed data
+_BUNDLE_IN_PEM: Final = re.compile(rb"-----BEGIN PKCS7|-----\s+MII...YJKoZIhvcNAQcC")  # Windows calls it CERTIFICATE
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
 _CUT_OFF: Final = ("a certificate or key in it is cut off", "copy the whole file again")
@@ -73,13 +74,11 @@ _HARD_AT_EDGE: Final = re.compile(rf"(?<=[\"']){_HARD}{{1,80}}|{_HARD}{{1,80}}(?
 _HARD_SPACE: Final = re.compile(rf"(?<!«){_HARD}(?![:;?!»])")
 # An address with its link, as Outlook writes it into a text.
 _LINKED: Final = re.compile(r"(?<![^\s\"'<])([^\s\"'<>]{4,2000}) ?<(?:mailto:|https?://)?\1/?>")
-# UTF-8 that a program has read as Windows-1252, so that ü became Ã¼. No language has these pairs.
-_GARBLED: Final = re.compile(r"(?<![^\0-\x7f])[ÂÃÄÅâï][^\0-\x7f]+")
 _SPACES: Final = re.compile("[\u00a0\u2000-\u200f\u2028\u2029\u202f\u2060\u3000\ufeff]")
 # Options that name a file. In double quotes, the backslashes of "C:\new" are escapes: it would be another name.
 _PATH_OPTION: Final = re.compile("[a-z_]*(?:file|directory|folder|templates|dictionaries)")
 _ESCAPED: Final = re.compile(r"[\b\t\n\f\r]")
-_DOMAIN_NAME: Final = re.compile(r"^[A-Z][A-Z0-9._-]+(?:\n[a-z]|[\b\t\f\r]\w)|\w[\b\f\r]\w")  # was CORP\new
+_DOMAIN_NAME: Final = re.compile(r"^[A-Z][A-Z0-9._-]+(?:\n[a-z][\w.$-]*\Z|[\b\t\f\r]\w)|\w[\b\f\r]\w")  # was CORP\new
 CREDENTIALS_VARIABLE: Final = "CREDENTIALS_DIRECTORY"  # systemd's
 _USE_SLASHES: Final = "write / instead of \\"
 
@@ -169,7 +168,7 @@ def plain(data: bytes) -> bytes:
         if data.startswith(mark):
             if encoding == "utf-8":
                 return data.removeprefix(mark)
-            data = _ADDED_ENDS.sub(b"", data)
+            data = _ADDED_ENDS.sub(b"", data) if encoding == "utf-16-le" else data
             if _NOT_UTF16.search(data):
                 raise UnusableFile(_MIXED, _SAVE_AGAIN)
             try:
@@ -181,7 +180,7 @@ def plain(data: bytes) -> bytes:
     return data
 
 
-def _unmixed(data: bytes) -> bytes:
+def plain_text(data: bytes) -> bytes:
     """As `plain`, for what must be text. Windows' `copy a+b` ends it with Ctrl-Z."""
     data = plain(data).removesuffix(b"\x1a")
     if _UTF16.search(data):
@@ -191,7 +190,7 @@ def _unmixed(data: bytes) -> bytes:
 
 def text_of(data: bytes) -> str:
     """The text, with a line feed at each line's end. Raises UnusableFile if it isn't UTF-8, or marked as UTF-16."""
-    data = _unmixed(data)
+    data = plain_text(data)
     try:
         text = data.decode()
     except UnicodeDecodeError as error:
@@ -201,19 +200,17 @@ def text_of(data: bytes) -> str:
 
 
 def ungarbled(text: str) -> str:
-    """The text with ü in place of Ã¼, which PowerShell makes of it if it copies a file."""
-
-    def meant(found: re.Match[str]) -> str:
-        with suppress(UnicodeError):
-            return found[0].encode("cp1252").decode()
-        return found[0]
-
-    return _GARBLED.sub(meant, text)
+    """The text with ü in place of Ã¼, if all of it was UTF-8 that PowerShell has copied as Windows-1252."""
+    with suppress(UnicodeError):
+        meant = text.encode("cp1252").decode("utf-8-sig")
+        meant.encode("cp1252")  # otherwise it may be chance, as in PÅ…
+        return meant
+    return text
 
 
 def as_typed(text: str) -> str:
     """Settings as they look: without what word processors and web pages put into them, and nobody can see."""
-    text = unicodedata.normalize("NFC", ungarbled(text)).translate(_ZERO_WIDTH).replace("\u2011", "-")
+    text = ungarbled(text).translate(_ZERO_WIDTH).replace("\u2011", "-")
     return _HARD_SPACE.sub(" ", _HARD_AT_EDGE.sub("", _LINKED.sub(r"\1", text)))
 
 
@@ -245,6 +242,8 @@ def _toml_advice(text: str, error: str) -> str:
         return f"that line has an invisible character (U+{ord(space[0]):04X}): type its spaces again"
     if "\\" in line and '"' in line:
         return f"in double quotes, a backslash begins an escape: {_USE_SLASHES} in paths, or else use single quotes"
+    if re.search(r"= *\d{1,3}(?:,\d{3})+", line):
+        return "write the number without commas"
     if "Invalid value" in error:
         return 'put texts in double quotes, such as name = "text", and write true or false in small letters'
     return "correct that line"
@@ -279,8 +278,9 @@ def _check_escapes(fields: Mapping[str, Any]) -> None:
                 if _ESCAPED.search(each):
                     raise UnusableFile(f"{escape}, so this is another file name", _USE_SLASHES)
                 if "\\" in each.replace("\\x2d", ""):  # systemd's way to write a hyphen
-                    raise UnusableFile(f"{name}: this is a path as Windows writes it", _USE_SLASHES)
-            elif isinstance(each, str) and (_DOMAIN_NAME.search(each) or ("\\" in each and _ESCAPED.search(each))):
+                    how = "mount the share, and name that folder" if each.startswith("\\\\") else _USE_SLASHES
+                    raise UnusableFile(f"{name}: this is a path as Windows writes it", how)
+            elif isinstance(each, str) and _DOMAIN_NAME.search(each):
                 raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
 
 
@@ -297,13 +297,13 @@ def pem_of(data: bytes) -> bytes:
     Raises:
         UnusableFile: one is cut off, they are in a bundle, or as `plain` does.
     """
-    if b"-----BEGIN PKCS7" in data or (data.startswith(_DER) and data.startswith(_BUNDLE, len(_DER) + 2)):
+    if _BUNDLE_IN_PEM.search(data) or (data.startswith(_DER) and data.startswith(_BUNDLE, len(_DER) + 2)):
         raise UnusableFile(
             "it is a bundle in PKCS #7 (.p7b)", "export each certificate as Base-64 encoded X.509 (.cer)"
         )
     if data.startswith(_DER):
         return b"-----BEGIN CERTIFICATE-----\n%s-----END CERTIFICATE-----\n" % encodebytes(data)
-    data = _unmixed(data)
+    data = plain_text(data)
     text = data.decode(errors="replace").translate(_ZERO_WIDTH)
     lines = [*_ARMOUR.finditer(text)]
     if len(lines) % 2:

@@ -23,6 +23,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES, built_in
+from connectors.mail.template_doubts import doubts_about_source, doubts_about_text
 from watchword.text_files import UnusableFile, text_of, ungarbled
 
 FOLDER: Final = "mail"
@@ -48,13 +49,6 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
     "updated-user": [{"changed": ["pin"]}],
     "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": "805316"}],
 }
-# Placeholders of other programs, which this one would send as they are.
-_PLACEHOLDER: Final = re.compile(
-    r"(?:%|\$\{?|\{ ?|\[|«|&laquo;|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b[%}\]»]?", re.IGNORECASE
-)
-_TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces
-_SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
-_JOINED: Final = "the line below the subject begins the text, and is no header: put an empty line between them"
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
 _HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block|extends|include)\b")
 _BETWEEN: Final = re.compile(r"<[^>]*>|\s|-")  # what may stand between the digits of a PIN
@@ -149,8 +143,8 @@ class Templates:
         templates.built_in = cls(ours, language, known, set())
         for (tag, kind), parts in found.items():
             templates.check(tag, kind)
-            if _SECOND_LINE.match(_source(Path(parts.plain.filename or ""))):
-                templates.doubts[f"{parts.plain.filename}: {_JOINED}"] = None
+            path = Path(parts.plain.filename or "")
+            templates.doubts |= dict.fromkeys(f"{path} {doubt}" for doubt in doubts_about_source(_source(path)))
         return templates
 
     def check(self, language: str, kind: str) -> None:
@@ -168,9 +162,8 @@ class Templates:
                     )
                 if SAMPLES[kind].get("url", "") not in shown:
                     self.doubts[f"{template.filename} does not show the link: write {{{{ url }}}} at its place"] = None
-                if found := _PLACEHOLDER.search(f"{subject}\n{shown}\n{_TAG.sub('', shown)}"):
-                    meant = f"{{{{ {found[1].lower()} }}}}"
-                    self.doubts[f"{template.filename} has {found[0]}: write {meant} instead"] = None
+                for doubt in doubts_about_text(f"{subject}\n{shown}"):
+                    self.doubts[f"{template.filename} {doubt}"] = None
 
     def fill(self, kind: str, language: str, values: Mapping[str, Any]) -> Text:
         """Fill in the template in the language, its parent ("pt" for "pt-BR"), the configured language, or English.

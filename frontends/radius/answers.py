@@ -11,6 +11,7 @@ from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of, merged
 from frontends.radius.state import Progress
+from watchword.text_files import as_typed
 
 GROUP_SEPARATOR = ";"  # between the names of a person's groups
 # An acceptance may have one of each (RFC 2865, section 5.44; RFC 2869, section 5.19; RFC 3162, section 3).
@@ -63,7 +64,14 @@ def _of_groups(client: RadiusClient, names: str) -> tuple[Attribute, ...]:
     """The attributes of all groups in a text such as `staff; administrators`, each attribute once."""
 
     def of(name: str) -> tuple[Attribute, ...] | None:
-        return client.groups.get(name, client.groups.get(name.casefold()))
+        return next(
+            (
+                client.groups[each]
+                for each in (name, name.casefold(), as_typed(name).casefold())
+                if each in client.groups
+            ),
+            None,
+        )
 
     if (whole := of(names)) is not None:
         return whole

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 from typing import Any
+from unicodedata import normalize
 
 import msgspec
 
@@ -168,7 +169,7 @@ def _check_password_option(client: ClientOptions, options: Options) -> None:
 
 def _forms_of(group: str) -> set[str]:
     """A configured name in small letters, also without what a word processor and a careless copy do to it."""
-    return {group.casefold(), " ".join(group.translate(_TYPED).casefold().split())}
+    return {group.casefold(), " ".join(normalize("NFC", group).translate(_TYPED).casefold().split())}
 
 
 def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:

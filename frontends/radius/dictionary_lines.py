@@ -1,18 +1,18 @@
 """Reads dictionary files in FreeRADIUS's format as people save them, with the files that they include."""
 
+import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from frontends.errors import ConfigurationError
-from watchword.text_files import UnusableFile, as_typed, plain, read_limited
+from watchword.text_files import UnusableFile, as_typed, plain_text, read_limited
 
 BYTES_MAX: Final = 4 * 1024 * 1024
 DEPTH_MAX: Final = 8  # of files that include each other
-_INCLUDE: Final = re.compile(r"\$INCLUDE(-?)\s+(.+)", re.IGNORECASE)  # with a dash, the file may be missing
+_INCLUDE: Final = re.compile(r"\$INCLUDE(-?)\s+([^\0]+)", re.IGNORECASE)  # with a dash, the file may be missing
 _TYPE: Final = re.compile(r"^(ATTRIBUTE\s+\S+\s+\S+\s+)(\w+)")
-_DASHES: Final = re.compile("[\u2010-\u2015]")
 
 
 class Line(NamedTuple):
@@ -26,19 +26,19 @@ class Line(NamedTuple):
 def lines_of(file: Path, depth: int = 0) -> Iterator[Line]:
     """Raises ConfigurationError, which names the file."""
     try:
-        data = plain(read_limited(file, BYTES_MAX))
+        data = plain_text(read_limited(file, BYTES_MAX))
     except UnusableFile as error:
         raise ConfigurationError(f"{file}: {error}; {error.advice or 'name another file'}") from error
     try:
         text = as_typed(data.decode())
-    except UnicodeDecodeError:  # names are ASCII, so other bytes are spaces, dashes, or in comments
+    except UnicodeDecodeError:  # names are ASCII, so other bytes are spaces, or in comments
         text = as_typed(data.decode("cp1252", "replace"))
     for number, whole in enumerate(re.split(r"\r\n?|\n", text), 1):
-        line = _DASHES.sub("-", whole.partition("#")[0].strip())
+        line = whole.partition("#")[0].lstrip("> ").strip()  # a mail program quotes with >
         if not (include := _INCLUDE.fullmatch(line)):
             # FreeRADIUS's dictionary.juniper has the data type `String`.
             yield Line(file, number, _TYPE.sub(lambda found: found[1] + found[2].lower(), line))
         elif depth == DEPTH_MAX:
             raise ConfigurationError(f"{file}, line {number}: files include each other; remove one $INCLUDE")
-        elif not include[1] or (file.parent / include[2]).exists():
+        elif not include[1] or os.path.exists(file.parent / include[2]):
             yield from lines_of(file.parent / include[2], depth + 1)

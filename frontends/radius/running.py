@@ -24,7 +24,8 @@ from watchword.credentials import load_credentials
 from watchword.profile import load_profile
 
 _LABEL = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
-TYPOGRAPHIC = frozenset("–—‘’“”„…")
+_LOST_LETTER = re.compile(r"\ufffd|\?\w|\w\?")
+TYPOGRAPHIC = frozenset("–—‘’“”„…\ufffd")
 
 
 async def run(
@@ -82,10 +83,16 @@ def warn_of_copied_texts(configuration: Configuration, log: FilteringBoundLogger
     """Log a warning for each client whose secret or attributes seem to have changed when they were copied."""
     for gateway in configuration.clients:
         secret, options = gateway.secret, gateway.options
-        if secret != secret.strip(b" \t\"'") or _LABEL.search(secret):
+        if (
+            secret != secret.strip(b" \t\"'`")
+            or secret[:1] + secret[-1:] in (b"<>", b"[]", b"()")
+            or _LABEL.search(secret)
+        ):
             log.warning("secret_has_spaces", client=options.name)
         if not (secret.isascii() and secret.decode().isprintable()):
             log.warning("secret_is_not_ascii", client=options.name)
+        if any(map(_LOST_LETTER.search, options.groups)):
+            log.warning("group_has_lost_letter", client=options.name)
         for attributes in (options.attributes, *options.groups.values()):
             for name, values in attributes.items():
                 if name != "Reply-Message" and not TYPOGRAPHIC.isdisjoint(str(values)):

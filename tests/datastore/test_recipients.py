@@ -100,6 +100,9 @@ def test_texts_are_parsed_back_to_their_keys(randbytes: Random) -> None:
     key = new_recovery_key(randbytes)
     assert parse_recipient("it", recipient_text(key.recipient)) == key.recipient
     assert parse_recipient("it", f"# a comment\n{recipient_text(key.recipient)}\n") == key.recipient
+    assert parse_recipient("it", f"Hello,\n{recipient_text(key.recipient)}\nRegards") == key.recipient
+    with pytest.raises(UnusableKey):
+        parse_recipient("it", f"{recipient_text(key.recipient)}\nreplaced by:{recipient_text(key.recipient)}")
     text = recovery_text(key).encode()
     assert is_recovery_text(text)
     assert parse_recovery_key("it", text) == key

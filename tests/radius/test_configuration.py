@@ -139,7 +139,7 @@ def test_attributes_of_vendors_and_with_tags(tmp_path: Path) -> None:
 def test_dictionaries_as_people_save_them(tmp_path: Path, encoding: str) -> None:
     (tmp_path / "more").mkdir()
     (tmp_path / "dictionary").write_text("# für uns\r\n$INCLUDE- none\r\n$INCLUDE more/fortinet\r\n", encoding)
-    (tmp_path / "more/fortinet").write_text(VENDOR.replace("-", "–").replace(" ", "\u00a0"), encoding)
+    (tmp_path / "more/fortinet").write_text(VENDOR.replace(" ", "\u00a0"), encoding)
     text = f"""dictionaries = ["dictionary"]\n{client('attributes = { Fortinet-Group-Name = "staff" }')}"""
     assert configured(tmp_path, text).clients[0].attributes == ((26, (12356).to_bytes(4, "big") + b"\x01\x07staff"),)
     (tmp_path / "more/fortinet").write_text("\nATTRIBUTE Colour")

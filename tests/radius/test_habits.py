@@ -138,7 +138,9 @@ async def test_people_without_a_token_during_the_roll_out(tmp_path: Path, ldap: 
 async def test_the_attributes_of_all_groups(tmp_path: Path) -> None:
     groups = '{ staff = { Class = "staff", Filter-Id = "a" }, "VPN – Admins " = { Class = "admins", Filter-Id = "a" } }'
     text = client('attributes = { Class = "all" }', f"groups = {groups}")
-    accepted = Verification(accepted=True, reason="", advice="", token_id="", group="Staff; VPN - Admins;unknown")
+    accepted = Verification(
+        accepted=True, reason="", advice="", token_id="", group="Staff; VPN\u00a0\u2011 Admins;unknown"
+    )
     async with serving(tmp_path, text, FakeCluster(codes={CODE}, accepted=accepted)) as running:
         with Gateway() as gateway:
             answer = await gateway.sign_in(running.port, "alice", CODE)

@@ -153,6 +153,16 @@ def test_a_signal_cancels_a_coroutine_only_where_it_waits(number: int) -> None:
     assert passed == ["opened", "closed"]
 
 
+def test_a_second_signal_does_not_wait() -> None:
+    async def work() -> None:
+        for _ in range(2):
+            signal.raise_signal(signal.SIGINT)
+        pytest.fail("it went on")
+
+    with pytest.raises(KeyboardInterrupt), drill_place.ended_in_order():
+        drill_place.awaited(work())
+
+
 def test_a_signal_during_a_destructor_ends_the_drill_too() -> None:
     def drill() -> None:
         with drill_place.ended_in_order(), contextlib.suppress(KeyboardInterrupt):  # as Python does

@@ -47,3 +47,5 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert (check(""), "secret_is_not_ascii" in capsys.readouterr().err) == (0, True)
     assert check('attributes = { Filter-Id = "vpn–users" }\n') == 0
     assert "attribute_is_typographic" in capsys.readouterr().err
+    assert check('groups."B?ro".Filter-Id = "a"\n') == 0
+    assert "group_has_lost_letter" in capsys.readouterr().err

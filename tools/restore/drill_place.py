@@ -104,12 +104,15 @@ def awaited(work: Coroutine[Any, Any, Result]) -> Result:
     """`asyncio.run` for a drill: a signal cancels the work, and interrupts the drill when the loop has ended.
 
     An exception from a signal handler crashes gRPC while it opens a channel, and can make the loop wait for ever.
+    So only a second signal raises one, for a person who won't wait until a large backup has been verified.
     """
     running: list[asyncio.Task[Result]] = []
     cancelled = False
 
     def cancel() -> None:
         nonlocal cancelled
+        if cancelled:
+            raise KeyboardInterrupt
         cancelled = True
         for task in running:
             if not task.done():
@@ -118,7 +121,7 @@ def awaited(work: Coroutine[Any, Any, Result]) -> Result:
     with interrupted_after(cancel), asyncio.Runner() as runner:
         running.append(runner.get_loop().create_task(work))
         if cancelled:
-            cancel()
+            running[0].cancel()
         return runner.get_loop().run_until_complete(running[0])
 
 

@@ -25,17 +25,7 @@ PHONE_WORDS: Final = rf"{MOBILE_WORDS}|電話|电话|전화|연락처|โทร|
 # Active Directory and Entra ID, then spreadsheets in other languages.
 COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
     "user": (
-        *(
-            "userid",
-            "username",
-            "upn",
-            "userprincipalname",
-            "samaccountname",
-            "login",
-            "loginname",
-            "loginid",
-            "logonname",
-        ),
+        *("userid", "username", "upn", "userprincipalname", "samaccountname", "login", "loginname", "logonname"),
         *("benutzer", "benutzername", "anmeldename", "utilisateur", "nomutilisateur", "nom d'utilisateur"),
         *("identifiant", "utente", "nome utente", "usuario", "nombre de usuario", "usuário", "utilizador"),
         *("nome de usuário", "nome de utilizador", "gebruiker", "gebruikersnaam", "użytkownik", "nazwa użytkownika"),

@@ -3,7 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Iterator
-from difflib import SequenceMatcher
+from difflib import get_close_matches
 from functools import lru_cache
 from typing import Final
 
@@ -77,9 +77,6 @@ def _local(name: str) -> str:
 
 @lru_cache(maxsize=1_000)
 def _is_like_one(domain: str, usual: frozenset[str]) -> bool:
-    return any(
-        other.startswith(domain)
-        or domain.startswith(other)
-        or (not domain.endswith(f".{other}") and SequenceMatcher(None, domain, other).ratio() >= LIKENESS_MIN)
-        for other in usual
+    return any(other.startswith(domain) or domain.startswith(other) for other in usual) or bool(
+        get_close_matches(domain, [other for other in usual if not domain.endswith(f".{other}")], 1, LIKENESS_MIN)
     )

@@ -73,19 +73,22 @@ VOTES_MIN: Final = 2 / 3
 def country_in(sample: bytes, otherwise: bytes = b"") -> str:
     """The country of most phone numbers with a `+` and mail addresses; "" if there is none.
 
-    `otherwise`: the lines to look at if the sample has neither.
+    `otherwise`: the lines to look at if the sample has neither. They count if most of them have one.
     """
     from phonenumbers import COUNTRY_CODE_TO_REGION_CODE as REGIONS  # noqa: PLC0415 - most files are UTF-8
 
     votes = Counter[str]()
-    for domain, number in _COUNTRY.findall(sample) or _COUNTRY.findall(otherwise):
+    found, least = _COUNTRY.findall(sample), 0.0
+    if not found:
+        found, least = _COUNTRY.findall(otherwise), VOTES_MIN * len(otherwise.splitlines()[1:])
+    for domain, number in found:
         if number:
             digits = bytes(filter(b"0123456789".__contains__, number))
             votes.update(REGIONS[code][0] for size in (1, 2, 3) if (code := int(digits[:size])) in REGIONS)
         elif (country := domain.decode().upper()) not in COUNTRIES_OF_ALL:
             votes["GB" if country == "UK" else country] += 1
     country, count = next(iter(votes.most_common(1)), ("", 0))
-    return country if count >= VOTES_MIN * votes.total() else ""
+    return country if count >= max(least, VOTES_MIN * votes.total()) else ""
 
 
 def latin_page(sample: bytes, country: str) -> str | None:

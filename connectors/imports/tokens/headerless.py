@@ -48,7 +48,7 @@ _LISTS: Final = (
 )
 # What the cells look like if the columns are in another order than in any known list.
 _IN_ANY_ORDER: Final = {
-    "serial": r"(?=.*\d)[\w./:+-]{5,19}",  # a longer one may be a secret
+    "serial": r"(?=.*\d{4})[A-Z0-9./:+-]{7,19}",  # others may be counters, users or secrets
     "secret": SEED.pattern,
     "type": _TYPE[1],
     "digits": "[68]",

@@ -25,6 +25,7 @@ IGNORED: Final = frozenset(
     {"issuer", "creator", "image", "imageurl", "icon", "color", "codedisplay", "lock", "name", "pin", "source"}
 )
 KNOWN: Final = frozenset({"secret", "algorithm", "digits", "period", "counter"})
+_OF_IMAGES: Final = frozenset({"image", "imageurl", "icon"})  # addresses with parameters of their own
 TITLES_MAX: Final = 5
 _GIVEN: Final = re.compile(r"[?&](\w+)=[^&]")
 _CUT: Final = "the last line has no end, and fewer parameters than others, so the file may be cut"
@@ -114,13 +115,14 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
         raise ValueError("its URI does not begin with otpauth://totp/ or otpauth://hotp/")
     said = _parameters(parts.query)
     if parts.fragment or said.keys() - KNOWN - IGNORED:
-        # Other names may be a part of the secret.
-        named = ", ".join(sorted(filter(_WORD.fullmatch, said.keys() - KNOWN - IGNORED))[:3])
+        # Without a value, it may be a part of the secret.
+        others = (name for name in said.keys() - KNOWN - IGNORED if _WORD.fullmatch(name) and said[name].strip("="))
+        named = ", ".join(sorted(others)[:3])
         raise ValueError(
             f"its URI has other parameters than are known{named and f' ({named})'}; remove those that don't change "
             "its codes, and in a name write %26 for & and %23 for #"
         )
-    if any(map(_PARAMETER.search, (unquote(parts.path), *said.values()))):
+    if any(map(_PARAMETER.search, (unquote(parts.path), *(said[name] for name in said.keys() - _OF_IMAGES)))):
         raise ValueError("one parameter stands within another; write a ? before the first, and an & before the others")
     # Some programs write counter=0 or counter=1 into each URI, and others both parameters.
     has_counter = said.get("counter", "0") not in ("0", "1")

@@ -294,6 +294,7 @@ def test_letters_of_other_countries_are_not_taken_for_western_ones() -> None:
     assert encoding("user;phone\njiří.dvořák;+491712492949\n", "cp1250") is None
     assert encoding("user;phone\ngergő.szűcs;+491712492949\n", "cp1250") is None
     assert encoding("user;Móvil\n#¡REF!;+34612899692\n", "cp1252") == "cp1252"
+    assert encoding("user;mail\nsøren;s@x.com\nanna;a@x.com\nnovak;n@x.cz\n", "cp1252") != "cp1250"
     assert encoding("Kullanıcı Adı;Cep\ntom;+905322396424\n", "cp1254") == "cp1254"
     assert encoding("user;phone\nþórður;+3546111234\n", "cp1252") == "cp1252"
 

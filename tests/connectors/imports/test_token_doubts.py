@@ -32,7 +32,7 @@ def test_the_columns_of_a_list_without_a_header_may_be_in_any_order(tmp_path: Pa
 
 
 def test_columns_without_a_header_that_fit_two_orders_are_refused(tmp_path: Path) -> None:
-    (tmp_path / "list").write_text(f"{HEX[0]},hotp,10189,50101\n{HEX[1]},hotp,10054,50102\n")
+    (tmp_path / "list").write_text(f"{HEX[0]},hotp,1018900,5010100\n{HEX[1]},hotp,1005400,5010200\n")
     with SourceFile(tmp_path / "list") as file, pytest.raises(FileRefused, match="no header"):
         read_tokens(file, Opening())
 
@@ -138,3 +138,15 @@ def test_what_would_reject_right_codes_is_said(tmp_path: Path, text: str, what: 
 def test_further_forms_of_lists(tmp_path: Path, text: str, user: str, serial: str) -> None:
     first = read(tmp_path / "list", text.format(*HEX, *BASE32)).found[0]
     assert first == FoundToken(first.line, SECRETS[0], user, serial, period_s=60)
+
+
+@pytest.mark.parametrize("beside", ["10234", "anna1984"])
+def test_a_counter_or_a_user_behind_a_secret_is_no_serial_number(tmp_path: Path, beside: str) -> None:
+    (tmp_path / "list").write_text(f"{HEX[0]},{beside}\n")
+    with SourceFile(tmp_path / "list") as file, pytest.raises(FileRefused, match="no header"):
+        read_tokens(file, Opening())
+
+
+def test_no_part_of_a_secret_is_named_as_a_parameter(tmp_path: Path) -> None:
+    (found,) = read(tmp_path / "list", f"otpauth://totp/anna?secret={BASE32[0]}&YSDPEHPK====\n").found
+    assert "ysdp" not in found.what.lower()

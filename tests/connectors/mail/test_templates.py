@@ -166,6 +166,21 @@ def test_the_fields_of_a_word_processor_are_named(tmp_path: Path, field: str) ->
     assert ["write {{ user }}" in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True]
 
 
+@pytest.mark.parametrize(
+    ("html", "what"),
+    [
+        *((f'<a href="{link}">x</a>', "leads nowhere") for link in ("%7b%7b%20url%20%7d%7d", "http://{{ url }}")),
+        ('<img src="enrolment_files/image001.png">', "leads nowhere"),
+        *((text, "in place of a letter") for text in ("Gr\ufffd\ufffde", "f?r", "f=C3=BCr")),
+        ('Fragen? <a href="mailto:it@x.test">IT</a>, <a href="https://x.test/?a">https://x.test/help?a</a>', ""),
+    ],
+)
+def test_what_an_editor_has_spoilt_is_named(tmp_path: Path, html: str, what: str) -> None:
+    write(tmp_path, "de/enrolment.txt", "Subject: x\n\n{{ url }}")
+    write(tmp_path, "de/enrolment.html", html + " {{ url }}")
+    assert [what in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True] * bool(what)
+
+
 def test_further_headers_are_named_and_garbled_letters_mended(tmp_path: Path) -> None:
     write(tmp_path, "de/new-user.txt", "Subject: GrÃ¼ÃŸe\nFrom: it@example.org\n\n{{ pin }}")
     templates = Templates.load(tmp_path, "en", KNOWN)

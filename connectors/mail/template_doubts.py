@@ -1,0 +1,36 @@
+"""Finds what editors, word processors and mail programs have done to a template: it can be sent, but not as meant."""
+
+import re
+from collections.abc import Iterator
+from html import unescape
+from typing import Final
+
+# Placeholders of other programs, which this one would send as they are.
+_PLACEHOLDER: Final = re.compile(
+    r"(?:%|\$\{?|\{ ?|\[|«|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b[%}\]»]?", re.IGNORECASE
+)
+_TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces
+_ADDRESS: Final = re.compile(r"https?://\S+|www\.\S+")
+_LOST_LETTER: Final = re.compile(r"\ufffd|[^\W\d_]\?{1,3}[a-z]|=C[2-5]=[89AB][0-9A-F]|Ã[¤¶¼©¨Ÿ]")
+_LINK: Final = re.compile(r"""\s(href|src)\s*=\s*["']?([^"'\s>]*)""", re.IGNORECASE)
+_USABLE: Final = re.compile(r"(?!.*%7b)(?:https?://(?!https?:)|mailto:|tel:|data:|#|$)", re.IGNORECASE)
+_SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
+
+
+def doubts_about_source(source: str) -> Iterator[str]:
+    """Of a `.txt` file. Each text goes behind the file's name."""
+    if _SECOND_LINE.match(source):
+        yield "has a line below the subject that is no header, and begins the text: put an empty line between them"
+
+
+def doubts_about_text(shown: str) -> Iterator[str]:
+    """Of a subject and a body that were filled in. Each text goes behind the file's name."""
+    visible = unescape(_TAG.sub("", shown))
+    if found := _PLACEHOLDER.search(f"{shown}\n{visible}"):
+        yield f"has {found[0]}: write {{{{ {found[1].lower()} }}}} instead"
+    if _LOST_LETTER.search(_ADDRESS.sub("", visible)):
+        yield "has a sign or code in place of a letter, perhaps from the options: type it again, and save as UTF-8"
+    for name, address in _LINK.findall(shown):
+        if not _USABLE.match(address):
+            how = "an address with https://" if name.lower() == "src" else '"{{ url }}", or an address with https://'
+            yield f"has a {name} that leads nowhere in a mail: write {how}"
