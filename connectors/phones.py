@@ -48,6 +48,7 @@ _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
 _EXPONENT: Final = re.compile(r"[+-]?\d+(?:[.,]\d+)?\s*E\s*\+?\d+", re.IGNORECASE)
 _DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})|(\+?[1-9]\d{6,})[.,](0+)", re.DOTALL)
 _AMOUNT: Final = re.compile(r"[1-9]\d?\d?([.,' \u00a0\u202f])\d{3}(?:\1\d{3})+(?!\1)(?=[.,]0+$)")  # 1.701.234.567,00
+_DIFFERENCE: Final = re.compile(r"-[1-9]\d{2,7}")  # what Excel makes of +49-171-2603757
 _PUNCTUATED: Final = re.compile(r"\+?[\d\s()\[\]/.,;|+\u2010-\u2015\u2212-]+")
 # Between two numbers, or the ends of a range such as 030 12345-10 - 19.
 _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d\d)) [-\u2010-\u2015] ")
@@ -99,7 +100,9 @@ def phone_number(text: str, country: str) -> str:
         if len(extension) > EXTENSION_DIGITS_MAX:
             raise NoPhoneNumber(f"the extension has more than {EXTENSION_DIGITS_MAX} digits")
     text = _without_decimals(text, country)
-    if not _PUNCTUATED.fullmatch(text):
+    if _DIFFERENCE.fullmatch(text):
+        raise NoPhoneNumber("a spreadsheet took the number for a subtraction; type it again, with an apostrophe first")
+    if not _PUNCTUATED.fullmatch(text) or len(_digits(text)) < len("110"):
         raise NoPhoneNumber(f"this is no phone number; {_how(country)}")
     if any(_is_number(text[: found.start()], country) for found in _BETWEEN.finditer(text, DIGITS_BEFORE_MIN)):
         raise NoPhoneNumber("are these two numbers? Write one, without / , ; or + within it")

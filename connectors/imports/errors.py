@@ -63,4 +63,7 @@ class LeftOut:
 
 
 def another_header(line: int) -> FileRefused:
-    return FileRefused(f"line {line} is another header", advice="put each table into a file of its own")
+    return FileRefused(
+        f"line {line} is another header",
+        advice="put each table into a file of its own or, if it is the same one, remove that line",
+    )

@@ -86,6 +86,8 @@ def test_a_number_is_read_as_it_is_meant(text: str, country: str, number: str) -
         ("491701234567.5", "DE", "fraction"),
         ("+49 89 123456.0", "", "zeros at its end"),  # a switchboard
         ("+4989123456.000", "", "zeros at its end"),
+        ("-2603879", "DE", "subtraction"),
+        ("6", "", "no phone number"),
         ("0171 HALLO12", "DE", "no phone number"),
         ("1-800-FLOWERS", "US", "no phone number"),
         ("O171 1234567", "DE", "no phone number"),

@@ -42,6 +42,7 @@ _PATH_HEADING: Final = re.compile(r"^dn$|distinguish|canonical|path", re.IGNOREC
 _WHOLE_HEADING: Final = re.compile(r"full|display|anzeige|voll|complet", re.IGNORECASE)
 _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe", "å": "aa", "ß": "ss", "æ": "ae"})
 _OTHER_LETTERS: Final = str.maketrans("øłđðəı", "olddei")  # which have no accent that could be taken off
+_FILLED: Final = re.compile(r"[@1-9]")  # unlike a dash, and words for none
 _WORD: Final = re.compile(r"[^\W\d_]+")
 _DATE: Final = re.compile(r"\d{1,4}[-./]\d{1,2}[-./]\d{2,4}(?:[ T].*)?")
 _MADE_UP_NUMBER: Final = re.compile(r"(\d)\1{5}$")
@@ -186,7 +187,7 @@ def _has_more(row: Row) -> bool:
 
 
 def _is_reached(row: Row) -> bool:
-    return any(row.cells.get(name) for name in ("phone", "backup_phone", "mail"))
+    return any(_FILLED.search(row.cells.get(name, "")) for name in ("phone", "backup_phone", "mail"))
 
 
 def _form(name: str) -> _Form:

@@ -83,7 +83,7 @@ def without_duplicates(
         elif not are_users and (first := finder.line_like(each.change.user_id, each.line)) is not None:
             yield Problem(each.line, f"user: is this the person in line {first}? {_ALIKE}")
         else:
-            before = [reached.line_before(where, each.line) for where in _where(each.change.person)]
+            before = [reached.line_before(where, each.line) for where in where_reached(each.change.person)]
             yield replace(each, doubts=(*each.doubts, SHARED)) if any(before) else each
 
 
@@ -91,9 +91,9 @@ def _all_of(row: PersonRow) -> str:
     return "\n".join((normalised_name(row.change.user_id), row.change.person.SerializeToString().hex(), *row.doubts))
 
 
-def _where(person: Person) -> Iterator[str]:
+def where_reached(person: Person) -> Iterator[str]:
     """The number and the address at which somebody is reached."""
-    return filter(None, (person.phone, person.mail))
+    return filter(None, (person.phone, person.mail.casefold()))
 
 
 SHARED: Final = "an earlier row has the same number or address; is it the same person, or do they share it?"

@@ -18,6 +18,7 @@ from connectors.imports.people.columns import is_our_export
 from connectors.imports.people.duplicate_rows import without_duplicates
 from connectors.imports.people.findings import Findings, people_only
 from connectors.imports.people.reading import PersonRow, Reading, headings_of, people_in
+from connectors.imports.people.second_users import SecondUsers, Users
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import Table, read_table
 from watchword.errors import WatchwordError
@@ -34,7 +35,7 @@ Answer = TypeVar("Answer")
 Show = Callable[[PersonRow, Effect], None]
 
 
-class Cluster(Protocol):
+class Cluster(Users, Protocol):
     """The methods of `watchword.client.Client` that are used here."""
 
     async def preview_people(
@@ -107,6 +108,7 @@ class PeopleImport:
         self._key = secrets.token_bytes(KEY_BYTES)  # one for check and change, so that both find the same duplicates
         self._checked: CheckedRows | None = None
         self._findings: Findings | None = None
+        self._second_users: list[str] = []
 
     @cached_property
     def table(self) -> Table:
@@ -121,7 +123,7 @@ class PeopleImport:
     @property
     def doubts(self) -> list[str]:
         """What a person should check in single rows."""
-        return self._findings.doubts() if self._findings else []
+        return self._second_users + self._findings.doubts() if self._findings else []
 
     def identity(self, cluster: str, *, partial: bool) -> str:
         """The checkpoint's `of`: a digest of the file, the options that it is read with, and the cluster."""
@@ -172,10 +174,18 @@ class PeopleImport:
         rows = wrong = 0
         checked = CheckedRows()
         self._findings = findings = Findings(self.table, self._reading)
+        second = SecondUsers(self._monotonic, self._sleep)
+
+        def accept(row: PersonRow, effect: Effect) -> None:
+            if effect == "added":
+                second.add(row)
+            if show is not None:
+                show(row, effect)
+
         for batch in _batches(checked.keep(self._rows(findings)), CHANGES_MAX):
             findings.add(batch.people)
             begun_s = self._monotonic()
-            refused = await self._refused(cluster, batch, lease, show) if cluster is not None and batch.people else []
+            refused = await self._refused(cluster, batch, lease, accept) if cluster and batch.people else []
             problems = sorted((*batch.problems, *refused), key=attrgetter("line"))
             rows += len(batch.people) + len(batch.problems)
             wrong += len(problems)
@@ -190,12 +200,11 @@ class PeopleImport:
             await self._sleep(0 if cluster is None else pause_s(self._monotonic() - begun_s))
         if not rows:
             findings.check_any()
+        self._second_users = await second.doubts(cluster, rows) if cluster else []
         self._checked = checked if checked.is_complete else None
         return Outcome(rows, wrong, 0)
 
-    async def _refused(
-        self, cluster: Cluster, batch: _Batch, lease: HeldLease | None, show: Show | None
-    ) -> list[Problem]:
+    async def _refused(self, cluster: Cluster, batch: _Batch, lease: HeldLease | None, show: Show) -> list[Problem]:
         changes = [each.change for each in batch.people]
         answers = await with_retries(lambda: cluster.preview_people(changes, lease=lease), self._sleep)
         refused = []
@@ -203,7 +212,7 @@ class PeopleImport:
             # A full outbox is no error now: there may be room later, and otherwise the import waits for it.
             if error is not None and not _is_outbox_full(error):
                 refused.append(_refusal(each, error))
-            elif show is not None:
+            else:
                 show(each, effect)
         return refused
 

@@ -19,6 +19,7 @@ SHORT_NUMBER: Final = "the file ends with a number that is shorter than all like
 LOST_ZEROS: Final = "user: a program took the names for numbers; have these shorter ones lost zeros at the beginning?"
 LIKENESS_MIN: Final = 0.85
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
+_ROUNDED: Final = re.compile(r"\d{5,}0{5}")
 _MEASURE: Final = re.compile(r"(\d+)[.,]00?")
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
 _ODD_NAME: Final = re.compile(r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$")
@@ -52,6 +53,8 @@ class OddCells:
                 yield LIKE_NAME
         if len(user) < self._digits_max and _MEASURE.fullmatch(row.cells["user"]):
             yield LOST_ZEROS
+        if _ROUNDED.fullmatch(user):
+            yield "user: a spreadsheet seems to have rounded these numbers; if so, take the file from before"
         if is_last and self._column and (digits := self._digits(row)):
             start = digits[:_ALIKE_DIGITS]
             alike = [other for line, other in self._numbers.items() if line != row.line and other.startswith(start)]

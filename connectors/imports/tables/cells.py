@@ -33,7 +33,7 @@ _TYPED: Final = {  # hyphens, apostrophes, and letters of full width
 }
 # "#N/A" and the like, in Excel's and LibreOffice's languages; "####" is a column that was too narrow.
 _ERROR: Final = re.compile(
-    r"#[¡¿]?(?:N/\w{1,4}|I/T|NV|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}", re.IGNORECASE
+    r"#[¡¿]?(?:N/\w{1,4}|I/T|NV|YOK|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}", re.IGNORECASE
 )
 _DECIMAL: Final = re.compile(r"(\d+)[.,]00?")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
@@ -215,6 +215,8 @@ def user_name(text: str) -> str:
     name = unformatted(plain_name(text))
     if isinstance(text, MarkedText) or (name.isascii() and name.isalnum()):
         return name
+    if name.endswith(("...", "…")):
+        raise ValueError("a program has cut it to the width of its column; export the list as CSV")
     end = name[-2:-1] if _INITIAL.fullmatch(name) else name[-1:]
     if not (_is_in_names(name[:1]) and _is_in_names(end)) or _BESIDE_NAME.search(name):
         raise ValueError(f"there is more than a name for signing in; {CORRECT}")

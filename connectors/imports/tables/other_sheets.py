@@ -28,4 +28,5 @@ class OtherSheets:
     def notes(self, but: str = "") -> list[str]:
         """`but`: a sheet that is read for something else."""
         names = [quoted(name) for name in self.names if name != but]
+        names += [f"{quoted(name)} (hidden)" for name in (self._workbook.hidden_names if self._workbook else ())]
         return [f"sheets that are not imported: {', '.join(names)}"] if names else []

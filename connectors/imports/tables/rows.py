@@ -118,7 +118,9 @@ class RowReader:
         for name, place in self._used:
             cell = cells[place]
             if REPLACED in cell:
-                return f"{name}: some bytes are not in the file's encoding; save it as UTF-8"
+                return (
+                    f"{name}: some bytes are not in the encoding of the other rows; type them again, and save as UTF-8"
+                )
             if (not cell.isascii() or cell.startswith(_ERRORS_BEGIN)) and (error := cell_error(cell)):
                 return f"{name}: {error}"
         for place in self._unnamed:

@@ -22,7 +22,7 @@ from connectors.imports.tables.other_sheets import OtherSheets
 from connectors.imports.tables.printed import EXPORT, as_csv, is_printed
 from connectors.imports.tables.rows import RULE, Cells, Row, RowReader, unwrapped
 from connectors.imports.tables.source import SourceFile
-from connectors.imports.tables.workbooks import Workbook
+from connectors.imports.tables.workbooks import COMMENTED, Workbook
 from watchword.errors import InvalidArgument
 
 DELIMITERS: Final = ",;\t|"
@@ -136,6 +136,8 @@ class Table:
         if self.source.code_page:
             page = self.source.code_page
             found.append(f"read as {page}, since it is not UTF-8; if letters are wrong, name another with --encoding")
+        if self.source.marked.get(self.header_line) == COMMENTED:
+            found.append(f"line {self.header_line}: {COMMENTED}")
         if self.above:
             found.append(f"what is above the header in line {self.header_line} is left out")
         return found
@@ -279,6 +281,8 @@ def _source_of(workbook: Workbook, name: str, headings: Headings, layout: Layout
 def _sheet(workbook: Workbook, headings: Headings, layout: Layout, without_header: WithoutHeader) -> Source:
     """The workbook's sheet with a table. Raises FileRefused if several have one."""
     names = [name for name in workbook.names if name.casefold() == layout.sheet.casefold()]
+    if layout.sheet.casefold() in map(str.casefold, workbook.hidden_names):
+        raise FileRefused(f"the sheet {layout.sheet} is hidden", advice="show it")
     if layout.sheet and not names:
         raise FileRefused(f"there is no sheet {layout.sheet}", advice=f"there are: {', '.join(workbook.names)}")
     sources = {name: _source_of(workbook, name, headings, layout) for name in names or workbook.names}

@@ -107,6 +107,10 @@ class Workbook:
     def names(self) -> list[str]:
         return [sheet.title for sheet in self._values.worksheets if sheet.sheet_state == "visible"]
 
+    @property
+    def hidden_names(self) -> list[str]:
+        return [sheet.title for sheet in self._values.worksheets if sheet.title not in self.names]
+
     def hidden_rows(self, name: str) -> frozenset[int]:
         """The rows that a filter or a person has hidden."""
         return frozenset(int(found[1]) for found in self._marks(name, HIDDEN))

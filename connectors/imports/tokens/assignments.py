@@ -47,7 +47,7 @@ class Assignments:
     `doubts`: what the operator should check. `questions`: what an operator at a terminal is asked about. `sheet`: of a
     workbook. `replaced`: the lines that give a token to another user than its file does.
     `renamed`: those that were found by a name. `codes`: what a model or a remark says of a token's codes, and
-    `counters`: what the list has for it.
+    `counters`: what the list has for it. `free`: the lines of tokens without a user.
     """
 
     def __init__(
@@ -62,7 +62,9 @@ class Assignments:
         sheet: str = "",
         codes: Mapping[str, Mapping[str, str]] | None = None,
         counters: Mapping[str, int] | None = None,
+        free: Mapping[str, int] | None = None,
     ) -> None:
+        self._free = free or {}
         self._counters = counters or {}
         self._codes = codes or {}
         self._contradicted = LineList()
@@ -70,6 +72,7 @@ class Assignments:
         self.sheet = sheet
         self.replaced: list[int] = []
         self.renamed: list[int] = []
+        self._still_given: dict[int, None] = {}
         self.doubts = doubts
         self.questions = questions
         self._users = {normalised_name(serial): user for serial, user in (users or {}).items()}
@@ -111,6 +114,8 @@ class Assignments:
             )
         if serial and number in self._names:
             raise ValueError("the list of users has its serial number in the place of a user: swap the columns")
+        if user and number in self._free:
+            self._still_given[self._free[number]] = None
         return user
 
     def _number(self, serial: str) -> str:
@@ -139,6 +144,10 @@ class Assignments:
                 f"their serial numbers are not among the good tokens of {name}, so that nobody gets a token",
             ),
             (self.replaced, f"{name} names another user, which is not taken"),
+            (
+                [*self._still_given],
+                f"these have no user, but get the one that {name} names; otherwise write (returned)",
+            ),
             (self.renamed, f"{name} has this as the name of a user, so the token gets no serial number"),
         )
         texts = [f"{lines_in_words(sorted(lines))}: {what}" for lines, what in found if lines]
@@ -158,6 +167,7 @@ class _Assigned:
         self.lost: dict[str, int] = {}
         self.returned: Counter[tuple[str, str]] = Counter()  # serial numbers, with who returned the token
         self.codes: dict[str, Mapping[str, str]] = {}
+        self.free: dict[str, int] = {}
         self.counters: dict[str, int] = {}
         self.wrong: list[Problem] = []
         self._numbers: dict[str, str] = {}  # serial numbers, by what is left without zeros at the beginning
@@ -173,6 +183,10 @@ class _Assigned:
             self._given.append((row.line, normalised_name(serial), user))
             self.codes |= {normalised_name(serial): codes} if codes else {}
             self.counters |= {normalised_name(serial): counter} if counter else {}
+
+    def leave_free(self, row: Row) -> None:
+        with suppress(ValueError):
+            self.free[normalised_name(_serial(row))] = row.line
 
     def finish(self) -> list[int]:
         """Call it after the last row. Returns the lines whose users have lost or returned the token, by others."""
@@ -242,6 +256,8 @@ def assignments_in(
             found.take_back(row, verdict)
         elif not (table.header_line and is_nobody(row.cells["user"])):
             found.add(row, review.codes_of(row), review.counter_of(row))
+        else:
+            found.leave_free(row)
     ended = found.finish()
     if found.wrong and not partial:
         first, more = found.wrong[0], len(found.wrong) - 1
@@ -271,6 +287,7 @@ def assignments_in(
         sheet=table.source.sheet if has_tokens else "",
         codes=found.codes,
         counters=found.counters,
+        free=found.free,
     )
 
 

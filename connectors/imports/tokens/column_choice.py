@@ -22,7 +22,7 @@ from connectors.imports.tokens.secrets import FORMS, SEED, base32
 _VALUES: Final[Mapping[str, re.Pattern[str]]] = {
     "interval": re.compile(r"(?:30|60)(?:[.,]0)?(?: ?s(?:ec|ek|econds)?\.?)?", re.IGNORECASE),
     "digits": re.compile("[68]"),
-    "algorithm": re.compile(r"(?:hmac-?)?sha-?(?:1|256|512)|256|512", re.IGNORECASE),
+    "algorithm": re.compile(r"(?:hmac-?)?(?:sha-?(?:1|2|224|256|384|512)|md5)|256|512", re.IGNORECASE),
     "type": re.compile(
         "(?:oath-?)?[ht]otp|hmac|(?:event|time|counter)(?:[- ]?based)?|(?:ereignis|zeit)basiert", re.IGNORECASE
     ),
@@ -53,6 +53,7 @@ _HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     "serial": re.compile(r"serial|s[ée]rie|matricola|token.?(?:id|no|nr|num)|\bs/?n\b|序列号|シリアル", re.IGNORECASE),
 }
 _IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
+_LONG_NUMBER: Final = re.compile(r"\d{6}")
 _TWELVE_DIGITS: Final = re.compile(r"\d{12}")
 _COUNTER: Final = re.compile(r"([0-9]{1,10})(?:[.,]0)?")
 _NO_COUNTER: Final = re.compile(r"account|country|conta[ckbt]|compte\b|fail|fehl|max|window|fenster", re.IGNORECASE)
@@ -217,6 +218,15 @@ def further_serials(table: Table) -> list[str]:
 def _series(serial: str) -> tuple[int, str]:
     """What the serial numbers in one box have in common."""
     return len(serial), serial[: (len(serial) + 1) // 2]
+
+
+def possible_serials(table: Table) -> list[str]:
+    """The headings of unused columns that may have serial numbers, if none are taken."""
+    return [
+        table.headings[place]
+        for place in _places_for("serial", table)
+        if all(_LONG_NUMBER.search(row.all_cells[place]) for row in table.first_rows() if row.cells["secret"])
+    ]
 
 
 def has_numeric_identifiers(table: Table) -> bool:

@@ -20,6 +20,7 @@ from connectors.imports.tokens.column_choice import (
     has_numeric_identifiers,
     has_other_start,
     heading_of_secrets,
+    possible_serials,
     with_found_columns,
 )
 from connectors.imports.tokens.columns import COLUMNS, is_heading
@@ -236,6 +237,10 @@ def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
         row.all_cells[place].strip("0.,- ") for row in table.first_rows() for place in drifts
     ):
         notes.append(DRIFT_LEFT_OUT)
+    notes += [
+        f"the tokens get no serial numbers; if {heading} has them, say --column serial={heading}"
+        for heading in map(quoted, possible_serials(table)[:1])
+    ]
     if "slot_counter" in table.columns and not opening.given.digits:
         notes.append("codes of 6 digits are taken; if the keys were programmed for 8, say --digits 8")
     tokens = tokens_in_table(table, opening.given, {each: value for each, (value, _) in above.items()}, review)

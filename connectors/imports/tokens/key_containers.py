@@ -75,7 +75,7 @@ def tokens_in_container(
         _unlock(container, elements.found, key, password)
     except (PSKCError, ValueError, TypeError, LookupError, OverflowError) as error:
         raise FileRefused(
-            f"this XML is no key container (PSKC), or a damaged one ({type(error).__name__})",
+            f"this XML is no key container (PSKC), or not as RFC 6030 has it ({type(error).__name__})",
             advice="ask for PSKC (RFC 6030), or for a CSV file with serial numbers and secrets",
         ) from None
     now = datetime.now(UTC)

@@ -43,6 +43,7 @@ LONG_SECRET_BYTES: Final = 32  # LinOTP takes SHA-256 for them, others SHA-1
 USUAL_PERIODS: Final = ("30", "60")
 _FORM_NAMES: Final = {"hex": "hexadecimal", "base32": "base 32", "base64": "base 64", "text": "text"}
 _LAST_STEP: Final = re.compile(r"(?:[0-9]{1,15})?")
+_SERIAL: Final = re.compile(r"(?:[HT]OTP|OATH)[0-9A-F]{8}")  # the name in privacyIDEA's URIs
 _DRIFT: Final = re.compile(r"-?[0-9]{1,5}")
 # Kinds of tokens that make no OATH codes.
 _OTHER_TYPE: Final = re.compile(
@@ -161,6 +162,8 @@ def token_of_uri(row: Row, given: Given, services: set[str]) -> FoundToken:
     if token.type != TOKEN_TYPE_TOTP:  # the URI has the counter of the first day
         token = replace(token, counter=max(token.counter, _number("counter", cells.get("counter") or "0")))
     serial = _unformatted("serial number", row.cells.get("serial", ""), serial_number)
+    if "serial" not in cells and cells.get("user", token.user) != token.user and _SERIAL.fullmatch(token.user):
+        serial = token.user
     is_in_stock = serial and (is_nobody(cells["user"]) if "user" in cells else token.user == serial)
     user = "" if is_in_stock else _unformatted("user", cells.get("user") or token.user)
     return replace(token, user=user, serial=serial)

@@ -109,6 +109,8 @@ def _parameters(query: str) -> dict[str, str]:
 
 def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken:
     """Raises ValueError."""
+    if uri.lower().count(f"{SCHEME}://") > 1:
+        raise ValueError("there are several URIs in it; write each on a line of its own")
     parts = urlsplit(uri)
     kind = TYPES.get(parts.netloc.lower())
     if parts.scheme != SCHEME or kind is None:

@@ -182,3 +182,8 @@ def test_a_cell_with_a_part_too_few_or_too_many(user: str, mail: str, what: str)
 
 def test_staff_numbers_that_may_have_lost_their_zeros() -> None:
     assert list(doubtful("user,group\n9999.0,a\n10000.0,a\n10001.0,a\n")) == [2]
+
+
+def test_placeholders_and_rounded_numbers_as_names() -> None:
+    people = "".join(f"{name},+49301234567{len(name)}\n" for name in ("ann", "otto", "maria"))
+    assert list(doubtful(f"user,phone\n{people}pendiente,-\n100045000000,+493012345670\n")) == [5, 6]

@@ -15,9 +15,11 @@ from connectors.imports.people import duplicate_rows
 from connectors.imports.people.checkpoint import Checkpoint
 from connectors.imports.people.import_run import PROBLEMS_MAX, Outcome, PeopleImport
 from connectors.imports.people.reading import Reading
+from connectors.imports.people.second_users import SECOND_USER
 from connectors.imports.tables.source import SourceFile
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
-from watchword.v1.people_pb2 import HeldLease, PersonChange
+from watchword.v1.administration_pb2 import ListUsersResponse, User
+from watchword.v1.people_pb2 import HeldLease, Person, PersonChange
 
 
 class Cluster:
@@ -29,6 +31,14 @@ class Cluster:
         self.unanswered: list[str] = []
         self.checked = 0
         self.full = 0  # for how many calls the outbox stays full
+
+    async def list_users(self, *, page_size: int, page_token: str) -> ListUsersResponse:
+        """It has 250 users, each with an address."""
+        first = int(page_token or 0)
+        users = [
+            User(user_id=f"ö{n}", person=Person(mail=f"u{n}@x.test")) for n in range(250)[first : first + page_size]
+        ]
+        return ListUsersResponse(users=users, next_page_token=str(first + page_size) * (first + page_size < 250))
 
     async def preview_people(
         self, changes: Sequence[PersonChange], *, lease: HeldLease | None
@@ -247,3 +257,11 @@ def test_doubts_name_all_their_lines(tmp_path: Path) -> None:
         asyncio.run(work.check())
     (doubt,) = work.doubts
     assert doubt.startswith('lines 42-66: "VPN" is not used')
+
+
+async def test_a_new_user_with_the_address_of_another_one_is_asked_about(tmp_path: Path) -> None:
+    (tmp_path / "list").write_text("user,mail\no1,u1@x.test\nu999,u999@x.test\no249,U249@x.test\n")
+    with SourceFile(tmp_path / "list") as source:
+        work = PeopleImport(source, Reading(), print, lambda _what, _done: None)
+        await work.check(Cluster())
+    assert work.doubts[0] == f"lines 2, 4: {SECOND_USER}"

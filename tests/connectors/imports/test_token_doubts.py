@@ -7,6 +7,8 @@ from itertools import permutations
 from pathlib import Path
 
 import pytest
+from openpyxl import Workbook
+from openpyxl.comments import Comment
 from pskc import PSKC
 
 from connectors.imports.errors import ColumnsNeeded, FileRefused
@@ -118,6 +120,7 @@ def test_a_higher_counter_in_the_list_of_users_is_asked_about(tmp_path: Path) ->
     [
         ("otpauth://hotp/anna?secret={2}\n", "no counter is given"),
         ("2630410000000,{0},30\n2630411000000,{1},30\n", "rounded these serial numbers"),
+        ("Device no.,seed,interval\n2600900000101,{0},30\n", 'say --column serial="Device no."'),
         ("serial,key,step,t0\n1,{0},30,1600000020\n", "another day"),
         ("".join(f"# {n}\notpauth://totp/{u}?secret={{2}}\n" for n, u in ("aa", "bb", "ca")), "doesn't name the user"),
     ],
@@ -132,6 +135,7 @@ def test_what_would_reject_right_codes_is_said(tmp_path: Path, text: str, what: 
     [
         ("1,26001,{0},60,PO-4471,\n", "", "26001"),
         ("serial,secret,interval,user\n26001,{0},60000,(unassigned)\n", "", "26001"),
+        ("user,url\nanna,otpauth://totp/TOTP0041A401?secret={2}&period=60\n", "anna", "TOTP0041A401"),
         ("user,interval,totp\nanna,60,{2}\nben,60,otpauth://totp/ben?secret={3}\n", "anna", ""),
     ],
 )
@@ -150,3 +154,32 @@ def test_a_counter_or_a_user_behind_a_secret_is_no_serial_number(tmp_path: Path,
 def test_no_part_of_a_secret_is_named_as_a_parameter(tmp_path: Path) -> None:
     (found,) = read(tmp_path / "list", f"otpauth://totp/anna?secret={BASE32[0]}&YSDPEHPK====\n").found
     assert "ysdp" not in found.what.lower()
+
+
+def test_what_a_workbook_does_not_show_is_named(tmp_path: Path) -> None:
+    book = Workbook()
+    for row in (("serial", "seed", "interval"), ("1", HEX[0], 30)):
+        book.active.append(row)
+    book.active["B1"].comment = Comment("SHA256", "")
+    book.create_sheet("Box 2").sheet_state = "hidden"
+    book.save(data := io.BytesIO())
+    comment, sheets = read(tmp_path / "box.xlsx", data.getvalue()).doubts
+    assert comment.startswith("line 1: the spreadsheet has a comment")
+    assert sheets.endswith('"Box 2" (hidden)')
+
+
+def test_a_token_that_only_the_list_of_users_calls_free_is_asked_about(tmp_path: Path) -> None:
+    (tmp_path / "who").write_text("serial,user\n1,anna\n2,\n3,\n")
+    with SourceFile(tmp_path / "who") as file:
+        users = assignments_in(file)
+    assert [users.user_of(*each) for each in (("1", ""), ("2", "tom"), ("3", ""))] == ["anna", "tom", ""]
+    (finding,) = users.findings("box")
+    assert "line 3: these have no user" in finding
+    (tmp_path / "who").write_text("serial,user\n1,anna\n2,(returned)\n")
+    with SourceFile(tmp_path / "who") as file:
+        assert assignments_in(file).user_of("2", "tom") == ""
+
+
+def test_a_hash_function_that_could_be_several_is_refused(tmp_path: Path) -> None:
+    (found,) = read(tmp_path / "list", f"serial,seed,Verfahren\n1,{HEX[0]},SHA-2\n").found
+    assert "its algorithm is not one of" in found.what
