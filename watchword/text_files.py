@@ -285,8 +285,8 @@ def _check_escapes(fields: Mapping[str, Any]) -> None:
 
 
 def secret_of(data: bytes) -> bytes:
-    """The secret in a file, without a byte-order mark and line ends around it. Raises UnusableFile."""
-    return plain(data).strip(b"\r\n")
+    """The secret in what `read_private` returns, without the end of its line, and empty lines around it."""
+    return b"\n".join(line.rstrip(b"\r") for line in data.split(b"\n") if line.strip())
 
 
 def pem_of(data: bytes) -> bytes:

@@ -111,10 +111,10 @@ def test_escapes_in_other_texts_stay() -> None:
 
 
 @pytest.mark.parametrize(
-    "data", [b"s3cret", b"\xef\xbb\xbfs3cret\r\n", "s3cret\r\n".encode("utf-16") + b"\r\n", b"\ns3cret\n\n"]
+    "data", [b"s3cret", b"\xef\xbb\xbfs3cret\r\n", "s3cret\r\n".encode("utf-16") + b"\r\n", b"\ns3cret\n \n"]
 )
 def test_a_secret_is_the_same_however_it_was_saved(data: bytes) -> None:
-    assert secret_of(data) == b"s3cret"
+    assert secret_of(plain(data)) == b"s3cret"
 
 
 @pytest.mark.parametrize("text", ["s3cret\u00a0", "\u200bs3cret\n", "{\\rtf1 s3cret}"])
