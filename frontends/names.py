@@ -3,6 +3,11 @@
 from collections.abc import Mapping
 
 
+def domains_of(configured: Mapping[str, str]) -> dict[str, str]:
+    r"""The option `domains`, as the functions here take it. People write `CORP\` and `@corp`, too."""
+    return {short.strip(" \\/@").casefold(): domain for short, domain in configured.items()}
+
+
 def full_name(typed: str, domains: Mapping[str, str]) -> str:
     r"""The name with the domain that `domains` has for the typed one: `CORP\alice` becomes `alice@corp.example`.
 

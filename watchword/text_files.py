@@ -14,6 +14,7 @@ from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import quote, unquote
 
 # The longer marks first: UTF-32's begins like UTF-16's.
 _MARKS: Final = (
@@ -53,7 +54,8 @@ _MISTAKES: Final = tuple(
         (r"regex '\^ldaps\?:", 'write it like "ldaps://dc1.example.org"'),
         (r"regex '\^\(?https:", "write an address that begins with https://"),
         (r"regex '\^\(?\[A-Z\]\{2\}", 'write two capital letters, such as "DE"'),
-        (r"regex '\^\[A-Za-z\]\{2,3\}\(-", 'write a language\'s code, such as "de"'),
+        (r"regex '\^\[A-Za-z\]\{2,[38]\}\(-", 'write a language\'s code, such as "de" or "de-CH"'),
+        (r"`int \| str \| array`, got `object`", 'put a name with a dot in quotes, such as "vpn.admins"'),
         (r"regex '\^\[\^\\+x00", "write it on one line, and in single quotes if it has a backslash"),
         (r"regex '\^\(comma", 'write "comma", "semicolon", "tab", "pipe", "space", or one character'),
         (r"`array`, got `object`", "write the name of that table in double brackets, such as [[clients]]"),
@@ -63,11 +65,16 @@ _MISTAKES: Final = tuple(
         (r"`str[^`]*`, got `(int|float|bool)`", "write it in quotes"),
     )
 )
+_LINE_BREAKS: Final = dict.fromkeys(map(ord, "\v\u2028\u2029"), "\n")
 _COMMENT: Final = re.compile(rb"^[ \t]*#[^\r\n]*", re.MULTILINE)
 _LINE: Final = re.compile(r"at line ([0-9]+)")
 _QUOTES: Final = re.compile("[\u2018-\u201f\u00ab\u00bb\u2039\u203a\u00b4`]")
 # Characters without a width, which come along when an id is copied from a web page. They mean nothing here.
 _ZERO_WIDTH: Final = dict.fromkeys(map(ord, "\u00ad\u200b\u2060\ufeff"))
+_HYPHENS: Final = dict.fromkeys(map(ord, "\u2010\u2011"), "-")
+# What Outlook makes of each link in a mail.
+_SAFE_LINK: Final = re.compile(r"https://\w+\.safelinks\.protection\.outlook\.com/\?url=([^&\s\"']+)[^\s\"']*")
+_IN_LINKS: Final = ":/?#@!$&*+,;=%"
 # Spaces that don't break. In French texts, they belong before some signs.
 _HARD: Final = "[\u00a0\u2007\u202f]"
 _HARD_AT_EDGE: Final = re.compile(rf"(?<=[\"']){_HARD}{{1,80}}|{_HARD}{{1,80}}(?=[\"'])")
@@ -199,6 +206,12 @@ def text_of(data: bytes) -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
+def settings_in(data: bytes) -> str:
+    """As `text_of`, but an umlaut in a comment may be in any encoding, and a word processor's line break is one."""
+    data = _COMMENT.sub(lambda comment: comment[0].decode(errors="replace").encode(), plain(data))
+    return text_of(data).translate(_LINE_BREAKS)
+
+
 def ungarbled(text: str) -> str:
     """The text with ü in place of Ã¼, if all of it was UTF-8 that PowerShell has copied as Windows-1252."""
     with suppress(UnicodeError):
@@ -210,13 +223,14 @@ def ungarbled(text: str) -> str:
 
 def as_typed(text: str) -> str:
     """Settings as they look: without what word processors and web pages put into them, and nobody can see."""
-    text = ungarbled(text).translate(_ZERO_WIDTH).replace("\u2011", "-")
+    text = ungarbled(text).translate(_ZERO_WIDTH).translate(_HYPHENS)
+    text = _SAFE_LINK.sub(lambda link: quote(unquote(link[1]), safe=_IN_LINKS), text)
     return _HARD_SPACE.sub(" ", _HARD_AT_EDGE.sub("", _LINKED.sub(r"\1", text)))
 
 
 def toml_of(data: bytes) -> dict[str, Any]:
     """The contents of a TOML file. Raises UnusableFile, which names the line and the usual mistakes."""
-    text = as_typed(text_of(_COMMENT.sub(_readable, plain(data))))
+    text = as_typed(settings_in(data))
     try:
         found = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
@@ -225,19 +239,14 @@ def toml_of(data: bytes) -> dict[str, Any]:
     return found
 
 
-def _readable(comment: re.Match[bytes]) -> bytes:
-    """An umlaut in a comment may be in any encoding."""
-    return comment[0].decode(errors="replace").encode()
-
-
 def _toml_advice(text: str, error: str) -> str:
     place = _LINE.search(error)
     lines = text.split("\n")
     line = lines[min(int(place[1]), len(lines)) - 1] if place else ""
     if line.startswith("```"):
         return "remove the lines that begin with ```"
-    if quote := _QUOTES.search(line):
-        return f'that line has the quotation mark {quote[0]}: write "'
+    if mark := _QUOTES.search(line):
+        return f'that line has the quotation mark {mark[0]}: write "'
     if space := _SPACES.search(line):
         return f"that line has an invisible character (U+{ord(space[0]):04X}): type its spaces again"
     if "\\" in line and '"' in line:

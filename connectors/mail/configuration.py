@@ -12,6 +12,7 @@ from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
 from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
+from connectors.mail.template_doubts import lacks_letter
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLES, Templates, Text
 
@@ -58,6 +59,9 @@ def load_configuration(path: Path) -> Configuration:
     own = base / options.templates if options.templates else None
     try:
         templates = Templates.load(own, options.language, known(options))
+        notices = (
+            (*template_notices(own, templates.files, options.language), *templates.doubts) if own else _unused(base)
+        )
         return Configuration(
             options,
             base / options.profile,
@@ -65,11 +69,16 @@ def load_configuration(path: Path) -> Configuration:
             Letterhead(_address("sender", options.sender), _reply_to(options)),
             templates,
             _enrolment_url(options.enrolment),
-            (*template_notices(own, templates.files, options.language), *templates.doubts) if own else _unused(base),
+            (*_lost_letters(options), *notices),
         )
     except ConfigurationError as error:
         error.message = f"{path}: {error.message}"
         raise
+
+
+def _lost_letters(options: Options) -> list[str]:
+    texts = {"sender": options.sender, **known(options)}
+    return [f"{name} has a sign in place of a letter: type it again" for name in texts if lacks_letter(texts[name])]
 
 
 def _unused(base: Path) -> tuple[str, ...]:

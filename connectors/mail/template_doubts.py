@@ -28,9 +28,14 @@ def doubts_about_text(shown: str) -> Iterator[str]:
     visible = unescape(_TAG.sub("", shown))
     if found := _PLACEHOLDER.search(f"{shown}\n{visible}"):
         yield f"has {found[0]}: write {{{{ {found[1].lower()} }}}} instead"
-    if _LOST_LETTER.search(_ADDRESS.sub("", visible)):
+    if lacks_letter(visible):
         yield "has a sign or code in place of a letter, perhaps from the options: type it again, and save as UTF-8"
     for name, address in _LINK.findall(shown):
         if not _USABLE.match(address):
             how = "an address with https://" if name.lower() == "src" else '"{{ url }}", or an address with https://'
             yield f"has a {name} that leads nowhere in a mail: write {how}"
+
+
+def lacks_letter(text: str) -> bool:
+    """Whether an editor or a mail program has written something else for one."""
+    return bool(_LOST_LETTER.search(_ADDRESS.sub("", text)))

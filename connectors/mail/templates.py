@@ -202,7 +202,8 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
         parts = (first[len(SUBJECT) :], line_end + text)
         codes = [environment.compile(part, path.name, str(path)) for part in parts]
     except TemplateSyntaxError as error:
-        raise ConfigurationError(f"{path}:{error.lineno}: {error.message}", advice="correct that line") from error
+        advice = "if { and # stand together, put a space between" if "comment" in str(error) else "correct that line"
+        raise ConfigurationError(f"{path}:{error.lineno}: {error.message}", advice=advice) from error
     subject, body = (
         environment.template_class.from_code(environment, code, environment.make_globals(None)) for code in codes
     )

@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, RedirectResponse, Response
 from starlette.routing import Route
 
-from frontends.names import full_name
+from frontends.names import domains_of, full_name
 from frontends.oidc import asked
 from frontends.oidc.asked import Asked, Refused, Unanswerable
 from frontends.oidc.clients import load_clients
@@ -57,7 +57,7 @@ class OidcPages:
         self._issuer = f"{site.base}{ISSUER}"
         self._clients = load_clients(options.clients, site.directory)
         self._acr_values = options.acr_values
-        self._domains = {name.casefold(): domain for name, domain in options.domains.items()}
+        self._domains = domains_of(options.domains)
         self._signing_keys = SigningKeys.load(options.signing_keys, site.directory, "oidc.signing_keys", site.now_s)
         self._factor = SecondFactor(site, "oidc", ANSWER)
         self._codes = Codes(site.forms, site.cluster)

@@ -9,6 +9,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
+from frontends.names import domains_of
 from frontends.plugins import answers
 from frontends.plugins.clients import PluginClient, find_client, load_clients
 from frontends.plugins.fields import address_of_person, fields_of, user_of
@@ -38,7 +39,7 @@ class Calls:
 
     def __init__(self, options: PluginsOptions, site: Site) -> None:
         self._clients = load_clients(options.clients, site.directory)
-        self._domains = {name.casefold(): domain for name, domain in options.domains.items()}
+        self._domains = domains_of(options.domains)
         self._sign_in = SignIn(site.cluster, Transactions(site.forms, site.cluster), options.prompts)
         self._log = site.log
 

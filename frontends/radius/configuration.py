@@ -169,7 +169,10 @@ def _check_password_option(client: ClientOptions, options: Options) -> None:
 
 def _forms_of(group: str) -> set[str]:
     """A configured name in small letters, also without what a word processor and a careless copy do to it."""
-    return {group.casefold(), " ".join(normalize("NFC", group).translate(_TYPED).casefold().split())}
+    return {
+        group.casefold(),
+        " ".join(normalize("NFC", group.replace("&amp;", "&")).translate(_TYPED).casefold().split()),
+    }
 
 
 def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:

@@ -25,7 +25,7 @@ from watchword.profile import load_profile
 
 _LABEL = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
 _LOST_LETTER = re.compile(r"\ufffd|\?\w|\w\?")
-TYPOGRAPHIC = frozenset("–—‘’“”„…\ufffd")
+_CHANGED = re.compile(r"[–—‘’“”„…\ufffd]|^[^:/]*\w\?\w|&amp;")
 
 
 async def run(
@@ -95,5 +95,5 @@ def warn_of_copied_texts(configuration: Configuration, log: FilteringBoundLogger
             log.warning("group_has_lost_letter", client=options.name)
         for attributes in (options.attributes, *options.groups.values()):
             for name, values in attributes.items():
-                if name != "Reply-Message" and not TYPOGRAPHIC.isdisjoint(str(values)):
+                if name != "Reply-Message" and _CHANGED.search(str(values)):
                     log.warning("attribute_is_typographic", client=options.name, attribute=name)

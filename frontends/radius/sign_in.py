@@ -16,7 +16,7 @@ from functools import partial
 from typing import TypeVar
 
 from frontends.errors import NoDecision
-from frontends.names import full_name, spellings
+from frontends.names import domains_of, full_name, spellings
 from frontends.radius import ms_chap
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, pass_on
 from frontends.radius.attempt import Attempt
@@ -57,7 +57,7 @@ class SignIn:
         self._phones = Phones(cluster, self._states, options.prompts, state_key)
         self._second_factor = SecondFactor(cluster, self._states, options.prompts, self._phones)
         self._shared_answers = SharedAnswers(cluster, state_key)
-        self._domains = {short.casefold(): domain for short, domain in options.domains.items()}
+        self._domains = domains_of(options.domains)
         self._first_factors = first_factors
         self._people = people
 

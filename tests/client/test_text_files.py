@@ -89,6 +89,15 @@ def test_an_address_as_outlook_writes_it() -> None:
     assert toml_of(text.encode()) == {"url": "https://x.test/a", "sender": "IT <it@x.test>"}
 
 
+def test_a_link_that_outlook_has_wrapped() -> None:
+    link = "https://eur01.safelinks.protection.outlook.com/?url=https%3A%2F%2Fx.test%2Fa%22&data=05"
+    assert toml_of(f'url = "{link}"'.encode()) == {"url": "https://x.test/a%22"}
+
+
+def test_an_option_behind_a_word_processors_line_break_is_no_comment() -> None:
+    assert toml_of("# a\u2028a = 1\vb = 2".encode()) == {"a": 1, "b": 2}
+
+
 def test_letters_that_powershell_has_garbled() -> None:
     text = 'a = "Müller – Größe"\n'
     assert toml_of(text.encode("utf-8-sig").decode("cp1252").encode()) == {"a": "Müller – Größe"}

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from frontends.names import domains_of, full_name
 from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, STATE, Gateway, access_request, proven
 from tests.radius.freeradius import PASSWORD
 from tests.radius.in_process import FakeCluster, client, serving, written
@@ -197,3 +198,8 @@ async def test_a_calling_station_that_is_not_utf_8(tmp_path: Path) -> None:
             assert (await gateway.ask(packet, running.port)).code == ACCEPT
         assert running.cluster.asked[0][3] == "B\ufffdro 7"
     assert SECRET not in running.log.getvalue()
+
+
+def test_a_domain_may_be_configured_with_its_separator() -> None:
+    domains = domains_of({"CORP\\": "", "@Sales": "sales.test"})
+    assert [full_name(typed, domains) for typed in ("corp\\anna", "ben@sales")] == ["anna", "ben@sales.test"]

@@ -128,7 +128,7 @@ OF_RADIUS_SERVERS: Final = {
     "secret_has_spaces": "The client's secret has a space, quote or bracket at its edge, or a label; it counts.",
     "secret_is_not_ascii": "The client's secret has control characters, or some beyond ASCII.",
     "group_has_lost_letter": "A group's name has a question mark, as an editor writes it for an umlaut.",
-    "attribute_is_typographic": "An attribute has a word processor's dash or quotation mark, and is sent with it.",
+    "attribute_is_typographic": "An attribute has a word processor's dash or quote, or ? for a letter.",
     "discarded": "Packets were ignored.",
     "listening": "The server has started.",
     "malformed": "A request was malformed.",

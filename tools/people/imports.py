@@ -224,7 +224,12 @@ def _finished_command(
     except ColumnsNeeded as error:
         if error.columns:
             otherwise = "if that is wrong, say --ignore-columns; " * ("--ignore-columns" in error.advice)
-            error.advice = f"{otherwise}if that is right, run: {written(proposed(file, reading, error))}"
+            guess = (
+                "that is right"
+                if otherwise or "user" not in error.columns
+                else f'people sign in with "{error.columns["user"]}"'
+            )
+            error.advice = f"{otherwise}if {guess}, run: {written(proposed(file, reading, error))}"
         raise
     except EncodingUnclear as error:
         if not reading.country:

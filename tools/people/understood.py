@@ -9,6 +9,7 @@ from connectors.imports.people.reading import PersonRow, Reading, signs_in_by_ma
 from connectors.imports.tables.table import Table
 from tools.output import Output
 from tools.progress import Progress
+from watchword.names import normalised_name
 from watchword.people_calls import Effect
 
 CORE = ("LINE", "USER", "PHONE", "MAIL", "CHANGE")
@@ -63,9 +64,10 @@ class UnderstoodRows(ShownRows):
         cells = [_cell(given.get(name)) for name in self._fields]
         if change != "added" and any(name in self._fields and name not in given for name in ("phone", "mail")):
             self.notes = [KEPT]
+        user = normalised_name(row.change.user_id)  # as the cluster stores it
         self.add_row(
-            [str(row.line), row.change.user_id, *cells, change],
-            {"line": row.line, "user": row.change.user_id, "change": change, **given},
+            [str(row.line), user, *cells, change],
+            {"line": row.line, "user": user, "change": change, **given},
         )
 
 

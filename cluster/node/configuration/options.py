@@ -20,7 +20,7 @@ from cluster.node.errors import ConfigurationError
 from cluster.state.names import NODE_NAME, Address, parse_address
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
-from watchword.text_files import UnusableFile, renaming, text_of, toml_of
+from watchword.text_files import UnusableFile, renaming, settings_in, toml_of
 
 MANUAL = "docs/configuration.md"
 
@@ -257,7 +257,7 @@ def load_configuration(path: Path) -> LoadedConfiguration:
         ConfigurationError: names the file, the option, what is wrong and what to do.
     """
     try:
-        text = text_of(path.read_bytes())
+        text = settings_in(path.read_bytes())
     except FileNotFoundError as error:
         advice = (
             renaming(path)

@@ -59,7 +59,7 @@ class OddCells:
             start = digits[:_ALIKE_DIGITS]
             alike = [other for line, other in self._numbers.items() if line != row.line and other.startswith(start)]
             if alike and len(digits) < min(map(len, alike)):
-                yield f"{self._column}: {SHORT_NUMBER}"
+                yield SHORT_NUMBER
 
     def _digits(self, row: Row) -> str:
         return "".join(filter(str.isdecimal, row.cells[self._column]))

@@ -17,6 +17,7 @@ from connectors.imports.people.doubtful_rows import DoubtfulRows
 from connectors.imports.people.fields import READERS, UnknownWord, advice_on_words
 from connectors.imports.people.leaver_sheets import LeaverSheets
 from connectors.imports.people.not_people import is_no_person
+from connectors.imports.people.odd_cells import SHORT_NUMBER
 from connectors.imports.people.phone_columns import PhoneColumns, is_no_phone
 from connectors.imports.people.places import country_at
 from connectors.imports.people.unused_columns import check_unused
@@ -35,7 +36,7 @@ from connectors.imports.tables.departure_words import says_left, says_only_away
 from connectors.imports.tables.ditto_marks import without_marks
 from connectors.imports.tables.headings import Headings, folded, quoted
 from connectors.imports.tables.rows import Row
-from connectors.imports.tables.table import FOUND_OUT, Layout, Table
+from connectors.imports.tables.table import CUT, FOUND_OUT, Layout, Table
 from connectors.mail_addresses import MAIL
 from watchword.names import is_visible, normalised_name
 from watchword.v1 import people_pb2 as people
@@ -163,10 +164,15 @@ def people_in(
                     )
                     if reading.disable_leavers and any(isinstance(doubt, Leaver) for doubt in doubts):
                         person.enabled = False
-                    found = replace(found, doubts=doubts)
+                    found = _with_doubts(found, doubts, table)
                 elif headings.likeness([*row.cells.values()])[1] > 1:
                     raise another_header(row.line)
                 yield found
+
+
+def _with_doubts(row: PersonRow, doubts: Sequence[str], table: Table) -> PersonRow | Problem:
+    """Two signs that a number is cut are too many."""
+    return Problem(row.line, CUT) if table.is_unfinished and SHORT_NUMBER in doubts else replace(row, doubts=doubts)
 
 
 def _unclear_letters(table: Table) -> frozenset[str]:

@@ -31,6 +31,7 @@ HEADER_ROWS: Final = 30  # the header is among these, which are not empty
 HEAD_LINES: Final = 200
 
 UNFINISHED: Final = "the last line has no end, so the file may be cut or unfinished"
+CUT: Final = f"{UNFINISHED}, and its last cell is unlike others; if it is right, add a line break"
 NOT_LIKE: Final = (0, 0)
 NO_TABLES: Final = (
     (re.compile("<"), "a web page or XML", "open it in Excel, and save it as .xlsx"),
@@ -174,22 +175,20 @@ class Table:
                     yield row
                 last = line, cells
         if last is not None and self.is_unfinished and self._ends_early(*last):
-            yield Problem(
-                last[0], f"{UNFINISHED}, and its last cell is unlike others; if it is right, add a line break"
-            )
+            yield Problem(last[0], CUT)
         elif last is not None and (row := reader.read(*last, is_cut=self._may_be_cut(*last))) is not None:
             yield row
 
     def _ends_early(self, line: int, cells: Cells) -> bool:
         """Whether the last cell has the beginning of the others' domain, or lacks the state that all others have."""
         others = [row.all_cells[-1].strip() for row in self.first_rows() if row.line < line]
-        if len(cells) != len(self.columns) or len(others) < 2:
+        if len(cells) != len(self.columns) or not others:
             return False
         _, at, domain = cells[-1].partition("@")
         domains = {other.partition("@")[2] for other in others}
         if at and self.columns[-1] and domain not in domains:
-            return any(other.startswith(domain) and not other.startswith(f"{domain}.") for other in domains)
-        return self.columns[-1] == "enabled" and not cells[-1] and all(others)
+            return any(other.startswith(domain) for other in domains)
+        return self.columns[-1] == "enabled" and not cells[-1] and len(others) > 1 and all(others)
 
     def _may_be_cut(self, line: int, cells: Cells) -> bool:
         """Of the last row. A list without a header need not have all columns that it may have."""

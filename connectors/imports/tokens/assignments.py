@@ -324,7 +324,7 @@ def _table_in(file: SourceFile, layout: Layout) -> Table:
     except FileRefused as refused:
         advice = ALONE if "--" in refused.advice and "--encoding" not in refused.advice else refused.advice
         if "--sheet" in refused.advice:
-            advice = f"choose one with --sheet, which is for this list if the tokens are in no Excel file; or {ALONE}"
+            advice = f"{ALONE}; or, if the tokens are in no Excel file, choose one with --sheet"
         where = "" if refused.message.startswith(file.name) else f"{file.name}: "
         raise FileRefused(where + refused.message, advice=advice) from None
     columns = [*table.columns]

@@ -53,6 +53,7 @@ _HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     "serial": re.compile(r"serial|s[ée]rie|matricola|token.?(?:id|no|nr|num)|\bs/?n\b|序列号|シリアル", re.IGNORECASE),
 }
 _IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
+_OF_TIME: Final = re.compile("last|time|date|step|phone", re.IGNORECASE)
 _LONG_NUMBER: Final = re.compile(r"\d{6}")
 _TWELVE_DIGITS: Final = re.compile(r"\d{12}")
 _COUNTER: Final = re.compile(r"([0-9]{1,10})(?:[.,]0)?")
@@ -225,6 +226,7 @@ def possible_serials(table: Table) -> list[str]:
     return [
         table.headings[place]
         for place in _places_for("serial", table)
+        if not _OF_TIME.search(table.headings[place])
         if all(_LONG_NUMBER.search(row.all_cells[place]) for row in table.first_rows() if row.cells["secret"])
     ]
 

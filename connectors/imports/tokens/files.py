@@ -14,6 +14,7 @@ from connectors.imports.tables.cells import plain
 from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table, table_in_lines
+from connectors.imports.tables.workbooks import Workbook
 from connectors.imports.tokens import freeipa, rcdevs, xml_text
 from connectors.imports.tokens.column_choice import (
     further_secrets,
@@ -116,6 +117,8 @@ def read_tokens(file: SourceFile, opening: Opening) -> TokenFile:
         file.find_encoding_by(is_heading)  # a wrong letter in a name can only keep its user from being found
         if tokens := _of_lines(file, opening):
             return _with_name(tokens, file.name)
+    elif _has_uris_in_cells(file):
+        return _of_uris_in_table(file, opening)
     table = _table_in(file, opening)
     tokens = _of_table(table, opening, file.name)
     tokens.found = list(without_damage(tokens.found, is_unfinished=table.is_unfinished))
@@ -302,6 +305,10 @@ def _has_uris(file: SourceFile) -> bool:
 
 
 def _has_uris_in_cells(file: SourceFile) -> bool:
+    if file.is_zip:
+        book = Workbook(file)
+        lines = (" ".join(cells) for name in book.names[:1] for _, cells in book.rows(name))
+        return any(f"{SCHEME}://" in line for line in islice(lines, HEAD_LINES)) and not _has_secrets(file)
     return any(f"{SCHEME}://" in line for line in islice(file.lines(), HEAD_LINES))
 
 
@@ -325,17 +332,21 @@ def _start(lines: Iterator[str]) -> str:
 
 def holds_tokens(file: SourceFile) -> bool:
     """Whether a file has tokens, not people. Raises FileRefused."""
-    if _is_xml(file):
+    if _is_xml(file) or _has_uris_in_cells(file):
         return True
     if not file.is_zip and (
         _has_uris(file)
-        or _has_uris_in_cells(file)
         or _is_of_pam_oath(file)
         or _is_of_freeipa(file)
         or _other(_start(file.lines()))
         or _is_inventory(file)
     ):
         return True
+    return _has_secrets(file)
+
+
+def _has_secrets(file: SourceFile) -> bool:
+    """Whether a table has a column for them."""
     headings = Headings(COLUMNS, NEEDED, ignore_others=True)
     try:
         table = table_of_tokens(file, headings, FOUND_OUT)

@@ -70,6 +70,11 @@ def tokens_in_container(
     if elements.root in OTHER_ROOTS:
         what, advice = OTHER_ROOTS[elements.root]
         raise FileRefused(what, advice=advice)
+    if elements.found["KeyProperties"]:
+        raise FileRefused(
+            "its keys share their settings in KeyProperties, as in a draft of PSKC, which is not read",
+            advice="ask for PSKC as in RFC 6030, or for a CSV file with serial numbers, secrets and settings",
+        )
     try:
         container = PSKC(io.BytesIO(data))
         _unlock(container, elements.found, key, password)

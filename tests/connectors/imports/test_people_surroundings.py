@@ -214,10 +214,15 @@ def test_marks_of_many_leavers(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("heading", "usual", "last"),
-    [("mail", "{}@acme.com", "carl@acme.co"), ("enabled", "yes", "")],
+    [
+        ("mail", "{}@acme.com", "carl@acme.co"),
+        ("enabled", "yes", ""),
+        ("mail", "{}@acme.co.uk", "carl@acme.co"),
+        ("phone", "+49305550102{1}", "+4930555010"),
+    ],
 )
 def test_a_last_cell_that_is_cut(tmp_path: Path, heading: str, usual: str, last: str) -> None:
-    rows = "".join(f"{name},{usual.format(name)}\n" for name in ("anna", "ben"))
+    rows = "".join(f"{name},{usual.format(name, len(name))}\n" for name in ("anna", "ben"))
     for end, lines in (("", [4]), ("\n", [])):
         (tmp_path / "list").write_text(f"user,{heading}\n{rows}carl,{last}{end}")
         problems: list[Problem] = []

@@ -183,3 +183,16 @@ def test_a_token_that_only_the_list_of_users_calls_free_is_asked_about(tmp_path:
 def test_a_hash_function_that_could_be_several_is_refused(tmp_path: Path) -> None:
     (found,) = read(tmp_path / "list", f"serial,seed,Verfahren\n1,{HEX[0]},SHA-2\n").found
     assert "its algorithm is not one of" in found.what
+
+
+def test_uris_in_a_workbook(tmp_path: Path) -> None:
+    book = Workbook()
+    for row in (("user", "uri", "interval"), ("anna", f"otpauth://totp/a?secret={BASE32[0]}", 60)):
+        book.active.append(row)
+    book.save(data := io.BytesIO())
+    assert read(tmp_path / "box.xlsx", data.getvalue()).found == [FoundToken(2, SECRETS[0], "anna", period_s=60)]
+
+
+def test_settings_that_keys_share_are_not_left_out(tmp_path: Path) -> None:
+    with pytest.raises(FileRefused, match="KeyProperties"):
+        read(tmp_path / "keys", '<KeyContainer Version="1.0"><KeyProperties/></KeyContainer>')

@@ -198,6 +198,12 @@ def test_a_port_that_does_not_fit(place: Path, host: str, message: str) -> None:
         load_configuration(path)
 
 
+def test_a_letter_that_an_editor_has_lost_is_named(place: Path) -> None:
+    path = written(place, MICROSOFT)
+    path.write_text(f'contact = "J?rgen, https://x.test/help?a"\n{path.read_text()}')
+    assert load_configuration(path).notices == ("contact has a sign in place of a letter: type it again",)
+
+
 def test_a_folder_of_templates_that_the_configuration_does_not_name_is_named(place: Path) -> None:
     path = written(place, MICROSOFT)
     assert load_configuration(path).notices == ()
