@@ -9,7 +9,9 @@ from msgspec import Meta, Struct
 
 from connectors.errors import ConfigurationError
 from watchword import text_files
-from watchword.text_files import UnusableFile, option_problem, pem_of, read_limited, secret_of, toml_of
+from watchword.pem_files import pem_of
+from watchword.text_files import UnusableFile, read_limited, secret_of
+from watchword.toml_files import option_problem, toml_of
 
 FILE_BYTES_MAX = 1 << 20
 SECRET_BYTES_MAX = 1024

@@ -16,7 +16,8 @@ from frontends.errors import ConfigurationError
 from watchword import text_files
 from watchword.errors import ProfileError
 from watchword.profile import checked_endpoint
-from watchword.text_files import UnusableFile, option_problem, read_limited, toml_of
+from watchword.text_files import UnusableFile, read_limited
+from watchword.toml_files import option_problem, toml_of
 
 FILE_BYTES_MAX = 1 << 20
 SECRET_BYTES_MIN = 16  # RFC 2865, section 3

@@ -9,8 +9,9 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 
 from watchword.errors import CredentialsError
+from watchword.pem_files import pem_of
 from watchword.profile import Profile
-from watchword.text_files import UnusableFile, pem_of, renaming
+from watchword.text_files import UnusableFile, renaming
 
 PEM_BYTES_MAX = 1024 * 1024
 

@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from watchword.errors import ProfileError
-from watchword.text_files import UnusableFile, renaming, toml_of
+from watchword.text_files import UnusableFile, renaming
+from watchword.toml_files import toml_of
 
 PROFILE_BYTES_MAX = 64 * 1024
 ENDPOINTS_MAX = 64

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 from connectors.directory.configuration import Access
 from connectors.directory.people import LdapEntry
 from connectors.errors import ConfigurationError, DirectoryRefused, DirectoryUnavailable
-from watchword.text_files import pem_file
+from watchword.pem_files import pem_file
 
 try:
     import bonsai

@@ -9,7 +9,8 @@ import msgspec
 
 from connectors.errors import ConfigurationError
 from connectors.languages import built_in
-from watchword.text_files import UnusableFile, toml_of
+from watchword.text_files import UnusableFile
+from watchword.toml_files import toml_of
 
 FILE: Final = "texts.toml"
 NAMES: Final = ("code", "application", "minutes")

@@ -9,7 +9,8 @@ from typing import Final
 from connectors.configuration import load_options, trusting
 from connectors.errors import ConfigurationError
 from connectors.syslog.options import PORT, Options
-from watchword.text_files import UnusableFile, pem_file
+from watchword.pem_files import pem_file
+from watchword.text_files import UnusableFile
 
 MANUAL: Final = "docs/siem.md"
 PORT_MAX: Final = 65_535

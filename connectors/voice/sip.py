@@ -34,7 +34,7 @@ from baresip import (
 
 from connectors.voice import messages
 from connectors.voice.tones import RATE_HZ, SAMPLE_BYTES, Ear
-from watchword.text_files import pem_file
+from watchword.pem_files import pem_file
 
 TIMER_SLACK: Final = Path("/proc/self/timerslack_ns")
 TIMER_SLACK_NS: Final = 8_000_000

@@ -17,7 +17,7 @@ from frontends.password.options import LdapOptions
 from frontends.password.refusals import refusal_of
 from frontends.password.results import RefusedPassword, RightPassword
 from watchword.names import normalised_name
-from watchword.text_files import pem_file
+from watchword.pem_files import pem_file
 
 BASE, ONE_LEVEL, SUBTREE = 0, 1, 2  # scopes of a search
 

@@ -11,7 +11,7 @@ from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of, merged
 from frontends.radius.state import Progress
-from watchword.text_files import as_typed
+from watchword.toml_files import as_typed
 
 GROUP_SEPARATOR = ";"  # between the names of a person's groups
 # An acceptance may have one of each (RFC 2865, section 5.44; RFC 2869, section 5.19; RFC 3162, section 3).

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from frontends.errors import ConfigurationError
-from watchword.text_files import UnusableFile, as_typed, plain_text, read_limited
+from watchword.text_files import UnusableFile, plain_text, read_limited
+from watchword.toml_files import as_typed
 
 BYTES_MAX: Final = 4 * 1024 * 1024
 DEPTH_MAX: Final = 8  # of files that include each other

@@ -16,7 +16,8 @@ from frontends.files import (
     read_secret,
 )
 from frontends.web.options import WebOptions
-from watchword.text_files import UnusableFile, pem_file
+from watchword.pem_files import pem_file
+from watchword.text_files import UnusableFile
 
 MANUAL = "docs/web.md"
 KEY_FILE_BYTES_MAX = 1 << 16

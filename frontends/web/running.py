@@ -21,8 +21,8 @@ from frontends.web.site import Site
 from watchword.client import Client
 from watchword.credentials import load_credentials
 from watchword.errors import WatchwordError
+from watchword.pem_files import pem_file
 from watchword.profile import load_profile
-from watchword.text_files import pem_file
 
 CONNECTIONS_MAX = 2_000
 STOPPING_S_MAX = 15  # for requests that are being answered

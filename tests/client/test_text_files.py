@@ -9,18 +9,9 @@ import pytest
 from cryptography import x509
 
 from tests.services.certificates import Authority
-from watchword.text_files import (
-    UnusableFile,
-    option_problem,
-    pem_file,
-    pem_of,
-    plain,
-    read_limited,
-    read_private,
-    secret_of,
-    text_of,
-    toml_of,
-)
+from watchword.pem_files import pem_file, pem_of
+from watchword.text_files import UnusableFile, plain, read_limited, read_private, secret_of, text_of
+from watchword.toml_files import option_problem, toml_of
 
 TEXT = 'name = "Grüße"\nnumber = 1\n'
 SAVED = [

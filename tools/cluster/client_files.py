@@ -16,7 +16,7 @@ from cryptography.x509.oid import NameOID
 
 from cluster.state.names import CLIENT_NAME
 from watchword.errors import CredentialsError, InvalidArgument
-from watchword.text_files import pem_of
+from watchword.pem_files import pem_of
 
 PROFILE = "client.toml"
 CA = "ca.pem"

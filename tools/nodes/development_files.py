@@ -28,7 +28,7 @@ from cluster.state.records import Role
 from datastore.files import Files, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
 from tools.nodes.defaults import NODES, NODES_MAX, PORT, PORT_MAX
-from watchword.text_files import toml_of
+from watchword.toml_files import toml_of
 
 LOOPBACK = "127.0.0.1"
 LAYOUT_FILE = "development.toml"

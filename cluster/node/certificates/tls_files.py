@@ -18,7 +18,8 @@ from cluster.node.certificates.key_file import open_key, password_of
 from cluster.node.certificates.x509 import identity_of, node_identity
 from cluster.node.errors import CertificateError
 from datastore.keys import KeyEncryptionKey
-from watchword.text_files import UnusableFile, pem_file, pem_of
+from watchword.pem_files import pem_file, pem_of
+from watchword.text_files import UnusableFile
 
 
 @dataclass(frozen=True, slots=True)

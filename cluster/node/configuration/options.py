@@ -20,7 +20,8 @@ from cluster.node.errors import ConfigurationError
 from cluster.state.names import NODE_NAME, Address, parse_address
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
-from watchword.text_files import UnusableFile, renaming, settings_in, toml_of
+from watchword.text_files import UnusableFile, renaming
+from watchword.toml_files import settings_in, toml_of
 
 MANUAL = "docs/configuration.md"
 

@@ -1,0 +1,128 @@
+"""Reads configurations as they look to the person who wrote or copied them, and names the usual mistakes."""
+
+import re
+import tomllib
+from collections.abc import Collection, Mapping
+from typing import Any, Final
+from urllib.parse import quote, unquote
+
+from watchword.text_files import USE_SLASHES, ZERO_WIDTH, UnusableFile, plain, text_of, ungarbled
+
+_UNKNOWN_OPTION: Final = re.compile(r"unknown field `(.*)`")
+_PATTERN: Final = re.compile(r"expected `[^`]*` matching regex .*", re.DOTALL)
+# The usual mistakes, as msgspec describes them, and what to do.
+_MISTAKES: Final = tuple(
+    (re.compile(pattern), advice)
+    for pattern, advice in (
+        (r"regex '\^\(*file\|credential\)", "write file:NAME, and put this text into that file"),
+        (r"regex '\^ldaps\?:", 'write it like "ldaps://dc1.example.org"'),
+        (r"regex '\^\(?https:", "write an address that begins with https://"),
+        (r"regex '\^\(?\[A-Z\]\{2\}", 'write two capital letters, such as "DE"'),
+        (r"regex '\^\[A-Za-z\]\{2,[38]\}\(-", 'write a language\'s code, such as "de" or "de-CH"'),
+        (r"`int \| str \| array`, got `object`", 'put a name with a dot in quotes, such as "vpn.admins"'),
+        (r"regex '\^\[\^\\+x00", "write it on one line, and in single quotes if it has a backslash"),
+        (r"regex '\^\(comma", 'write "comma", "semicolon", "tab", "pipe", "space", or one character'),
+        (r"`array`, got `object`", "write the name of that table in double brackets, such as [[clients]]"),
+        (r"`array[^`]*`, got `str`", 'put it in brackets, such as ["text"]'),
+        (r"`(int|float)[^`]*`, got `str`", "write the number without quotes"),
+        (r"`bool[^`]*`, got `str`", "write true or false without quotes"),
+        (r"`str[^`]*`, got `(int|float|bool)`", "write it in quotes"),
+    )
+)
+_LINE_BREAKS: Final = dict.fromkeys(map(ord, "\v\u2028\u2029"), "\n")
+_COMMENT: Final = re.compile(rb"^[ \t]*#[^\r\n]*", re.MULTILINE)
+_LINE: Final = re.compile(r"at line ([0-9]+)")
+_QUOTES: Final = re.compile("[\u2018-\u201f\u00ab\u00bb\u2039\u203a\u00b4`]")
+_HYPHENS: Final = dict.fromkeys(map(ord, "\u2010\u2011"), "-")
+# What Outlook makes of each link in a mail.
+_SAFE_LINK: Final = re.compile(r"https://\w+\.safelinks\.protection\.outlook\.com/\?url=([^&\s\"']+)[^\s\"']*")
+_IN_LINKS: Final = ":/?#@!$&*+,;=%"
+# Spaces that don't break. In French texts, they belong before some signs.
+_HARD: Final = "[\u00a0\u2007\u202f]"
+_HARD_AT_EDGE: Final = re.compile(rf"(?<=[\"']){_HARD}{{1,80}}|{_HARD}{{1,80}}(?=[\"'])")
+_HARD_SPACE: Final = re.compile(rf"(?<!«){_HARD}(?![:;?!»])")
+# An address with its link, as Outlook writes it into a text.
+_LINKED: Final = re.compile(r"(?<![^\s\"'<])([^\s\"'<>]{4,2000}) ?<(?:mailto:|https?://)?\1/?>")
+_SPACES: Final = re.compile("[\u00a0\u2000-\u200f\u2028\u2029\u202f\u2060\u3000\ufeff]")
+# Options that name a file. In double quotes, the backslashes of "C:\new" are escapes: it would be another name.
+_PATH_OPTION: Final = re.compile("[a-z_]*(?:file|directory|folder|templates|dictionaries)")
+_ESCAPED: Final = re.compile(r"[\b\t\n\f\r]")
+_DOMAIN_NAME: Final = re.compile(r"^[A-Z][A-Z0-9._-]+(?:\n[a-z][\w.$-]*\Z|[\b\t\f\r]\w)|\w[\b\f\r]\w")  # was CORP\new
+
+
+def settings_in(data: bytes) -> str:
+    """As `text_of`, but an umlaut in a comment may be in any encoding, and a word processor's line break is one."""
+    data = _COMMENT.sub(lambda comment: comment[0].decode(errors="replace").encode(), plain(data))
+    return text_of(data).translate(_LINE_BREAKS)
+
+
+def as_typed(text: str) -> str:
+    """Settings as they look: without what word processors and web pages put into them, and nobody can see."""
+    text = ungarbled(text).translate(ZERO_WIDTH).translate(_HYPHENS)
+    text = _SAFE_LINK.sub(lambda link: quote(unquote(link[1]), safe=_IN_LINKS), text)
+    return _HARD_SPACE.sub(" ", _HARD_AT_EDGE.sub("", _LINKED.sub(r"\1", text)))
+
+
+def toml_of(data: bytes) -> dict[str, Any]:
+    """The contents of a TOML file. Raises UnusableFile, which names the line and the usual mistakes."""
+    text = as_typed(settings_in(data))
+    try:
+        found = tomllib.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise UnusableFile(f"this is not valid TOML: {error}", _toml_advice(text, str(error))) from error
+    _check_escapes(found)
+    return found
+
+
+def _toml_advice(text: str, error: str) -> str:
+    place = _LINE.search(error)
+    lines = text.split("\n")
+    line = lines[min(int(place[1]), len(lines)) - 1] if place else ""
+    if line.startswith("```"):
+        return "remove the lines that begin with ```"
+    if mark := _QUOTES.search(line):
+        return f'that line has the quotation mark {mark[0]}: write "'
+    if space := _SPACES.search(line):
+        return f"that line has an invisible character (U+{ord(space[0]):04X}): type its spaces again"
+    if "\\" in line and '"' in line:
+        return f"in double quotes, a backslash begins an escape: {USE_SLASHES} in paths, or else use single quotes"
+    if re.search(r"= *\d{1,3}(?:,\d{3})+", line):
+        return "write the number without commas"
+    if "Invalid value" in error:
+        return 'put texts in double quotes, such as name = "text", and write true or false in small letters'
+    return "correct that line"
+
+
+def option_problem(message: str, top: Collection[str], manual: str) -> tuple[str, str]:
+    """What msgspec's message says of an option, such as `items[0].name: expected …`, and advice.
+
+    `top`: the options at the top of the file. People often add them at its end, where they belong to the last table.
+    """
+    problem, _, place = message.replace("`key` in ", "").partition(" - at `$")
+    problem, place = problem[:1].lower() + problem[1:], place.strip("`.")
+    advice = next((advice for mistake, advice in _MISTAKES if mistake.search(problem)), "")
+    advice = advice or f"{manual} describes all options"
+    problem = _PATTERN.sub("this text has a wrong form", problem)
+    if (unknown := _UNKNOWN_OPTION.search(problem)) and place and unknown[1] in top:
+        advice = f"move it to the top of the file: below [{place}], it belongs to that table"
+    return f"{place}: {problem}" if place else problem, advice
+
+
+def _check_escapes(fields: Mapping[str, Any]) -> None:
+    """Raises UnusableFile if a backslash in a name was not meant as an escape."""
+    for name, value in fields.items():
+        shown = name.encode("unicode_escape").decode() if _ESCAPED.search(name) else name
+        escape = f"{shown}: in double quotes, a backslash begins an escape"
+        if shown != name:
+            raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
+        for each in value if isinstance(value, list) else [value]:
+            if isinstance(each, Mapping):
+                _check_escapes(each)
+            elif isinstance(each, str) and (_PATH_OPTION.fullmatch(name) or each.startswith("file:")):
+                if _ESCAPED.search(each):
+                    raise UnusableFile(f"{escape}, so this is another file name", USE_SLASHES)
+                if "\\" in each.replace("\\x2d", ""):  # systemd's way to write a hyphen
+                    how = "mount the share, and name that folder" if each.startswith("\\\\") else USE_SLASHES
+                    raise UnusableFile(f"{name}: this is a path as Windows writes it", how)
+            elif isinstance(each, str) and _DOMAIN_NAME.search(each):
+                raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
