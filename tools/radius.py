@@ -57,7 +57,8 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
     from cluster.node.logs import Threshold, make_logger, take_standard_logs
     from frontends.errors import ConfigurationError
     from frontends.radius.configuration import load_configuration
-    from frontends.radius.running import first_factors_of, run, warn_of_copied_texts
+    from frontends.radius.copied_texts import warn_of_copied_texts
+    from frontends.radius.running import first_factors_of, run
     from watchword.credentials import load_credentials
     from watchword.profile import load_profile
 

@@ -16,7 +16,7 @@ _MISTAKES: Final = tuple(
     for pattern, advice in (
         (r"regex '\^\(*file\|credential\)", "write file:NAME, and put this text into that file"),
         (r"regex '\^ldaps\?:", 'write it like "ldaps://dc1.example.org"'),
-        (r"regex '\^\(?https:", "write an address that begins with https://"),
+        (r"regex '\^\(?https:", "write an address that begins with https://, without spaces or long dashes"),
         (r"regex '\^\(?\[A-Z\]\{2\}", 'write two capital letters, such as "DE"'),
         (r"regex '\^\[A-Za-z\]\{2,[38]\}\(-", 'write a language\'s code, such as "de" or "de-CH"'),
         (r"`int \| str \| array`, got `object`", 'put a name with a dot in quotes, such as "vpn.admins"'),

@@ -99,6 +99,8 @@ def _address(option: str, text: str) -> Address:
         raise ConfigurationError(
             f"{option}: this is not a mail address", advice='write "Watchword <watchword@example.org>"'
         )
+    if not {*"–—"}.isdisjoint(text.rpartition("@")[2]):
+        raise ConfigurationError(f"{option}: its domain has a word processor's dash", advice="write a hyphen")
     if not address.username.isascii():
         raise ConfigurationError(
             f"{option}: before the @ is a letter that many mail servers refuse (it is not ASCII)",

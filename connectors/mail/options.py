@@ -10,7 +10,7 @@ Language = Annotated[str, Meta(pattern=r"^[A-Za-z]{2,8}(-[A-Za-z0-9]{1,8})*$", m
 Line = Annotated[str, Meta(pattern=r"^[^\x00-\x1f\x7f]*$", max_length=256)]
 
 
-Https = Annotated[str, Meta(pattern=r"^(https://[^\s<>]{1,2000})?$")]
+Https = Annotated[str, Meta(pattern=r"^(https://[^\s<>–—]{1,2000})?$")]
 
 
 class OauthOptions(Struct, frozen=True, forbid_unknown_fields=True):

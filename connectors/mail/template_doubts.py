@@ -11,7 +11,7 @@ _PLACEHOLDER: Final = re.compile(
 )
 _TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces
 _ADDRESS: Final = re.compile(r"https?://\S+|www\.\S+")
-_LOST_LETTER: Final = re.compile(r"\ufffd|[^\W\d_]\?{1,3}[a-z]|=C[2-5]=[89AB][0-9A-F]|Ã[¤¶¼©¨Ÿ]")
+_LOST_LETTER: Final = re.compile(r"\ufffd|(?<!\S)\?{3}|[^\W\d_]\?{1,3}[a-z]|=C[2-5]=[89AB][0-9A-F]|Ã[¤¶¼©¨Ÿ]")
 _LINK: Final = re.compile(r"""\s(href|src)\s*=\s*["']?([^"'\s>]*)""", re.IGNORECASE)
 _USABLE: Final = re.compile(r"(?!.*%7b)(?:https?://(?!https?:)|mailto:|tel:|data:|#|$)", re.IGNORECASE)
 _SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")

@@ -212,7 +212,7 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
 
 def _source(path: Path) -> str:
     try:
-        return ungarbled(text_of(path.read_bytes()))
+        return ungarbled(text_of(path.read_bytes())).replace("\v", "\n")  # Word's line break
     except OSError as error:
         raise ConfigurationError(
             f"{path}: can't be read ({error.strerror})", advice="correct its permissions"

@@ -31,7 +31,7 @@ from frontends.radius.packets import VALUE_BYTES_MAX, Attribute
 from frontends.radius.typed import is_encoding
 
 MANUAL = "docs/radius.md"
-_TYPED = str.maketrans("–—’", "--'")
+_TYPED = str.maketrans("–—’", "--'", "“”„")
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,6 @@
 """Runs the server process: opens the sockets and the connection to the cluster, and stops in order."""
 
 import asyncio
-import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import cast
@@ -11,6 +10,7 @@ from structlog.typing import FilteringBoundLogger
 from frontends.password.access import LdapAccess
 from frontends.radius.cluster import Cluster, WatchwordCluster
 from frontends.radius.configuration import Configuration
+from frontends.radius.copied_texts import warn_of_copied_texts
 from frontends.radius.eap import EapSignIn
 from frontends.radius.first_factor import DirectoryCheck, FirstFactor, People
 from frontends.radius.relay import Relay
@@ -22,10 +22,6 @@ from frontends.reminder import expiry, remind
 from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.credentials import load_credentials
 from watchword.profile import load_profile
-
-_LABEL = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
-_LOST_LETTER = re.compile(r"\ufffd|\?\w|\w\?")
-_CHANGED = re.compile(r"[–—‘’“”„…\ufffd]|^[^:/]*\w\?\w|&amp;")
 
 
 async def run(
@@ -77,23 +73,3 @@ def first_factors_of(configuration: Configuration) -> dict[str, FirstFactor]:
         found["radius"] = Upstream(upstream, configuration.upstream)
         found["relay"] = Relay(upstream, configuration.upstream)
     return found
-
-
-def warn_of_copied_texts(configuration: Configuration, log: FilteringBoundLogger) -> None:
-    """Log a warning for each client whose secret or attributes seem to have changed when they were copied."""
-    for gateway in configuration.clients:
-        secret, options = gateway.secret, gateway.options
-        if (
-            secret != secret.strip(b" \t\"'`")
-            or secret[:1] + secret[-1:] in (b"<>", b"[]", b"()")
-            or _LABEL.search(secret)
-        ):
-            log.warning("secret_has_spaces", client=options.name)
-        if not (secret.isascii() and secret.decode().isprintable()):
-            log.warning("secret_is_not_ascii", client=options.name)
-        if any(map(_LOST_LETTER.search, options.groups)):
-            log.warning("group_has_lost_letter", client=options.name)
-        for attributes in (options.attributes, *options.groups.values()):
-            for name, values in attributes.items():
-                if name != "Reply-Message" and _CHANGED.search(str(values)):
-                    log.warning("attribute_is_typographic", client=options.name, attribute=name)

@@ -77,7 +77,8 @@ def _certificate(options: WebOptions, base: Path) -> tuple[Path | None, Path | N
     read_private(options.key, base, "key", KEY_FILE_BYTES_MAX)  # checks who may read it
     try:
         with pem_file(certificate) as plain_certificate, pem_file(key) as plain_key:
-            ssl.create_default_context(ssl.Purpose.CLIENT_AUTH).load_cert_chain(plain_certificate, plain_key)
+            # With an empty passphrase, OpenSSL asks nobody for one.
+            ssl.create_default_context(ssl.Purpose.CLIENT_AUTH).load_cert_chain(plain_certificate, plain_key, "")
     except UnusableFile as error:
         raise ConfigurationError(
             f"certificate_file: {certificate} or {key} can't be used: {error}; {error.advice}"
@@ -85,6 +86,6 @@ def _certificate(options: WebOptions, base: Path) -> tuple[Path | None, Path | N
     except (OSError, ssl.SSLError) as error:
         raise ConfigurationError(
             f"certificate_file: {certificate} and {key} can't be used together ({error.strerror or 'not a PEM file'});"
-            " name a certificate and its key, both in PEM"
+            " name a certificate and its key, both in PEM: the server's certificate first, the key without a passphrase"
         ) from error
     return certificate, key

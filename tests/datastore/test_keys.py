@@ -70,6 +70,8 @@ async def test_a_key_file_as_windows_saves_it(randbytes: Random) -> None:
         assert parse_kek("kek", text.encode(encoding)) == kek
     assert parse_kek("kek", f"# a comment that a mail\nprogram has broken\n{text}".encode()) == kek
     assert parse_kek("kek", f"{text}Regards, Tom".replace("-", "\u2011").replace("\n", "\n> ").encode()) == kek
+    for changed in (" ".join(text.split()), "\n".join(map(str.capitalize, text.splitlines()))):
+        assert parse_kek("kek", changed.encode()) == kek
     with pytest.raises(UnusableKey):
         parse_kek("kek", (text + key_text(new_kek(randbytes))).encode())
 

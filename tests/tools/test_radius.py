@@ -48,4 +48,4 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert check('attributes = { Filter-Id = "vpn–users" }\n') == 0
     assert "attribute_is_typographic" in capsys.readouterr().err
     assert check('groups."B?ro".Filter-Id = "a"\n') == 0
-    assert "group_has_lost_letter" in capsys.readouterr().err
+    assert "option_has_lost_letter" in capsys.readouterr().err

@@ -62,6 +62,7 @@ NUMERIC_IDENTIFIERS: Final = (
 )
 USERS_OF_URIS: Final = "the names in the URIs are taken for users; if a column has these, say --column user=HEADING"
 USUAL: Final = {"type": "totp", "digits": "6", "algorithm": "SHA1", "interval": ""}
+_WORDS: Final = re.compile(r"\D*[a-z]\D*")  # beside people's numbers, below headings that aren't known
 _DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 _WEB_PAGE: Final = re.compile(rb"<(?:!doctype\s+)?(?:html|table)\b", re.IGNORECASE)  # some programs call it .xls
 # Other files with tokens, by their beginning in lower case: what they are, and what to do.
@@ -354,4 +355,5 @@ def _has_secrets(file: SourceFile) -> bool:
         return False
     # People may have a column for keys of another kind, such as those of doors.
     rows = table.first_rows()
-    return not rows or any(len(row.cells["secret"]) >= SECRET_CHARACTERS_MIN for row in rows)
+    secrets = [row.cells["secret"] for row in rows if table.header_line or not _WORDS.fullmatch(row.cells["secret"])]
+    return not rows or any(len(secret) >= SECRET_CHARACTERS_MIN for secret in secrets)

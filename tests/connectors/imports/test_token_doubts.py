@@ -14,7 +14,7 @@ from pskc import PSKC
 from connectors.imports.errors import ColumnsNeeded, FileRefused
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.assignments import assignments_in
-from connectors.imports.tokens.files import Opening, read_tokens
+from connectors.imports.tokens.files import Opening, holds_tokens, read_tokens
 from connectors.imports.tokens.found import FoundToken, Given
 from tests.connectors.imports.test_token_lists import BASE32, HEX, SECRETS, hotp, read
 
@@ -196,3 +196,9 @@ def test_uris_in_a_workbook(tmp_path: Path) -> None:
 def test_settings_that_keys_share_are_not_left_out(tmp_path: Path) -> None:
     with pytest.raises(FileRefused, match="KeyProperties"):
         read(tmp_path / "keys", '<KeyContainer Version="1.0"><KeyProperties/></KeyContainer>')
+
+
+def test_people_below_unknown_headings_are_no_tokens(tmp_path: Path) -> None:
+    (tmp_path / "list").write_text("Kürzel;Status\ni07;Ruhend - Elternzeit\n")
+    with SourceFile(tmp_path / "list") as file:
+        assert not holds_tokens(file)

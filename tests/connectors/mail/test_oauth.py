@@ -198,6 +198,13 @@ def test_a_port_that_does_not_fit(place: Path, host: str, message: str) -> None:
         load_configuration(path)
 
 
+def test_a_word_processors_dash_would_be_another_domain(place: Path) -> None:
+    path = written(place, MICROSOFT)
+    path.write_text(f'reply_to = "it@it–help.test"\n{path.read_text()}')
+    with pytest.raises(ConfigurationError, match="word processor's dash"):
+        load_configuration(path)
+
+
 def test_a_letter_that_an_editor_has_lost_is_named(place: Path) -> None:
     path = written(place, MICROSOFT)
     path.write_text(f'contact = "J?rgen, https://x.test/help?a"\n{path.read_text()}')
