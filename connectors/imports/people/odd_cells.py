@@ -19,6 +19,7 @@ SHORT_NUMBER: Final = "the file ends with a number that is shorter than all like
 LOST_ZEROS: Final = "user: a program took the names for numbers; have these shorter ones lost zeros at the beginning?"
 LIKENESS_MIN: Final = 0.85
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
+_LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNORECASE)
 _ROUNDED: Final = re.compile(r"\d{5,}0{5}")
 _MEASURE: Final = re.compile(r"(\d+)[.,]00?")
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
@@ -53,6 +54,10 @@ class OddCells:
                 yield LIKE_NAME
         if len(user) < self._digits_max and _MEASURE.fullmatch(row.cells["user"]):
             yield LOST_ZEROS
+        if "İ" in user:
+            yield "user: İ is not the same as i or I in a name; is this how these people type theirs?"
+        if _LABELLED.match(mail):
+            yield "mail: a label such as mailto seems to have become a part of the address; is it right?"
         if _ROUNDED.fullmatch(user):
             yield "user: a spreadsheet seems to have rounded these numbers; if so, take the file from before"
         if is_last and self._column and (digits := self._digits(row)):

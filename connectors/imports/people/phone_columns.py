@@ -31,6 +31,7 @@ _NUMBERS_MIN: Final = 4  # by which a column's kind is known
 _BEFORE_EXTENSION: Final = re.compile(r"(?:x|#|extn?)[\s.:]*", re.IGNORECASE)
 _ABROAD: Final = re.compile(r"[\s'(\[]*(?:\+|00)")
 _AMOUNT: Final = re.compile(r"([1-9]\d{8,})(?:[.,]0+)?")
+_MEASURE: Final = re.compile(r"(\d{7,})[.,]00?")
 _EXTENSION_DIGITS_MAX: Final = 6
 _LABEL: Final = re.compile(r"\((?:mobile?|cell|handy|landline|telephone|work|office)\)$", re.IGNORECASE)
 _ROUNDED: Final = re.compile(r"[1-9]\d{5}0{5,}")  # what is left of 4,91763E+12 when it is written out
@@ -142,7 +143,7 @@ class PhoneColumns:
     def number(self, name: str, row: Row, country: str) -> str:
         """The number in the column `name`, with its other parts. Raises ValueError."""
         cells = row.cells
-        number = without_label(cells[name])
+        number = measure[1] if (measure := _MEASURE.fullmatch(cells[name])) else without_label(cells[name])
         if _ROUNDED.fullmatch(number):
             raise ValueError(
                 "a spreadsheet seems to have rounded it; export the list again or, if it is right, write a +"

@@ -272,7 +272,7 @@ def cell_error(cell: str) -> str:
     if not cell.isascii() and _is_garbled(cell):
         return "its letters were garbled when a UTF-8 file was opened as another one; use the file from before"
     if not cell.isascii() and _SIGNS.search(cell):
-        return "a word has a sign within; name the encoding with --encoding, or save the file as UTF-8"
+        return "a word has a sign in it; remove that or, if it stands for a letter, name the encoding with --encoding"
     return ""
 
 

@@ -171,6 +171,8 @@ def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
         *(("anna", f"{local}@firma.de", "almost the same") for local in ("1.anna", "_anna", "ann")),
         *((user, "", "come along") for user in ("b'anna'", "_anna_", "1.anna", "annaÂ", "NA")),
         *(("anna", mail, "") for mail in ("anna@firma.at", "anna@it.firma.de")),
+        ("İsmail", "", "İ is not the same"),
+        ("x17", "mailtosven@firma.de", "a label"),
         ("o'neil", "o'neil@firma.de", ""),
     ],
 )

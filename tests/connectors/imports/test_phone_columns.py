@@ -14,6 +14,7 @@ from tests.connectors.imports.test_people import only, read
     [
         ("Country Code,Phone,Extension", "49,1701234567,", "+491701234567"),  # Azure MFA Server
         ("Country Code,Phone,Extension", "1,2025550123,12", "+12025550123x12"),
+        ("Country Code,Phone,Extension", "43.0,6644619876.0,", "+436644619876"),  # pandas
         ("Country Code,Phone,Extension", "AT,0664 1234567,", "+436641234567"),
         ("Country Code,Phone,Extension", "49,+43 664 1234567,", "+436641234567"),
         ("Country Code,Phone,Extension", "Austria,0664 1234567,", "+436641234567"),
