@@ -111,9 +111,9 @@ def option_problem(message: str, top: Collection[str], manual: str) -> tuple[str
 def _check_escapes(fields: Mapping[str, Any]) -> None:
     """Raises UnusableFile if a backslash in a name was not meant as an escape."""
     for name, value in fields.items():
-        shown = name.encode("unicode_escape").decode() if _ESCAPED.search(name) else name
+        shown = name if name.isprintable() else name.encode("unicode_escape").decode()
         escape = f"{shown}: in double quotes, a backslash begins an escape"
-        if shown != name:
+        if _ESCAPED.search(name):
             raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
         for each in value if isinstance(value, list) else [value]:
             if isinstance(each, Mapping):
@@ -123,6 +123,6 @@ def _check_escapes(fields: Mapping[str, Any]) -> None:
                     raise UnusableFile(f"{escape}, so this is another file name", USE_SLASHES)
                 if "\\" in each.replace("\\x2d", ""):  # systemd's way to write a hyphen
                     how = "mount the share, and name that folder" if each.startswith("\\\\") else USE_SLASHES
-                    raise UnusableFile(f"{name}: this is a path as Windows writes it", how)
+                    raise UnusableFile(f"{shown}: this is a path as Windows writes it", how)
             elif isinstance(each, str) and _DOMAIN_NAME.search(each):
                 raise UnusableFile(f"{escape}, so this is another name", "use single quotes")

@@ -36,7 +36,7 @@ def test_the_smallest_file_gives_the_defaults_and_absolute_paths() -> None:
         ('nmae = "x"\n' + SMALLEST, "unknown option nmae; did you mean name?"),
         (SMALLEST + "[raft]\ntick_mss = 3\n", "unknown option raft.tick_mss; did you mean tick_ms?"),
         (SMALLEST + "[nothing]\nx = 1\n", "unknown option nothing; remove it"),
-        (SMALLEST + '"a`\\n" = 1\n', r"unknown option 'a`\n'; remove it"),
+        (SMALLEST + '"a`\\u001b" = 1\n', r"unknown option 'a`\x1b'; remove it"),
         (SMALLEST.replace('name = "node-1"', ""), "option name is missing; add it"),
         (SMALLEST + "[backups]\nschedule_s = 5\n", "backups.schedule_s is 5; the least is 10"),
         (SMALLEST + "raft = { tick_ms = 500 }\n", "raft.tick_ms is 500; the most is 100"),

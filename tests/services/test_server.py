@@ -101,8 +101,10 @@ async def test_many_handshakes_at_once(authority: Authority, node: DirectNode) -
         server, _ = await node_server(node)
         port = server.add_secure_port("127.0.0.1:0", server_credentials(authority.server_identity()))
         await server.start()
-        await asyncio.gather(*(greet(port) for _ in range(60)))
+        # A server or a call that is left behind would make the next tests fail, too.
+        answers = await asyncio.gather(*(greet(port) for _ in range(60)), return_exceptions=True)
         await server.stop(None)
+        assert answers == [None] * 60
 
 
 async def test_an_old_connection_ends(authority: Authority, node: DirectNode, monkeypatch: pytest.MonkeyPatch) -> None:
