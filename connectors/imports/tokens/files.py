@@ -74,7 +74,7 @@ OTHERS: Final = (
     ),
     ("scc[a-z]+ ?=", "a .dat file of SafeNet's eToken PASS", "ask the maker for PSKC, or for its XML file"),
     ("-----begin pgp", "encrypted with PGP", "decrypt it first: gpg --decrypt"),
-    (r"[\[{]\s*(?:$|[\[{\"])", "JSON", "export the tokens as otpauth:// URIs or CSV"),
+    (r"[\[{]\s*(?:$|[\[{\"])", "JSON", "make otpauth:// URIs of it, or a CSV file with serial, secret, interval"),
 )
 
 
@@ -140,9 +140,10 @@ def _of_xml(file: SourceFile, opening: Opening) -> TokenFile:
     if _WEB_PAGE.search(file.view().read(HEAD_BYTES)):
         raise FileRefused(f"{file.name} is a web page", advice="open it in Excel, and save it as .xlsx")
     data = file.contents(FILE_BYTES_MAX)
-    keys = tokens_in_container(data, key=opening.key, password=opening.password, given=opening.given)
+    asked: list[str] = []
+    keys = tokens_in_container(data, key=opening.key, password=opening.password, given=opening.given, ask=asked.append)
     tokens = _token_file("XML", keys, opening, [])
-    tokens.questions += questions_on_xml(good(tokens.found), has_algorithm=bool(opening.given.algorithm))
+    tokens.questions += asked + questions_on_xml(good(tokens.found), has_algorithm=bool(opening.given.algorithm))
     return tokens
 
 

@@ -42,7 +42,8 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
     },
     "digits": {
         number: re.compile(
-            rf"(?<![\d.,:])(?:{number}|{words}){_OR}{_DIGITS}|{_LENGTH}{_IS}{number}{_ALONE}", re.IGNORECASE
+            rf"(?<![\d.,:])(?:{number}|{words}){_OR}{_DIGITS}|{_LENGTH}{_IS}{number}{_ALONE}|(?:otp|sha-?\d+)[/|]{number}\b",
+            re.IGNORECASE,
         )
         for number, words in (("6", "six|sechs|seis"), ("8", "eight|acht|huit|otto|ocho"))
     },

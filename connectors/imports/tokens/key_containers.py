@@ -8,7 +8,7 @@ import io
 import re
 from base64 import b32decode, b64encode
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
@@ -20,7 +20,9 @@ from pskc.exceptions import PSKCError
 from pskc.key import Key
 
 from connectors.imports.errors import FileRefused, Problem
+from connectors.imports.problem_list import lines_in_words
 from connectors.imports.tokens import privacyidea
+from connectors.imports.tokens.encrypted_counters import EncryptedCounters
 from connectors.imports.tokens.found import (
     ALGORITHMS,
     NOTHING_GIVEN,
@@ -45,6 +47,9 @@ OTHER_ROOTS: Final = {
     "TKNBatch": ("these are tokens of RSA SecurID", "ask for OATH tokens"),
     "Workbook": ("this is a spreadsheet in XML", "open it in Excel, and save it as .xlsx"),
 }
+_UNCLEAR_COUNTER: Final = (
+    "encrypted counters are read as digits, but may be higher; if codes are rejected, use `watchword token resync`"
+)
 _HEX: Final = re.compile("(?:[0-9A-Fa-f]{8}){4,}")
 _BASE32: Final = re.compile("(?:[A-Z2-7]{8}){4,}")
 _USER: Final = re.compile(r"(?:^|,)\s*(?:UID|CN)=((?:\\.|[^\\,=])+)", re.IGNORECASE)
@@ -52,12 +57,17 @@ _ESCAPED: Final = re.compile(r"\\(.)")
 
 
 def tokens_in_container(
-    data: bytes, *, key: bytes | None = None, password: str = "", given: Given = NOTHING_GIVEN
+    data: bytes,
+    *,
+    key: bytes | None = None,
+    password: str = "",
+    given: Given = NOTHING_GIVEN,
+    ask: Callable[[str], None] = lambda _question: None,
 ) -> Iterator[FoundToken | Problem]:
     """The tokens in a container. Raises FileRefused.
 
     `key`: a pre-shared key. `password`: from which the key is derived as the file says. If both are given, the file
-    decides which one is used.
+    decides which one is used. `ask` gets what a person should look at.
     """
     data = in_utf_8(data)
     elements = elements_in(data)
@@ -89,8 +99,13 @@ def tokens_in_container(
         (number, each) for number, each in enumerate(container.keys, 1) if not str(each.algorithm).endswith(":pin")
     ]
     keys = Counter(each.serial for _, each in tokens)
+    counters = EncryptedCounters(data, container) if elements.found["EncryptedValue"] > len(tokens) else None
+    if counters and counters.unclear:
+        ask(f"{lines_in_words(counters.unclear)}: {_UNCLEAR_COUNTER}")
     for number, each in tokens:
         found = _token(number, each, given, now)
+        if isinstance(found, FoundToken) and counters and number in counters.corrected:
+            found = replace(found, counter=counters.corrected[number])
         if isinstance(found, FoundToken) and keys[each.serial] > 1 and each.crypto_module:
             # A device with several keys, as the two slots of a YubiKey. The modules tell them apart.
             found = replace(found, serial=f"{found.serial}-{each.crypto_module}")

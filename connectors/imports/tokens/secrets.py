@@ -16,8 +16,9 @@ _NO_BASE32: Final = frozenset({1, 3, 6})  # no bytes have so many characters in 
 _OF_KEYCLOAK: Final = re.compile(r'\{ ?"value" ?: ?"(\w+)" ?\}')
 _TEXT_SIZES: Final = (20, 32, 64)
 _AS_NUMBER: Final = str.maketrans(f"{ascii_uppercase}234567", f"{digits}{ascii_lowercase[:22]}")
-# An apostrophe before a cell says that it is text. Behind a tab or in a further line, there is something else.
-_GROUPS: Final = re.compile(r"^'|[^\S\t-\r]|[:-]")
+# An apostrophe before a cell says that it is text, and so do Markdown's marks.
+# Behind a tab or in a further line, there is something else.
+_GROUPS: Final = re.compile(r"^['`]|`$|[^\S\t-\r]|[:-]")
 
 
 def base32(text: str) -> bytes | None:

@@ -202,3 +202,27 @@ def test_people_below_unknown_headings_are_no_tokens(tmp_path: Path) -> None:
     (tmp_path / "list").write_text("Kürzel;Status\ni07;Ruhend - Elternzeit\n")
     with SourceFile(tmp_path / "list") as file:
         assert not holds_tokens(file)
+
+
+@pytest.mark.parametrize(
+    ("counters", "taken", "is_asked"),
+    [((47, 53, 12345), (47, 53, 12345), False), ((53, 57), (5, 9), True), ((48, 48), (0, 0), False)],
+)
+def test_encrypted_counters_whose_bytes_look_like_digits(
+    tmp_path: Path, counters: tuple[int, ...], taken: tuple[int, ...], is_asked: bool
+) -> None:
+    """The bytes 48 and 53 are also how other programs write the counters 0 and 5."""
+    container = PSKC()
+    for number, counter in enumerate(counters):
+        container.add_key(serial=f"A{number}", secret=bytes([200 + number]) * 20, algorithm="hotp", counter=counter)
+    container.encryption.setup_preshared_key(key=bytes(16), fields=["secret", "counter"])
+    container.write(str(tmp_path / "keys"))
+    with SourceFile(tmp_path / "keys") as file:
+        found = read_tokens(file, Opening(key=bytes(16)))
+    assert tuple(each.counter for each in found.found) == taken
+    assert ("may be higher" in "".join(found.questions)) is is_asked
+
+
+def test_a_model_that_has_its_settings_between_slashes(tmp_path: Path) -> None:
+    (found,) = read(tmp_path / "list", f"serial,seed,Product\n1,`{HEX[0]}`,TOTP/SHA1/8\n").found
+    assert (found.secret, found.digits) == (SECRETS[0], 8)
