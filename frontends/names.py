@@ -5,7 +5,8 @@ from collections.abc import Mapping
 
 def domains_of(configured: Mapping[str, str]) -> dict[str, str]:
     r"""The option `domains`, as the functions here take it. People write `CORP\` and `@corp`, too."""
-    return {short.strip(" \\/@").casefold(): domain for short, domain in configured.items()}
+    given = {short.casefold(): domain for short, domain in configured.items()}
+    return {bare: domain for short, domain in given.items() if (bare := short.strip(" \\/@"))} | given
 
 
 def full_name(typed: str, domains: Mapping[str, str]) -> str:

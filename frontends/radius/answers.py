@@ -11,9 +11,9 @@ from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of, merged
 from frontends.radius.state import Progress
-from watchword.toml_files import as_typed
 
 GROUP_SEPARATOR = ";"  # between the names of a person's groups
+_UNBROKEN = str.maketrans("\u00a0\u2007\u202f\u2010\u2011", "   --")  # as in the configuration
 # An acceptance may have one of each (RFC 2865, section 5.44; RFC 2869, section 5.19; RFC 3162, section 3).
 TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
 # Such as Service-Type (6), Framed-IP-Address (8), Port-Limit (62) and Framed-Pool (88).
@@ -67,7 +67,7 @@ def _of_groups(client: RadiusClient, names: str) -> tuple[Attribute, ...]:
         return next(
             (
                 client.groups[each]
-                for each in (name, name.casefold(), as_typed(name).casefold())
+                for each in (name, name.casefold(), name.translate(_UNBROKEN).casefold())
                 if each in client.groups
             ),
             None,

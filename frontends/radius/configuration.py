@@ -38,7 +38,7 @@ _TYPED = str.maketrans("–—’", "--'", "“”„")
 class RadiusClient:
     """A RADIUS client, its shared secret, and the attributes of an Access-Accept for it.
 
-    `groups`: by their names, and also by `_forms_of` these.
+    `groups`: by their names, also in small letters, and `_as_meant`.
     """
 
     options: ClientOptions
@@ -167,12 +167,9 @@ def _check_password_option(client: ClientOptions, options: Options) -> None:
             raise ConfigurationError(f"client {client.name}: {what}; see {MANUAL}")
 
 
-def _forms_of(group: str) -> set[str]:
-    """A configured name in small letters, also without what a word processor and a careless copy do to it."""
-    return {
-        group.casefold(),
-        " ".join(normalize("NFC", group.replace("&amp;", "&")).translate(_TYPED).casefold().split()),
-    }
+def _as_meant(group: str) -> str:
+    """A configured name in small letters, without what a word processor and a careless copy do to it."""
+    return " ".join(normalize("NFC", group.replace("&amp;", "&")).translate(_TYPED).casefold().split())
 
 
 def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
@@ -184,7 +181,7 @@ def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
             secret=read_secret(options.secret, base, "secret"),
             attributes=dictionary.encoded(names, options.attributes),
             exempt_networks=tuple(parse_network(each) for each in options.exempt_networks),
-            groups={form: each for group, each in groups.items() for form in _forms_of(group)} | groups,
+            groups={form(group): each for form in (_as_meant, str.casefold, str) for group, each in groups.items()},
         )
     except ConfigurationError as error:
         raise ConfigurationError(f"client {options.name}: {error}") from error

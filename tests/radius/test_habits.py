@@ -203,3 +203,5 @@ async def test_a_calling_station_that_is_not_utf_8(tmp_path: Path) -> None:
 def test_a_domain_may_be_configured_with_its_separator() -> None:
     domains = domains_of({"CORP\\": "", "@Sales": "sales.test"})
     assert [full_name(typed, domains) for typed in ("corp\\anna", "ben@sales")] == ["anna", "ben@sales.test"]
+    assert full_name("corp\\anna", domains_of({"corp": "a.test", "@corp": "b.test", "@": "c.test"})) == "anna@a.test"
+    assert full_name("anna", domains_of({"@": "c.test"})) == "anna"

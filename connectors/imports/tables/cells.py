@@ -94,7 +94,7 @@ _SIGNS: Final = re.compile(
 _HEX: Final = re.compile("X'((?:[0-9a-f]{2})+)'", re.IGNORECASE)  # csvde's form of names with umlauts
 
 _ESCAPE: Final = re.compile(
-    "_x(00(?:0[9ABD]|2[0DE]|40|A0))_", re.IGNORECASE
+    "_x(00(?:0[9ABD]|2[07DE]|40|5F|[A-F][0-9A-F]))_", re.IGNORECASE
 )  # Excel's and SharePoint's: _x000D_ is the end of a line
 
 STRUCK_OUT: Final = "#struck out"  # in place of a workbook's text that has a line through it

@@ -9,6 +9,8 @@ from xml.etree import ElementTree as ET
 from pskc import PSKC
 from pskc.exceptions import PSKCError
 
+COUNTER_BYTES = 8  # so many digits are no bytes: no token is pressed that often
+
 
 class EncryptedCounters:
     """Those of one container, which is unlocked. Keys are counted from 1.
@@ -24,7 +26,11 @@ class EncryptedCounters:
         except (PSKCError, ValueError, TypeError):
             plain = {}  # each token is refused then
         digits = {number: value for number, value in plain.items() if value.isdigit()}
-        are_bytes = len(digits) < len(plain) and len(keys) == len(container.keys)
+        are_bytes = (
+            len(digits) < len(plain)
+            and all(len(value) < COUNTER_BYTES for value in digits.values())
+            and len(keys) == len(container.keys)
+        )
         self.corrected = {number: int.from_bytes(value, "big") for number, value in digits.items() if are_bytes}
         self.unclear = [] if are_bytes else [number for number, value in digits.items() if value.strip(b"0")]
 

@@ -62,7 +62,7 @@ NUMERIC_IDENTIFIERS: Final = (
 )
 USERS_OF_URIS: Final = "the names in the URIs are taken for users; if a column has these, say --column user=HEADING"
 USUAL: Final = {"type": "totp", "digits": "6", "algorithm": "SHA1", "interval": ""}
-_WORDS: Final = re.compile(r"\D*[a-z]\D*")  # beside people's numbers, below headings that aren't known
+_WORDS: Final = re.compile(r"[^\da-z]*[a-z]\D*")  # beside people's numbers, below headings that aren't known
 _DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 _WEB_PAGE: Final = re.compile(rb"<(?:!doctype\s+)?(?:html|table)\b", re.IGNORECASE)  # some programs call it .xls
 # Other files with tokens, by their beginning in lower case: what they are, and what to do.

@@ -78,7 +78,8 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
         raise no_oath_keys()
     if not filled:
         return ()
-    if _says_nothing([cells[0] for cells in filled]) and (others := _with_texts([cells[1:] for cells in filled])):
+    first = ["".join(cells[:1]) for cells in filled]
+    if _says_nothing(first) and (others := _with_texts([cells[1:] for cells in filled])):
         return (_OTHER[0], *others)
     reordered = _reordered(filled)
     # Behind a known list, an address may be that of who ordered the tokens.

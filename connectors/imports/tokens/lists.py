@@ -58,6 +58,7 @@ _TYPE_WORDS: Final = {
     **dict.fromkeys(("time", "timebased", "zeitbasiert"), TYPES["totp"]),
     **dict.fromkeys(("hmac", "event", "eventbased", "counter", "counterbased", "ereignisbasiert"), TYPES["hotp"]),
 }
+_LETTERS_ONLY: Final = re.compile(rf"[A-Z]{{16,}}=*|{SCHEME}://.*")  # one short secret in 28 has no digit
 _REMARK: Final = re.compile(r"[^\W\d_]{3}.*\s|\s.*[^\W\d_]{3}")
 _NUMBER: Final = re.compile(r"(\d{1,19})(?:[.,]00?)?(?: ?(?:s|sec|seconds|digits))?")
 _HEADING_CHARACTERS_MAX: Final = 32  # for speed: most secrets are longer
@@ -153,7 +154,7 @@ def token_of_uri(row: Row, given: Given, services: set[str]) -> FoundToken:
     if kind := _type_of(cells.get("type", "")):  # password managers write "login" there
         said |= {"type": "totp" if kind == TOKEN_TYPE_TOTP else "hotp"}
     uri = cells["secret"]
-    if cells.get("user") and base32(uri):  # password managers keep what was typed in
+    if cells.get("user") and base32(uri) and not FORMS["hex"](uri):  # password managers keep what was typed in
         uri = f"{SCHEME}://totp/-?secret={uri.replace(' ', '')}"
     token = token_in_uri(row.line, uri, _with(given, tuple(said.items())), services)
     for name, taken in settings_of(token).items():
@@ -164,7 +165,7 @@ def token_of_uri(row: Row, given: Given, services: set[str]) -> FoundToken:
     serial = _unformatted("serial number", row.cells.get("serial", ""), serial_number)
     if "serial" not in cells and cells.get("user", token.user) != token.user and _SERIAL.fullmatch(token.user):
         serial = token.user
-    is_in_stock = serial and (is_nobody(cells["user"]) if "user" in cells else token.user == serial)
+    is_in_stock = is_nobody(cells["user"]) if "user" in cells else token.user == serial
     user = "" if is_in_stock else _unformatted("user", cells.get("user") or token.user)
     return replace(token, user=user, serial=serial)
 
@@ -230,7 +231,7 @@ def is_remark(row: Row) -> bool:
     """Whether a row has only a text, such as "Total: 3 tokens" or "Regards, Anna". A serial number alone is none."""
     filled = [*filter(str.strip, row.all_cells)]
     if not any(map(str.isdecimal, "".join(filled))):
-        return True
+        return not _LETTERS_ONLY.fullmatch(row.cells.get("secret", ""))
     if row.cells.get("secret"):
         return is_total(" ".join(filled))
     return is_total(filled[0]) or (len(filled) == 1 and bool(_REMARK.search(filled[0])))

@@ -226,3 +226,13 @@ def test_encrypted_counters_whose_bytes_look_like_digits(
 def test_a_model_that_has_its_settings_between_slashes(tmp_path: Path) -> None:
     (found,) = read(tmp_path / "list", f"serial,seed,Product\n1,`{HEX[0]}`,TOTP/SHA1/8\n").found
     assert (found.secret, found.digits) == (SECRETS[0], 8)
+
+
+def test_an_empty_cell_for_the_user_is_not_filled_from_the_uri(tmp_path: Path) -> None:
+    (found,) = read(tmp_path / "list", f"user,uri\n,otpauth://totp/admin?secret={BASE32[0]}\n").found
+    assert found.user == ""
+
+
+def test_a_row_without_any_digit_is_no_remark(tmp_path: Path) -> None:
+    assert BASE32[0].isalpha()
+    assert read(tmp_path / "list", f"user,secret\nanna,{BASE32[0]}\n").found == [FoundToken(2, SECRETS[0], "anna")]
