@@ -5,6 +5,7 @@ from typing import Final
 
 _SCIENTIFIC: Final = re.compile(r"([1-9])[.,](\d+)E\+?(\d\d?)", re.IGNORECASE)
 EXACT_DIGITS_MAX: Final = 15  # that a spreadsheet keeps of a number
+ROUNDED: Final = re.compile(r"[1-9]\d{5}0{5,}")  # what is left of 4,91763E+12 when it is written out
 
 
 def written_out(text: str) -> str:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from watchword.text_files import ZERO_WIDTH, UnusableFile, plain_text
+from watchword.text_files import ZERO_WIDTH, UnusableFile, unmixed
 
 # The first and last lines of PEM, also with the dashes and spaces of a word processor.
 _DASHES: Final = "[-\u2010-\u2015\ufffd]{2,8}"
@@ -36,7 +36,7 @@ def pem_of(data: bytes) -> bytes:
         )
     if data.startswith(_DER):
         return b"-----BEGIN CERTIFICATE-----\n%s-----END CERTIFICATE-----\n" % encodebytes(data)
-    data = plain_text(data)
+    data = unmixed(data)
     text = data.decode(errors="replace").translate(ZERO_WIDTH)
     lines = [*_ARMOUR.finditer(text)]
     if len(lines) % 2:

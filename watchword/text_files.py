@@ -133,7 +133,7 @@ def plain(data: bytes) -> bytes:
     return data
 
 
-def plain_text(data: bytes) -> bytes:
+def unmixed(data: bytes) -> bytes:
     """As `plain`, for what must be text. Windows' `copy a+b` ends it with Ctrl-Z."""
     data = plain(data).removesuffix(b"\x1a")
     if _UTF16.search(data):
@@ -143,7 +143,7 @@ def plain_text(data: bytes) -> bytes:
 
 def text_of(data: bytes) -> str:
     """The text, with a line feed at each line's end. Raises UnusableFile if it isn't UTF-8, or marked as UTF-16."""
-    data = plain_text(data)
+    data = unmixed(data)
     try:
         text = data.decode()
     except UnicodeDecodeError as error:

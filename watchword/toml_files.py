@@ -57,7 +57,7 @@ def settings_in(data: bytes) -> str:
 
 
 def as_typed(text: str) -> str:
-    """Settings as they look: without what word processors and web pages put into them, and nobody can see."""
+    """The text without the invisible characters and wrapped links that Word, Outlook and web pages add."""
     text = ungarbled(text).translate(ZERO_WIDTH).translate(_HYPHENS)
     text = _SAFE_LINK.sub(lambda link: quote(unquote(link[1]), safe=_IN_LINKS), text)
     return _HARD_SPACE.sub(" ", _HARD_AT_EDGE.sub("", _LINKED.sub(r"\1", text)))

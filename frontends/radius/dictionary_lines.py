@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from frontends.errors import ConfigurationError
-from watchword.text_files import UnusableFile, plain_text, read_limited
+from watchword.text_files import UnusableFile, read_limited, unmixed
 from watchword.toml_files import as_typed
 
 BYTES_MAX: Final = 4 * 1024 * 1024
@@ -27,7 +27,7 @@ class Line(NamedTuple):
 def lines_of(file: Path, depth: int = 0) -> Iterator[Line]:
     """Raises ConfigurationError, which names the file."""
     try:
-        data = plain_text(read_limited(file, BYTES_MAX))
+        data = unmixed(read_limited(file, BYTES_MAX))
     except UnusableFile as error:
         raise ConfigurationError(f"{file}: {error}; {error.advice or 'name another file'}") from error
     try:

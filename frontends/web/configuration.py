@@ -77,7 +77,7 @@ def _certificate(options: WebOptions, base: Path) -> tuple[Path | None, Path | N
     read_private(options.key, base, "key", KEY_FILE_BYTES_MAX)  # checks who may read it
     try:
         with pem_file(certificate) as plain_certificate, pem_file(key) as plain_key:
-            # With an empty passphrase, OpenSSL asks nobody for one.
+            # Without a passphrase here, OpenSSL would prompt at the terminal for an encrypted key.
             ssl.create_default_context(ssl.Purpose.CLIENT_AUTH).load_cert_chain(plain_certificate, plain_key, "")
     except UnusableFile as error:
         raise ConfigurationError(

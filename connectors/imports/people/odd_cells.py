@@ -7,7 +7,9 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import Final
 
+from connectors.exponents import ROUNDED
 from connectors.imports.people.columns import is_our_export
+from connectors.imports.tables.cells import WITH_DECIMALS
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.mail_addresses import mail_address
@@ -20,8 +22,6 @@ LOST_ZEROS: Final = "user: a program took the names for numbers; have these shor
 LIKENESS_MIN: Final = 0.85
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
 _LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNORECASE)
-_ROUNDED: Final = re.compile(r"\d{5,}0{5}")
-_MEASURE: Final = re.compile(r"(\d+)[.,]00?")
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
 _ODD_NAME: Final = re.compile(r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$")
 
@@ -36,7 +36,7 @@ class OddCells:
         self._domains = frozenset(domain for domain, count in domains.items() if count > 1)
         self._has_same_names = 2 * sum(_local(user) == _local(mail) for user, mail in mails) > len(mails)
         self._has_plain_names = 2 * sum(not _ODD_NAME.search(row.cells["user"]) for row in rows) >= len(rows) > 0
-        numbers = [found[1] for row in rows if (found := _MEASURE.fullmatch(row.cells["user"]))]
+        numbers = [found[1] for row in rows if (found := WITH_DECIMALS.fullmatch(row.cells["user"]))]
         self._digits_max = max(map(len, numbers), default=0)
         self._column = table.columns[-1] if table.columns[-1] in ("phone", "backup_phone") else ""
         self._numbers = {row.line: self._digits(row) for row in rows} if self._column else {}
@@ -52,13 +52,13 @@ class OddCells:
             shorter, longer = sorted((_local(user), _local(mail)), key=len)
             if shorter != longer and shorter in longer:
                 yield LIKE_NAME
-        if len(user) < self._digits_max and _MEASURE.fullmatch(row.cells["user"]):
+        if len(user) < self._digits_max and WITH_DECIMALS.fullmatch(row.cells["user"]):
             yield LOST_ZEROS
         if "İ" in user:
             yield "user: İ is not the same as i or I in a name; is this how these people type theirs?"
         if _LABELLED.match(mail):
             yield "mail: a label such as mailto seems to have become a part of the address; is it right?"
-        if _ROUNDED.fullmatch(user):
+        if ROUNDED.fullmatch(user):
             yield "user: a spreadsheet seems to have rounded these numbers; if so, take the file from before"
         if is_last and self._column and (digits := self._digits(row)):
             start = digits[:_ALIKE_DIGITS]

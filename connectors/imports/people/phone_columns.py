@@ -10,7 +10,8 @@ from typing import Any, Final, Self
 import phonenumbers
 
 from connectors.countries import country_code
-from connectors.imports.tables.cells import unformatted
+from connectors.exponents import ROUNDED
+from connectors.imports.tables.cells import WITH_DECIMALS, unformatted
 from connectors.imports.tables.headings import folded
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
@@ -31,10 +32,8 @@ _NUMBERS_MIN: Final = 4  # by which a column's kind is known
 _BEFORE_EXTENSION: Final = re.compile(r"(?:x|#|extn?)[\s.:]*", re.IGNORECASE)
 _ABROAD: Final = re.compile(r"[\s'(\[]*(?:\+|00)")
 _AMOUNT: Final = re.compile(r"([1-9]\d{8,})(?:[.,]0+)?")
-_MEASURE: Final = re.compile(r"(\d{7,})[.,]00?")
 _EXTENSION_DIGITS_MAX: Final = 6
 _LABEL: Final = re.compile(r"\((?:mobile?|cell|handy|landline|telephone|work|office)\)$", re.IGNORECASE)
-_ROUNDED: Final = re.compile(r"[1-9]\d{5}0{5,}")  # what is left of 4,91763E+12 when it is written out
 _CODE: Final = re.compile(r"(?:\+|00)?([1-9]\d{0,2})(?:[.,]0)?")
 # What a column beside the number calls it: "Fax", "Work Fax" or "BusinessFax". Halifax is a city.
 _NO_PHONE: Final = re.compile(
@@ -143,8 +142,8 @@ class PhoneColumns:
     def number(self, name: str, row: Row, country: str) -> str:
         """The number in the column `name`, with its other parts. Raises ValueError."""
         cells = row.cells
-        number = measure[1] if (measure := _MEASURE.fullmatch(cells[name])) else without_label(cells[name])
-        if _ROUNDED.fullmatch(number):
+        number = measure[1] if (measure := WITH_DECIMALS.fullmatch(cells[name])) else without_label(cells[name])
+        if ROUNDED.fullmatch(number):
             raise ValueError(
                 "a spreadsheet seems to have rounded it; export the list again or, if it is right, write a +"
             )

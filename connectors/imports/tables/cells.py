@@ -35,7 +35,7 @@ _TYPED: Final = {  # hyphens, apostrophes, and letters of full width
 _ERROR: Final = re.compile(
     r"#[¡¿]?(?:N/\w{1,4}|I/T|NV|YOK|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}", re.IGNORECASE
 )
-_DECIMAL: Final = re.compile(r"(\d+)[.,]00?")
+WITH_DECIMALS: Final = re.compile(r"(\d+)[.,]00?")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
 GROUPED: Final = re.compile(r"\d{1,3}(?:([.,' \u00a0\u202f])\d{3})(?:\1\d{3})*")
 _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
@@ -199,7 +199,7 @@ def unformatted(text: str) -> str:
         raise ValueError(f"a spreadsheet seems to have made a date of this; {CORRECT}")
     if not text[:1].isdecimal():
         return text
-    if decimal := _DECIMAL.fullmatch(text):  # a program took 100045 for a measure, and wrote 100045.0
+    if decimal := WITH_DECIMALS.fullmatch(text):  # a program took 100045 for a measure, and wrote 100045.0
         return decimal[1]
     if _EXPONENT.fullmatch(text):
         raise ValueError(

@@ -8,6 +8,7 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
+from connectors.exponents import ROUNDED
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.problem_list import LineList, lines_in_words
 from connectors.imports.tables.cells import plain_name, serial_number, unformatted
@@ -29,9 +30,8 @@ from watchword.names import normalised_name
 
 ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"serial": COLUMNS["serial"], "user": COLUMNS["user"]}
 ALONE: Final = 'save that table alone, with "serial" and "user" above its columns'
-_FURTHER: Final = "has further serial numbers, which nobody gets; if they are to work, give each a row of its own"
-_ZEROS: Final = re.compile(r"\d{4,}0{5}")
-_ROUNDED: Final = "a spreadsheet seems to have rounded the serial numbers; take the list from before"
+_FURTHER: Final = "has further serial numbers, whose tokens get no user; to assign them, give each a row of its own"
+_WERE_ROUNDED: Final = "a spreadsheet seems to have rounded the serial numbers; take the list from before"
 WRONG_SHOWN: Final = 20
 _GROUPS: Final = re.compile(r"\w{3,}(?:-\w{3,})+")
 _LABEL: Final = re.compile(
@@ -211,7 +211,7 @@ class _Assigned:
             self.wrong.append(Problem(line, what))
         elif normalised_name(self.users.setdefault(number, user)) != normalised_name(user):
             what = f"line {before} gives the same token to somebody else; remove the line of who no longer has it"
-            self.wrong.append(Problem(line, _ROUNDED if _ZEROS.fullmatch(number) else what))
+            self.wrong.append(Problem(line, _WERE_ROUNDED if ROUNDED.fullmatch(number) else what))
             self.unclear.add(number)
 
     def take_back(self, row: Row, verdict: Verdict) -> None:

@@ -19,7 +19,7 @@ class EncryptedCounters:
     """
 
     def __init__(self, data: bytes, container: PSKC) -> None:
-        keys = ET.fromstring(data).findall(".//{*}Key")  # noqa: S314 - it has no document type
+        keys = ET.fromstring(data).findall(".//{*}Key")  # noqa: S314 - `elements_in` refuses document types
         values = {number: key.find(".//{*}Counter/{*}EncryptedValue") for number, key in enumerate(keys, 1)}
         try:
             plain = {number: _decrypted(value, container) for number, value in values.items() if value is not None}

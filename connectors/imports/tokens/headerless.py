@@ -87,7 +87,7 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
 
 
 def _reordered(rows: Sequence[list[str]]) -> Sequence[str]:
-    """The columns of a list that somebody has rearranged, if all rows fit one order and no other."""
+    """The columns of a rearranged list, if all rows fit one order and no other."""
     everything = [*zip_longest(*rows, fillvalue="")]
     columns = [cells for cells in everything if not _says_nothing(cells)]
     if len(columns) > len(_IN_ANY_ORDER):
