@@ -18,7 +18,8 @@ from connectors.imports.tables.rows import Row
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table
 from connectors.imports.tables.workbooks import Workbook
-from connectors.imports.tokens.column_choice import further_serials, only_place_for
+from connectors.imports.tokens.column_choice import only_place_for
+from connectors.imports.tokens.column_doubts import further_serials
 from connectors.imports.tokens.columns import COLUMNS, is_heading
 from connectors.imports.tokens.fates import Fate, Verdict, fate_in_title, is_nobody
 from connectors.imports.tokens.found import HIGHER_COUNTER, FoundToken, is_behind

@@ -19,7 +19,7 @@ from connectors.imports.tokens.fates import EMPTY_CELLS
 from connectors.imports.tokens.secrets import FORMS, SEED, base32
 
 # What all values of a column look like.
-_VALUES: Final[Mapping[str, re.Pattern[str]]] = {
+VALUES: Final[Mapping[str, re.Pattern[str]]] = {
     "interval": re.compile(r"(?:30|60)(?:[.,]0)?(?: ?s(?:ec|ek|econds)?\.?)?", re.IGNORECASE),
     "digits": re.compile("[68]"),
     "algorithm": re.compile(r"(?:hmac-?)?(?:sha-?(?:1|2|224|256|384|512)|md5)|256|512", re.IGNORECASE),
@@ -32,7 +32,7 @@ _VALUES: Final[Mapping[str, re.Pattern[str]]] = {
 }
 _ASKED: Final = frozenset({"interval", "digits", "algorithm", "type"})  # others may be about anything
 # Headings that leave no doubt, together with such values.
-_HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
+HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     "interval": re.compile(
         r"interv|second|sek|\(s\)|time.?(?:step|window)|period|okres|perio|dur[ée]e|durata|duraci|dauer|wechsel|takt|cycle"
         r"|zyklus|refresh|change|период",
@@ -52,20 +52,12 @@ _HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     ),
     "serial": re.compile(r"serial|s[ée]rie|matricola|token.?(?:id|no|nr|num)|\bs/?n\b|序列号|シリアル", re.IGNORECASE),
 }
-_IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
-_OF_TIME: Final = re.compile("last|time|date|step|phone", re.IGNORECASE)
-_LONG_NUMBER: Final = re.compile(r"\d{6}")
-_TWELVE_DIGITS: Final = re.compile(r"\d{12}")
 _COUNTER: Final = re.compile(r"([0-9]{1,10})(?:[.,]0)?")
-_NO_COUNTER: Final = re.compile(r"account|country|conta[ckbt]|compte\b|fail|fehl|max|window|fenster", re.IGNORECASE)
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
     r"\b(?:by|von|par|por|da|old|alt|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
     r"|emergency|former|previous|vorgesetzt|leiter|chef|bisher|ancien|vecchio|antiguo|jefe|backup|deputy|vertret|respons",
     re.IGNORECASE,
-)
-_OF_OFFICE: Final = re.compile(
-    r"mail|issued|creat|modif|approv|admin|manager|vorgesetz|previous|former|host|url|domain|realm", re.I
 )
 
 
@@ -79,8 +71,8 @@ def with_found_columns(table: Table, *, are_ignored: bool) -> tuple[Table, dict[
     columns = [*table.columns]
     found: dict[str, str] = {}
     asked: dict[str, str] = {}
-    for name in _VALUES:
-        places = [*_places_for(name, table)]
+    for name in VALUES:
+        places = [*places_for(name, table)]
         meant = [place for place in range(len(columns)) if _is_like(name, place, table)]
         clear = [place for place in places if place in meant or _is_clear(name, place, table)]
         if len(clear) == 1:
@@ -109,15 +101,6 @@ def counter_in(cell: str) -> int:
     return int(found[1]) if found else 0
 
 
-def further_counters(table: Table) -> list[int]:
-    """The places of unused columns that may have counters."""
-    return [
-        place
-        for place, heading in enumerate(table.headings)
-        if not table.columns[place] and _HEADINGS["counter"].search(heading) and not _NO_COUNTER.search(heading)
-    ]
-
-
 def _is_like(name: str, place: int, table: Table) -> bool:
     """Whether a heading is almost a known one."""
     heading = folded(table.headings[place])
@@ -129,22 +112,22 @@ def _is_like(name: str, place: int, table: Table) -> bool:
 def _is_clear(name: str, place: int, table: Table) -> bool:
     heading = table.headings[place]
     if name != "interval":
-        return bool(_HEADINGS[name].search(heading))
+        return bool(HEADINGS[name].search(heading))
     if _LIFETIME.search(heading):  # perhaps in months
         return False
-    return bool(_HEADINGS[name].search(heading)) or any(
+    return bool(HEADINGS[name].search(heading)) or any(
         "s" in row.all_cells[place].lower() for row in table.first_rows()
     )
 
 
 def only_place_for(name: str, table: Table) -> int | None:
     """The place of the column that can only be meant for this, in a list that certainly has one."""
-    places = [*_places_for(name, table)]
+    places = [*places_for(name, table)]
     found = [place for place in places if _is_clear(name, place, table)] if name != "user" else []
     return (found or places)[0] if len(found or places) == 1 else None
 
 
-def _places_for(name: str, table: Table) -> Iterator[int]:
+def places_for(name: str, table: Table) -> Iterator[int]:
     """The unused columns whose values look like this."""
     known = {name, "interval_or_event"} if name in ("interval", "counter") else {name}
     if not known.isdisjoint(table.columns):
@@ -154,7 +137,7 @@ def _places_for(name: str, table: Table) -> Iterator[int]:
         if table.columns[place] or not heading:
             continue
         values = [cell for row in rows if (cell := row.all_cells[place].strip()).lower() not in EMPTY_CELLS]
-        if not values or not all(map(_VALUES[name].fullmatch, values)):
+        if not values or not all(map(VALUES[name].fullmatch, values)):
             continue
         is_repeated = 3 * len({*values}) < 2 * len(values)
         if (name != "user" or not (is_repeated or _OF_NO_USER.search(heading))) and (
@@ -175,82 +158,3 @@ def heading_of_secrets(table: Table) -> str:
         if heading and len({*values}) == len(values) > 0 and all(map(SEED.fullmatch, values)):
             found.setdefault(tuple(FORMS["hex"](each) or base32(each) for each in values), heading)
     return next(iter(found.values())) if len(found) == 1 else ""
-
-
-def further_users(table: Table) -> list[str]:
-    """The headings of unused columns with names for signing in, mostly others than those of the tokens' users."""
-    rows = table.first_rows() if "user" in table.columns else []
-    found = []
-    for place, heading in enumerate(table.headings):
-        pairs = [(cell, row.cells["user"]) for row in rows if (cell := row.all_cells[place].strip())]
-        others = {cell for cell, user in pairs if _VALUES["user"].fullmatch(cell) and cell.lower() != user.lower()}
-        if not (table.columns[place] or _OF_OFFICE.search(heading)) and 2 * len(others) > len(pairs) > 0:
-            found.append(heading)
-    return found
-
-
-def further_secrets(table: Table) -> list[str]:
-    """The headings of unused columns with other seeds than are taken."""
-    rows = [row for row in table.first_rows() if row.cells["secret"]]
-    found = []
-    for place, heading in enumerate(table.headings):
-        pairs = [(cell, row.cells["secret"]) for row in rows if (cell := row.all_cells[place].strip())]
-        if heading and not table.columns[place] and pairs and all(_is_another(*pair) for pair in pairs):
-            found.append(heading)
-    return found
-
-
-def _is_another(cell: str, secret: str) -> bool:
-    own = {decode(secret) for decode in FORMS.values()} - {None}
-    return bool(SEED.fullmatch(cell)) and own.isdisjoint(decode(cell) for decode in FORMS.values())
-
-
-def further_serials(table: Table) -> list[str]:
-    """The headings of unused columns with other serial numbers than are taken, such as those of spare tokens."""
-    taken = {row.cells["serial"] for row in table.first_rows()}
-    return [
-        heading
-        for heading, cells in _unused(table)
-        if all(map(_VALUES["serial"].fullmatch, cells)) and taken.isdisjoint(cells)
-        if _HEADINGS["serial"].search(heading) or {*map(_series, cells)} <= {*map(_series, taken)}
-    ]
-
-
-def _series(serial: str) -> tuple[int, str]:
-    """What the serial numbers in one box have in common."""
-    return len(serial), serial[: (len(serial) + 1) // 2]
-
-
-def possible_serials(table: Table) -> list[str]:
-    """The headings of unused columns that may have serial numbers, if none are taken."""
-    return [
-        table.headings[place]
-        for place in _places_for("serial", table)
-        if not _OF_TIME.search(table.headings[place])
-        if all(_LONG_NUMBER.search(row.all_cells[place]) for row in table.first_rows() if row.cells["secret"])
-    ]
-
-
-def has_numeric_identifiers(table: Table) -> bool:
-    """Whether YubiKeys type something before their codes that can't be told from a PIN."""
-    return any(
-        _IDENTIFIER.search(heading) and any(map(_TWELVE_DIGITS.fullmatch, cells)) for heading, cells in _unused(table)
-    )
-
-
-def has_other_start(table: Table) -> bool:
-    """Whether the time of some tokens is counted from another moment than the usual one (RFC 6238, section 4.1)."""
-    return any(
-        folded(heading) in ("t0", "epoch", "timeorigin") and any(map(counter_in, cells))
-        for heading, cells in _unused(table)
-    )
-
-
-def _unused(table: Table) -> Iterator[tuple[str, list[str]]]:
-    """The headings of unused columns that aren't empty, with their first values."""
-    for place, heading in enumerate(table.headings):
-        cells = [
-            cell for row in table.first_rows() if (cell := row.all_cells[place].strip()).lower() not in EMPTY_CELLS
-        ]
-        if heading and cells and not table.columns[place]:
-            yield heading, cells

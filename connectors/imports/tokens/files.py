@@ -16,16 +16,10 @@ from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table, table_in_lines
 from connectors.imports.tables.workbooks import Workbook
 from connectors.imports.tokens import freeipa, rcdevs, xml_text
-from connectors.imports.tokens.column_choice import (
-    further_secrets,
-    has_numeric_identifiers,
-    has_other_start,
-    heading_of_secrets,
-    possible_serials,
-    with_found_columns,
-)
+from connectors.imports.tokens.column_choice import heading_of_secrets, with_found_columns
+from connectors.imports.tokens.column_doubts import notes_on_columns, questions_on_columns
 from connectors.imports.tokens.columns import COLUMNS, is_heading
-from connectors.imports.tokens.doubts import OTHER_START, notes_on, notes_on_uris, questions_on, questions_on_xml
+from connectors.imports.tokens.doubts import notes_on, notes_on_uris, questions_on, questions_on_xml
 from connectors.imports.tokens.found import (
     NOTHING_GIVEN,
     FoundToken,
@@ -52,18 +46,9 @@ HEAD_BYTES: Final = 64
 SECRET_CHARACTERS_MIN: Final = 16
 HEAD_LINES: Final = 20
 ENTRIES_LINES: Final = 100  # comments and the folder of the tokens come first
-DRIFT_LEFT_OUT: Final = (
-    "the drift of the tokens' clocks is left out, since it may be seconds or steps; if codes are rejected, "
-    "`watchword token resync` helps"
-)
-NUMERIC_IDENTIFIERS: Final = (
-    "these keys seem to type an identifier of digits alone before each code, so that their codes will be rejected; "
-    "program them with letters in it, or without one"
-)
 USERS_OF_URIS: Final = "the names in the URIs are taken for users; if a column has these, say --column user=HEADING"
 USUAL: Final = {"type": "totp", "digits": "6", "algorithm": "SHA1", "interval": ""}
 _WORDS: Final = re.compile(r"[^\da-z]*[a-z]\D*")  # beside people's numbers, below headings that aren't known
-_DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 _WEB_PAGE: Final = re.compile(rb"<(?:!doctype\s+)?(?:html|table)\b", re.IGNORECASE)  # some programs call it .xls
 # Other files with tokens, by their beginning in lower case: what they are, and what to do.
 OTHERS: Final = (
@@ -233,31 +218,12 @@ def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
         for each, (value, where) in above.items()
         if value != USUAL[each] and not getattr(opening.given, each)
     ]
-    drifts = [
-        place
-        for place, heading in enumerate(table.headings)
-        if table.columns[place] == "drift" or _DRIFT.search(heading)
-    ]
-    if "last_step" not in table.columns and any(
-        row.all_cells[place].strip("0.,- ") for row in table.first_rows() for place in drifts
-    ):
-        notes.append(DRIFT_LEFT_OUT)
-    notes += [
-        f"the tokens get no serial numbers; if {heading} has them, say --column serial={heading}"
-        for heading in map(quoted, possible_serials(table)[:1])
-    ]
+    notes += notes_on_columns(table)
     if "slot_counter" in table.columns and not opening.given.digits:
         notes.append("codes of 6 digits are taken; if the keys were programmed for 8, say --digits 8")
     tokens = tokens_in_table(table, opening.given, {each: value for each, (value, _) in above.items()}, review)
     found = _list_file(table, tokens, review, opening, notes)
-    how = "if they are other tokens', put these into rows of their own"
-    found.questions += [
-        f"{quoted(each)} has further secrets, which are not imported; {how}" for each in further_secrets(table)
-    ]
-    if has_numeric_identifiers(table):
-        found.questions.append(NUMERIC_IDENTIFIERS)
-    if has_other_start(table):
-        found.questions.append(f"the column for T0 is not 0 for some tokens, so {OTHER_START}")
+    found.questions += questions_on_columns(table)
     return found
 
 

@@ -21,7 +21,7 @@ from connectors.imports.tables.headings import quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
-from connectors.imports.tokens.column_choice import further_users
+from connectors.imports.tokens.column_doubts import further_users
 from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
 from connectors.imports.tokens.hints import contradictions, known_by_columns, said_in

@@ -6,7 +6,8 @@ from datetime import UTC, datetime
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, LineList, lines_in_words
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import UNFINISHED, Table
-from connectors.imports.tokens.column_choice import counter_in, further_counters
+from connectors.imports.tokens.column_choice import counter_in
+from connectors.imports.tokens.column_doubts import further_counters
 from connectors.imports.tokens.fates import Fate, Verdict
 from connectors.imports.tokens.found import (
     HIGHER_COUNTER,
