@@ -36,3 +36,8 @@ LANGUAGES: Final = {word: tag for tag, words in _LANGUAGES.items() for word in w
 # In capitals these are countries; in small letters languages that few people speak.
 COUNTRIES_OF_LANGUAGES: Final = {"SE": "sv", "EE": "et", "SI": "sl", "BR": "pt-BR"}
 COUNTRIES_WITH_SEVERAL: Final = frozenset(("BE", "CH", "LU", "CA"))
+
+
+def tag_of(option: str) -> str:
+    """The tag that an option such as `language = "German"` or `"dk"` means. In options, uk is Ukrainian."""
+    return option if option.casefold() == "uk" else LANGUAGES.get(option.casefold(), option)

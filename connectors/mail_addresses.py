@@ -11,6 +11,7 @@ _TEXT_CHARACTERS_MAX: Final = 1_000  # with a name beside the address
 MAIL: Final = re.compile(r"[^\s@<>()\[\]\\,;:?\"“”„]+@[\w-]+(?:\.[\w-]+)*(?<!-)")
 # What directories, mail programs and spreadsheets put around an address.
 _MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE)
+# Of several, as Exchange lists them.
 _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
 _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
 _OF_ACCESS: Final = re.compile(r"^([^#]*)#mailto:\1#$")  # a link, with what it shows
@@ -18,17 +19,14 @@ _LINKED: Final = re.compile(r"(?<![^\s<])([^\s<>]+) ?<(?:mailto:)?\1>")  # the s
 _BREAK: Final = re.compile(r"<br ?/?>", re.IGNORECASE)
 _LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)
 _BEFORE: Final = re.compile(r"[^\w+=-]")  # such as a bullet, or %20
-_CODED: Final = re.compile(
-    r"%(?:[23][0-9A-F]|40|C[2-5])|=(?:3D|C[2-5]=)|&#\d|_x0[0-9A-F]{3}_"
-)  # of links, mails, Excel
+# Codes for characters in links, mails and Excel files.
+_CODED: Final = re.compile(r"%(?:[23][0-9A-F]|40|C[2-5])|=(?:3D|C[2-5]=)|&#\d|_x0[0-9A-F]{3}_")
 _AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 
 
 def mail_address(text: str) -> str:
     """The address in a text. Raises ValueError, whose message does not quote the text."""
-    if (primary := _PRIMARY.search(text.strip("{}"))) and text.count(
-        "SMTP:"
-    ) == 1:  # of several, as Exchange lists them
+    if (primary := _PRIMARY.search(text.strip("{}"))) and text.count("SMTP:") == 1:
         text = primary[1]
     if (
         text.isascii()

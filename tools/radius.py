@@ -57,7 +57,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
     from cluster.node.logs import Threshold, make_logger, take_standard_logs
     from frontends.errors import ConfigurationError
     from frontends.radius.configuration import load_configuration
-    from frontends.radius.copied_texts import warn_of_copied_texts
+    from frontends.radius.copied_texts import doubts_about
     from frontends.radius.running import first_factors_of, run
     from watchword.credentials import load_credentials
     from watchword.profile import load_profile
@@ -71,12 +71,17 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
         if check:
             load_credentials(load_profile(configuration.profile), datetime.now(UTC))
             first_factors_of(configuration)
-            warn_of_copied_texts(configuration, log)
+            doubts = [*doubts_about(configuration)]
+            for doubt in doubts:
+                if output.as_json:
+                    log.warning(doubt.event, **doubt.fields)
+                output.note(f"warning: {doubt}")
             options = [client.options for client in configuration.clients]
             if not all(each.require_token and each.require_user_match for each in options):
                 asyncio.run(check_role(load_profile(configuration.profile)))
             clients = len(configuration.clients)
-            output.answer({"clients": clients}, f"{config} is correct: {clients} client{'s' * (clients > 1)}")
+            verdict = "can be used" if doubts else "is correct"
+            output.answer({"clients": clients}, f"{config} {verdict}: {clients} client{'s' * (clients > 1)}")
         else:
             asyncio.run(until_stopped(partial(run, configuration, log)))
     except ConfigurationError as error:

@@ -162,5 +162,8 @@ def ungarbled(text: str) -> str:
 
 
 def secret_of(data: bytes) -> bytes:
-    """The secret in what `read_private` returns, without the end of its line, and empty lines around it."""
-    return b"\n".join(line.rstrip(b"\r") for line in data.split(b"\n") if line.strip())
+    """The secret in what `read_private` returns, without the end of its line, and empty lines around it.
+
+    Windows' `copy` may have put Ctrl-Z below it.
+    """
+    return b"\n".join(line.rstrip(b"\r") for line in data.replace(b"\n\x1a", b"\n").split(b"\n") if line.strip())

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, fields, replace
 from enum import StrEnum
 
 from connectors.directory.options import AttributeOptions, ItemOptions
-from connectors.language_names import LANGUAGES
+from connectors.language_names import LANGUAGES, tag_of
 from connectors.mail_addresses import mail_address
 from connectors.phones import e164
 from watchword.names import normalised_name
@@ -218,7 +218,7 @@ def _person(
         phone=phone,
         backup_phone=backup_phone,
         mail=_mail(entry, name, attributes, problems),
-        language=language[1] if language and len(language[1]) <= 35 else item.language or "",
+        language=language[1] if language and len(language[1]) <= 35 else tag_of(item.language or ""),
         method=METHODS[item.method],
         pin_mode=item.pin_mode,
         group=item.group,

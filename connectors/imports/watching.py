@@ -13,7 +13,7 @@ from watchdog.observers import Observer
 from connectors.imports.configuration import Configuration
 from connectors.imports.errors import FolderUnavailable
 from connectors.imports.folder import Arrivals, DropFolder, state_of
-from connectors.imports.import_file import import_file
+from connectors.imports.import_file import Report, import_file
 from connectors.lease import always_under_lease
 from watchword.client import Client
 from watchword.profile import load_profile
@@ -56,9 +56,7 @@ async def import_from(
                     imported = state_of(path)
                     report = await import_file(client, configuration, path, lease)
                     if folder.finish(path, report.lines, good=report.good, imported=imported):
-                        log.info("file_imported" if report.good else "file_failed", file=path.name)
-                        if report.good and report.has_questions:
-                            log.warning("file_has_doubtful_rows", file=path.name)
+                        _log_result(report, path, log)
                     else:
                         log.warning("file_changed", file=path.name)
                 changed.clear()
@@ -73,6 +71,15 @@ async def import_from(
     except OSError as error:
         log.warning("folder_unavailable", folder=str(configuration.folder), reason=error.strerror)
         raise FolderUnavailable(f"the drop folder can't be used ({error.strerror})") from error
+
+
+def _log_result(report: Report, path: Path, log: FilteringBoundLogger) -> None:
+    if not report.good:
+        log.warning("file_failed", file=path.name)
+        return
+    log.info("file_imported", file=path.name)
+    if report.has_questions:
+        log.warning("file_has_doubtful_rows", file=path.name)
 
 
 def _claimed(folder: DropFolder, names: Iterable[str], log: FilteringBoundLogger) -> list[Path]:

@@ -115,6 +115,11 @@ class AccessTokens:
         try:
             answer = msgspec.json.decode(data, type=_Answer, strict=False)
         except (msgspec.DecodeError, UnicodeDecodeError):
+            if response.is_success or response.is_redirect:
+                raise MailServerUnavailable(
+                    f"{server} answers with something else than a token, such as a web page",
+                    advice="let this machine's proxy pass the request, or correct server.oauth.token_url",
+                ) from None
             answer = _Answer()
         if response.is_success and _TOKEN.fullmatch(answer.access_token):
             return answer

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from connectors.configuration import load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
+from connectors.language_names import tag_of
 from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
@@ -17,6 +18,7 @@ from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLES, Templates, Text
 
 MANUAL = "docs/mail.md"
+OWN_TEXTS = f"{MANUAL} says how to add your own"
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -57,11 +59,12 @@ def load_configuration(path: Path) -> Configuration:
     options = load_options(path, Options, MANUAL)
     base = path.absolute().parent
     own = base / options.templates if options.templates else None
+    language = options.language if own and (own / options.language).is_dir() else tag_of(options.language)
     try:
-        templates = Templates.load(own, options.language, known(options))
-        notices = (
-            (*template_notices(own, templates.files, options.language), *templates.doubts) if own else _unused(base)
-        )
+        templates = Templates.load(own, language, known(options))
+        notices = (*template_notices(own, templates.files, language), *templates.doubts) if own else _unused(base)
+        if not templates.has_texts_in(language):
+            notices = (f"language: there are no texts in {language}, so mail is in English; {OWN_TEXTS}", *notices)
         return Configuration(
             options,
             base / options.profile,
@@ -95,6 +98,10 @@ def known(options: Options) -> dict[str, str]:
 def _address(option: str, text: str) -> Address:
     """The address. Before the @ it must be ASCII: for other senders the server and all recipients need SMTPUTF8."""
     address = parse_address(text)
+    if address is None and "ß" in text.rpartition("@")[2]:
+        raise ConfigurationError(
+            f"{option}: programs make different domains of one with ß", advice="write it as DNS has it, with xn-- or ss"
+        )
     if address is None:
         raise ConfigurationError(
             f"{option}: this is not a mail address", advice='write "Watchword <watchword@example.org>"'

@@ -17,7 +17,7 @@ from aiosmtplib import SMTP, SMTPAuthenticationError, SMTPException, SMTPRespons
 
 from connectors.mail.configuration import Server
 from connectors.mail.errors import MailServerUnavailable
-from connectors.mail.refusals import PERMANENT, codes_of, judged, login_advice
+from connectors.mail.refusals import NO_PASSWORDS, PERMANENT, codes_of, judged, login_advice, takes_no_passwords
 
 HEADER_CHARACTERS_MAX: Final = 120
 AUTHENTICATION_REQUIRED: Final = 530  # RFC 4954, section 6
@@ -130,7 +130,7 @@ async def _log_in(smtp: SMTP, server: Server, token: str, name: str) -> None:
     if not server.user:
         return
     if "xoauth2" in smtp.server_auth_methods and not (token or smtp.supported_auth_methods):
-        raise MailServerUnavailable(f"{name} takes no passwords", advice=login_advice("5.7.30", with_token=False))
+        raise MailServerUnavailable(f"{name} takes no passwords", advice=NO_PASSWORDS)
     if token:
         if "xoauth2" not in smtp.server_auth_methods:
             raise MailServerUnavailable(
@@ -168,6 +168,8 @@ def _server_error(error: Exception, server: str, *, with_token: bool = False) ->
 
 def _connection_advice(error: SMTPResponseException) -> str:
     """After a refused sender, or a refused connection."""
+    if takes_no_passwords(error.message):
+        return NO_PASSWORDS
     if error.code == AUTHENTICATION_REQUIRED or "5.7.57" in error.message:
         return "set server.user, and server.password or server.oauth"
     return "correct sender" if isinstance(error, SMTPSenderRefused) else "let the server accept this machine"

@@ -39,8 +39,10 @@ _SERVERS: Final = (
     ("it blocks this connector", re.compile(r"\bblock|blacklist|denylist|reputation|\bspam", re.IGNORECASE)),
     ("it refuses this machine's name or address", _MACHINE),
 )
-_NO_PASSWORDS: Final = frozenset({"5.7.30", "5.7.9", "5.7.14"})  # Microsoft's code, and two of Google's
-_OAUTH: Final = "set up server.oauth instead of server.password, as docs/mail.md says"
+_ONLY_TOKENS: Final = frozenset({"5.7.30", "5.7.9", "5.7.14"})  # Microsoft's code, and two of Google's
+NO_PASSWORDS: Final = (
+    "this server takes no passwords: set up server.oauth instead of server.password, as docs/mail.md says"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +75,8 @@ def judged(code: int, text: str) -> Refusal:
         return Refusal(final=False, why=codes)
     if enhanced in {*_NO_MAILBOX, "5.4.1"} and _RECIPIENT in words.lower():
         return Refusal(final=True, why=codes)
+    if takes_no_passwords(text):
+        return Refusal(final=False, why=f"{codes}: {NO_PASSWORDS}")
     reason = next((reason for reason, pattern in _SERVERS if pattern.search(words)), "")
     if reason:
         return Refusal(final=False, why=f"{codes}: {reason}")
@@ -82,12 +86,17 @@ def judged(code: int, text: str) -> Refusal:
     return Refusal(final=is_unclear and bool(_NO_MAILBOX_TEXT.search(words)), why=codes)
 
 
+def takes_no_passwords(text: str) -> bool:
+    """A server may accept the login, and say this only of the mail."""
+    return _enhanced(text) in _ONLY_TOKENS or "basic authentication" in text.lower()
+
+
 def login_advice(text: str, *, with_token: bool) -> str:
     """What to do after a refused login."""
     if "SmtpClientAuthentication is disabled" in text:
         return "allow authenticated SMTP for this mailbox, as docs/mail.md says"
     if with_token:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
-    if _enhanced(text) in _NO_PASSWORDS or "basic authentication" in text.lower():
-        return f"this server takes no passwords: {_OAUTH}"
+    if takes_no_passwords(text):
+        return NO_PASSWORDS
     return "correct server.user and server.password; each blank, quotation mark and long dash in its file counts"

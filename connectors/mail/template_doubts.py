@@ -10,24 +10,42 @@ _PLACEHOLDER: Final = re.compile(
     r"(?:%|\$\{?|\{ ?|\[|«|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b[%}\]»]?", re.IGNORECASE
 )
 _TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces
+_MARKUP: Final = re.compile(
+    r"</(?:html|body|p|div|a|b|i|strong|h[1-6]|li|td)>|<(?:br|p) ?/?>|&(?:nbsp|amp|[aou]uml|szlig|eacute);",
+    re.IGNORECASE,
+)
 _ADDRESS: Final = re.compile(r"https?://\S+|www\.\S+")
 _LOST_LETTER: Final = re.compile(r"\ufffd|(?<!\S)\?{3}|[^\W\d_]\?{1,3}[a-z]|=C[2-5]=[89AB][0-9A-F]|Ã[¤¶¼©¨Ÿ]")
 _LINK: Final = re.compile(r"""\s(href|src)\s*=\s*["']?([^"'\s>]*)""", re.IGNORECASE)
 _USABLE: Final = re.compile(r"(?!.*%7b)(?:https?://(?!https?:)|mailto:|tel:|data:|#|$)", re.IGNORECASE)
+CHANGES: Final = ("phone", "mail", "pin", "device", "recovery_codes")
+_ASKED_CHANGE: Final = re.compile(r"""["']([^"'\n]{1,40})["']\s+(?:not\s+)?in\s+changed\b""")
+_HEADER: Final = re.compile(r"\n*.+\n+(?:from|to|cc|bcc|reply-to|content-type|mime-version):", re.IGNORECASE)
 _SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
 
 
 def doubts_about_source(source: str) -> Iterator[str]:
     """Of a `.txt` file. Each text goes behind the file's name."""
-    if _SECOND_LINE.match(source):
+    if _HEADER.match(source):
+        yield "has a header besides the subject, which is sent as text: remove it; sender and reply_to are options"
+    elif _SECOND_LINE.match(source):
         yield "has a line below the subject that is no header, and begins the text: put an empty line between them"
 
 
-def doubts_about_text(shown: str) -> Iterator[str]:
+def doubts_about_conditions(source: str) -> Iterator[str]:
+    """Of any template. Each text goes behind the file's name."""
+    for word in _ASKED_CHANGE.findall(source):
+        if word not in CHANGES:
+            yield f'asks for "{word}", which is never in changed: write one of {", ".join(CHANGES)}'
+
+
+def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
     """Of a subject and a body that were filled in. Each text goes behind the file's name."""
     visible = unescape(_TAG.sub("", shown))
     if found := _PLACEHOLDER.search(f"{shown}\n{visible}"):
         yield f"has {found[0]}: write {{{{ {found[1].lower()} }}}} instead"
+    if not is_html and (found := _MARKUP.search(shown)):
+        yield f"has {found[0]}, which people will see as it is: HTML belongs into a file that ends in .html"
     if lacks_letter(visible):
         yield "has a sign or code in place of a letter, perhaps from the options: type it again, and save as UTF-8"
     for name, address in _LINK.findall(shown):

@@ -11,6 +11,7 @@ SHOWN_MAX: Final = 10
 # Common languages without a code of two letters. Other folders of three letters are mistakes, such as deu or old.
 _THREE_LETTERS: Final = "ast|ceb|chr|ckb|dsb|fil|fur|gsw|haw|hsb|kab|kok|mai|nds|quz|sma|smj|smn|sms|yue"
 _LANGUAGE: Final = re.compile(rf"([a-z]{{2}}|{_THREE_LETTERS})(-[a-z]{{4}})?(-[a-z]{{2}}|-[0-9]{{3}})?")  # RFC 5646
+_BACKUP: Final = re.compile(r"(?:~|\.(?:bak|orig))$")  # of editors
 # Codes of countries that are no languages, and the language that is probably meant (ISO 639-1).
 _COUNTRIES: Final = {
     "at": "de",
@@ -32,7 +33,7 @@ def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[
     """
     found = []
     for path in sorted(own.rglob("*")):
-        if any(part.startswith(".") for part in path.relative_to(own).parts):
+        if any(part.startswith(".") for part in path.relative_to(own).parts) or _BACKUP.search(path.name):
             continue
         if path.is_dir():
             advice = _folder_advice(path, language) if path.parent == own else ""

@@ -23,16 +23,14 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES, built_in
-from connectors.mail.template_doubts import doubts_about_source, doubts_about_text
+from connectors.mail.template_doubts import doubts_about_conditions, doubts_about_source, doubts_about_text
 from watchword.text_files import UnusableFile, text_of, ungarbled
 
 FOLDER: Final = "mail"
 LAYOUT: Final = Path(__file__).parent / "layout.html"
 DEFAULT_LANGUAGE: Final = "en"
 SUBJECT: Final = "Subject: "
-_SUBJECT: Final = re.compile(
-    r"Subject:\s", re.IGNORECASE
-)  # a blank may be one that doesn't break, as word processors write it
+_SUBJECT: Final = re.compile(r"Subject:\s", re.IGNORECASE)  # word processors write a space that doesn't break
 # The values for each kind of template, besides `user`, `organisation` and `contact`. These examples are for previews.
 SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
     "new-user": {"pin": "274915", "codes_alone": False, "url": ""},
@@ -145,7 +143,12 @@ class Templates:
             templates.check(tag, kind)
             path = Path(parts.plain.filename or "")
             templates.doubts |= dict.fromkeys(f"{path} {doubt}" for doubt in doubts_about_source(_source(path)))
+        for path in sorted(filter(Path.is_file, files)):
+            templates.doubts |= dict.fromkeys(f"{path} {doubt}" for doubt in doubts_about_conditions(_source(path)))
         return templates
+
+    def has_texts_in(self, language: str) -> bool:
+        return not {tag for tag, _ in self._found}.isdisjoint(_parents(language))
 
     def check(self, language: str, kind: str) -> None:
         """Fill in a template with each of its examples, which must show the PIN. Raises ConfigurationError."""
@@ -162,7 +165,7 @@ class Templates:
                     )
                 if SAMPLES[kind].get("url", "") not in shown:
                     self.doubts[f"{template.filename} does not show the link: write {{{{ url }}}} at its place"] = None
-                for doubt in doubts_about_text(f"{subject}\n{shown}"):
+                for doubt in doubts_about_text(f"{subject}\n{shown}", is_html=template is parts.html):
                     self.doubts[f"{template.filename} {doubt}"] = None
 
     def fill(self, kind: str, language: str, values: Mapping[str, Any]) -> Text:

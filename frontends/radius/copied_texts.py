@@ -1,34 +1,67 @@
-"""Warns of secrets and options that are valid, but seem to have changed when they were copied or saved."""
+"""Finds secrets and options that are valid, but seem to have changed when they were copied or saved."""
 
 import re
 from collections.abc import Iterator
 from typing import Any, Final
 
 from msgspec import to_builtins
-from structlog.typing import FilteringBoundLogger
 
 from frontends.radius.configuration import Configuration
 
 _LABEL: Final = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
+# A comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
+_BESIDE: Final = re.compile(rb"\s[#;]|\S{16}\s|\s\S{16}")
 _BRACKETS: Final = (b"<>", b"[]", b"()")
 _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
+_TEXTS: Final = {
+    "secret_has_spaces": (
+        "the secret of {client} has a space, quotation mark or bracket at its edge, a label or a comment; "
+        "remove that, unless the gateway has the same"
+    ),
+    "secret_is_not_ascii": (
+        "the secret of {client} has an umlaut, a word processor's sign or an invisible character; "
+        "if the gateway gets no answer, type it again at both ends"
+    ),
+    "attribute_is_typographic": (
+        "{attribute} of {client} has a word processor's dash or quotation mark; "
+        "type it again, unless the gateway has the same"
+    ),
+    "option_has_lost_letter": "a text in {option} has a question mark; if it was an umlaut, type it again",
+}
 
 
-def warn_of_copied_texts(configuration: Configuration, log: FilteringBoundLogger) -> None:
+class Doubt:
+    """An event for the log. As a text, it is for a person."""
+
+    def __init__(self, event: str, **fields: str) -> None:
+        self.event = event
+        self.fields = fields
+
+    def __str__(self) -> str:
+        return _TEXTS[self.event].format(**self.fields)
+
+
+def doubts_about(configuration: Configuration) -> Iterator[Doubt]:
     for gateway in configuration.clients:
         secret, options = gateway.secret, gateway.options
-        if secret != secret.strip(b" \t\"'`") or secret[:1] + secret[-1:] in _BRACKETS or _LABEL.search(secret):
-            log.warning("secret_has_spaces", client=options.name)
+        if _has_more(secret):
+            yield Doubt("secret_has_spaces", client=options.name)
         if not (secret.isascii() and secret.decode().isprintable()):
-            log.warning("secret_is_not_ascii", client=options.name)
+            yield Doubt("secret_is_not_ascii", client=options.name)
         for attributes in (options.attributes, *options.groups.values()):
             for name, values in attributes.items():
                 if name != "Reply-Message" and _TYPOGRAPHIC.search(str(values)):
-                    log.warning("attribute_is_typographic", client=options.name, attribute=name)
+                    yield Doubt("attribute_is_typographic", client=options.name, attribute=name)
     for option, value in to_builtins(configuration.options).items():
         if any(map(_LOST_LETTER.search, _texts_in(value))):
-            log.warning("option_has_lost_letter", option=option)
+            yield Doubt("option_has_lost_letter", option=option)
+
+
+def _has_more(secret: bytes) -> bool:
+    """Whether something seems to have been copied along."""
+    has_edges = secret != secret.strip(b" \t\"'`") or secret[:1] + secret[-1:] in _BRACKETS
+    return has_edges or bool(_LABEL.search(secret) or _BESIDE.search(secret))
 
 
 def _texts_in(value: Any) -> Iterator[str]:

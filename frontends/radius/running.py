@@ -10,7 +10,7 @@ from structlog.typing import FilteringBoundLogger
 from frontends.password.access import LdapAccess
 from frontends.radius.cluster import Cluster, WatchwordCluster
 from frontends.radius.configuration import Configuration
-from frontends.radius.copied_texts import warn_of_copied_texts
+from frontends.radius.copied_texts import doubts_about
 from frontends.radius.eap import EapSignIn
 from frontends.radius.first_factor import DirectoryCheck, FirstFactor, People
 from frontends.radius.relay import Relay
@@ -42,7 +42,8 @@ async def run(
         server = Server(configuration, sign_in, log)
         sockets = listen_on_all(server.receive, configuration.listen)
         log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.clients))
-        warn_of_copied_texts(configuration, log)
+        for doubt in doubts_about(configuration):
+            log.warning(doubt.event, **doubt.fields)
         ready()
         await stop.wait()
         await server.drain()

@@ -30,9 +30,8 @@ ANSWERS_MAX = 50_000
 # cluster has forgotten their ids: each would count as a failed attempt, until the person is locked out.
 ANSWER_KEPT_S = 3600.0
 DRAIN_LOOK_S = 0.1
-WITHOUT_CODE = frozenset(
-    {"unavailable", "unknown_user", "no_token_yet"}
-)  # accepted, and the audit trail does not know it
+# Accepted, and the audit trail does not know it.
+WITHOUT_CODE = frozenset({"unavailable", "unknown_user", "no_token_yet"})
 
 
 class RequestHandler(Protocol):

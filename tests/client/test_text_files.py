@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, pkcs7
 
 from tests.services.certificates import Authority
 from watchword.pem_files import pem_file, pem_of
@@ -163,3 +164,11 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
             pem_of(cut)
     with pytest.raises(UnusableFile, match="a part of it is UTF-16"):
         pem_of(pem + pem.decode().encode("utf-16-le"))
+
+
+def test_a_bundle_is_named_whatever_its_label() -> None:
+    der = pkcs7.serialize_certificates([x509.load_pem_x509_certificate(Authority().certificate_pem)], Encoding.DER)
+    labelled = ssl.DER_cert_to_PEM_cert(der).encode()
+    for data in (der, labelled, labelled.replace(b"CERTIFICATE", b"PKCS7")):
+        with pytest.raises(UnusableFile, match="PKCS #7"):
+            pem_of(data)

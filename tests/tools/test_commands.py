@@ -289,6 +289,16 @@ def test_show_tells_phones_with_the_app_apart(watchword: Run, node: FakeNode) ->
     assert [row[1] for row in rows if row[0] in {"a", "b", "c"}] == ["passkey", "app", "app without push"]
 
 
+def test_a_wide_list_has_phone_numbers(watchword: Run, node: FakeNode) -> None:
+    user = administration.User(user_id="anna", person={"phone": "+493012345678"})
+    node.answers["ListUsers"] = [administration.ListUsersResponse(users=[user])]
+    assert [line.split("\t")[6:] for line in watchword("user", "list", "--wide")[1].splitlines()] == [
+        ["PHONE"],
+        ["+493012345678"],
+    ]
+    assert "+49" not in watchword("user", "list")[1], "programs get the same columns as ever"
+
+
 def test_list_pages_and_filters(watchword: Run, node: FakeNode) -> None:
     node.answers["ListUsers"] = [
         administration.ListUsersResponse(users=[USER], next_page_token="p2"),

@@ -40,12 +40,19 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert check("require_token = false\n") == 0
     node.stop()
     assert check("require_user_match = false\n") == 0, "the cluster may not run yet"
-    assert "secret_has_spaces" not in capsys.readouterr().err
+    assert "warning" not in capsys.readouterr().err
     (tmp_path / "secret").write_text("0123456789abcdef0123456789abcdef ")  # as cmd's echo writes it
-    assert (check(""), "secret_has_spaces" in capsys.readouterr().err) == (0, True)
+    assert (check(""), "the secret of vpn has a space" in capsys.readouterr().err) == (0, True)
+    assert run(["radius", "--config", str(config), "--check", "--json"]) == 0
+    assert "secret_has_spaces" in capsys.readouterr().err
+    for secret in ("key 0 {}", "-n {}", "{}  # vpn"):
+        (tmp_path / "secret").write_text(secret.format("0123456789abcdef"))
+        assert (check(""), "a label or a comment" in capsys.readouterr().err) == (0, True)
+    (tmp_path / "secret").write_text("a phrase of several words\r\n\x1a")
+    assert (check(""), capsys.readouterr().err) == (0, "")
     (tmp_path / "secret").write_text("“0123456789abcdef0123456789abcdef”")
-    assert (check(""), "secret_is_not_ascii" in capsys.readouterr().err) == (0, True)
+    assert (check(""), "the secret of vpn has an umlaut" in capsys.readouterr().err) == (0, True)
     assert check('attributes = { Filter-Id = "vpn–users" }\n') == 0
-    assert "attribute_is_typographic" in capsys.readouterr().err
+    assert "Filter-Id of vpn has a word processor's dash" in capsys.readouterr().err
     assert check('groups."B?ro".Filter-Id = "a"\n') == 0
-    assert "option_has_lost_letter" in capsys.readouterr().err
+    assert "a text in clients has a question mark" in capsys.readouterr().err

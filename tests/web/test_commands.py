@@ -12,10 +12,12 @@ from pathlib import Path
 
 import httpx
 import pytest
+from cryptography.hazmat.primitives import serialization
 
 from frontends.entra import checks, graph
 from frontends.entra.room import DISCOVERY
 from tests.client.fake_cluster import FakeCluster
+from tests.services.certificates import Authority
 from tests.web.entra import TENANT
 from tests.web.graph import SECRET, Graph
 from tests.web.in_process import BASE
@@ -147,6 +149,25 @@ def test_wrong_configurations(
     file.write_text(text.replace(*change))
     code, _, err = watchword("--config", str(file), "--check")
     assert (code, problem in err, err.count("\n")) == (2, True, 1), err
+
+
+def test_a_key_with_a_passphrase_is_refused_without_a_prompt(tmp_path: Path) -> None:
+    entra(tmp_path)
+    leaf = Authority().leaf()
+    key = serialization.load_pem_private_key(leaf.key_pem, None).private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.BestAvailableEncryption(b"words")
+    )
+    (tmp_path / "web.pem").write_bytes(leaf.certificate_pem)
+    (tmp_path / "web.key").touch(0o600)
+    (tmp_path / "web.key").write_bytes(key)
+    file = tmp_path / "web.toml"
+    file.write_text('certificate_file = "web.pem"\nkey = "file:web.key"\n' + file.read_text())
+    command = [sys.executable, "-m", "tools.main", "web", "--config", str(file), "--check"]
+    # Without a terminal, OpenSSL would prompt on standard error.
+    ended = subprocess.run(
+        command, input="words\n", capture_output=True, text=True, check=False, start_new_session=True
+    )
+    assert (ended.returncode, "without a passphrase" in ended.stderr, "Enter" in ended.stderr) == (2, True, False)
 
 
 WITHOUT_PACKAGES = """

@@ -94,9 +94,8 @@ def replace_certificate(file: Path, chain: bytes) -> None:
     try:
         _write(beside, chain)
         before = file.stat()  # keep owner and mode: a program of another user may read the file
-        with contextlib.suppress(
-            PermissionError
-        ):  # only root may change the owner, and others own the old file already
+        # Only root may change the owner, and others own the old file already.
+        with contextlib.suppress(PermissionError):
             os.chown(beside, before.st_uid, before.st_gid)
         beside.chmod(stat.S_IMODE(before.st_mode))
         beside.replace(file)

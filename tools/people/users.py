@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 UserArgument = Annotated[str, typer.Argument(metavar="USER", show_default=False)]
 COLUMNS = ("USER", "STATE", "TOKENS", "FAILURES", "LOCKED UNTIL", "CREATED")
 CORE = ("USER", "STATE", "TOKENS", "LOCKED UNTIL")
+REACHED_AT = ("phone", "mail")  # further columns of a wide list, if somebody has these
 ATTEMPT_COLUMNS = ("ATTEMPT", "DECISION", "REASON", "TOKEN", "ASKED BY", "APPLICATION", "ADDRESS", "NOTE")
 ATTEMPT_CORE = ("ATTEMPT", "DECISION", "REASON", "APPLICATION", "ADDRESS")
 
@@ -366,7 +367,7 @@ async def list_(
     ] = "",
     all_: Annotated[bool, typer.Option("--all", help="Show all pages.")] = False,
 ) -> ExitCode:
-    """List users by name, one page at a time.
+    """List users by name, one page at a time; with --wide, also their phone numbers and mail addresses.
 
     With --json: {"users": [USER], "next_page": PAGE or null}; docs/command-line.md describes USER
     """
@@ -388,7 +389,11 @@ async def list_(
     if session.output.as_json:
         session.output.answer({"users": [user_document(user) for user in found], "next_page": page or None})
     else:
-        session.output.table(COLUMNS, [user_row(user) for user in found], CORE, empty="no users")
+        known = [
+            field for field in REACHED_AT if session.output.wide and any(getattr(user.person, field) for user in found)
+        ]
+        rows = [(*user_row(user), *(getattr(user.person, field) for field in known)) for user in found]
+        session.output.table((*COLUMNS, *map(str.upper, known)), rows, CORE, empty="no users")
         if page:
             session.output.note(f"there are more users: --page {page}, or --all")
     return ExitCode.OK

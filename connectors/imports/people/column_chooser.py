@@ -31,6 +31,11 @@ _SIGNS_IN: Final = re.compile(
 # A record's number, and what people type instead.
 _RECORD: Final = re.compile(r"(?:id|number|nr|nummer)$", re.IGNORECASE)
 _LOGIN: Final = re.compile(r"log.?[io]n|sign.?in|anmeld", re.IGNORECASE)
+# Headings that count if no other column is for users: beside one, they may have the numbers of records.
+_ONLY_LOGIN: Final = re.compile(
+    r"uid|(?:log.?[io]n|sign.?in|network|windows|ad)\W?(?:id|name|log.?[io]n|account|user(?:name)?)|user\W?log.?[io]n",
+    re.IGNORECASE,
+)
 _MAIL: Final = re.compile(r"mail|courriel|correo|posta?\b", re.IGNORECASE)
 _TAG: Final = re.compile(r"[A-Za-z]{2}(?:[-_][A-Za-z]{2})?")
 _LOCALE: Final = re.compile(
@@ -54,6 +59,8 @@ class ColumnChooser:
             return replace(self, there=there).choose(headings, columns, rows)
         found = [*columns]
         cells = _cells_of(rows, len(headings))
+        if "user" not in (*columns, *self.named) and (login := _only_login(headings, cells, len(rows))) is not None:
+            found[login] = "user"
         users = [cell for place, name in enumerate(columns) if name == "user" for cell in cells[place]]
         is_mail = any(_MAIL.search(heading) for heading, name in zip(headings, columns, strict=True) if name == "user")
         has_addresses = "user" in self.named and is_mail and 2 * sum("@" in cell for cell in users) > len(users)
@@ -112,6 +119,7 @@ class ColumnChooser:
             for place in own
             if 3 * sum(map(bool, map(LOGIN.fullmatch, cells[place])))
             > 2 * len(cells[place])  # a footer may be among them
+            and not all(cell.lower() in FLAGS for cell in cells[place])
             and (_SIGNS_IN.search(headings[place]) or _are_in_addresses(cells[place], rows))
         ]
         if len(logins) > 1:
@@ -156,9 +164,8 @@ class ColumnChooser:
     ) -> int | None:
         """The only one, or the only mobile one, or the only one of the firm."""
         for kin, heading in enumerate(headings):
-            if (
-                OF_KIN.search(heading) and cells[kin] and not any(map(str.isdecimal, "".join(cells[kin])))
-            ):  # a relative's name
+            # A relative's name.
+            if OF_KIN.search(heading) and cells[kin] and not any(map(str.isdecimal, "".join(cells[kin]))):
                 places = [place for place in places if not kin < place <= kin + NEAR] or places
         if name == "phone" and len(places) > 1:
             # In some countries, such as the USA, only the heading tells mobile numbers from others.
@@ -170,6 +177,18 @@ class ColumnChooser:
         if len(places) > 1:
             places = [place for place in places if _WORK.search(headings[place])]
         return places[0] if len(places) == 1 else None
+
+
+def _only_login(headings: Sequence[str], cells: Sequence[Sequence[str]], rows: int) -> int | None:
+    """The place of the only column whose heading speaks of signing in, if each row has another name there."""
+    places = [place for place, heading in enumerate(headings) if _ONLY_LOGIN.fullmatch(heading.replace("_", " "))]
+    if len(places) != 1 or any(_LOGIN.search(each) for each in headings if each != headings[places[0]]):
+        return None
+    names = cells[places[0]]
+    are_numbers = 2 * sum(any(map(str.isdecimal, name)) for name in names) > len(names)
+    if are_numbers and not _LOGIN.search(headings[places[0]]):
+        return None
+    return places[0] if len({*names}) == len(names) > rows / 2 and all(map(LOGIN.fullmatch, names)) else None
 
 
 def _are_tags(cells: Sequence[str]) -> bool:

@@ -104,7 +104,8 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
     "enabled": (
         *("is active", "is enabled", "active status", "פעיל", "ενεργός"),
         *("account enabled", "active", "aktiv", "aktiviert", "activé", "actif", "attivo", "activo", "ativo"),
-        *("actief", "aktywny"),
+        *("actief", "aktywny", "aktivní", "aktívny", "aktív", "aktif", "activ", "aktivan", "aktiven", "aktiivinen"),
+        *("aktiveret", "aktivert", "aktiverad", "habilitado", "abilitato", "ingeschakeld", "активен", "активный"),
     ),
 }
 # Columns that say something about the others. The parts of a backup number are named like those of the first one.

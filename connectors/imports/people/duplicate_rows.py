@@ -12,7 +12,9 @@ from watchword.names import normalised_name
 from watchword.v1.people_pb2 import Person
 
 PEOPLE_MAX: Final = 3_000_000  # later rows are compared with these, and not with each other
-_SLOTS: Final = 1 << 22  # of 8 bytes: 32 MiB, of which a small file touches little
+_FIRST_SLOTS: Final = 1 << 19  # of 8 bytes: 4 MiB
+_FIRST_MAX: Final = _FIRST_SLOTS // 2  # further names go into a second table
+_FURTHER_SLOTS: Final = 1 << 22
 _LINE_BITS: Final = 24
 _LINE_MAX: Final = (1 << _LINE_BITS) - 1
 
@@ -26,7 +28,7 @@ class DuplicateFinder:
 
     def __init__(self, key: bytes) -> None:
         self._key = key
-        self._table = memoryview(mmap.mmap(-1, 8 * _SLOTS)).cast("Q")
+        self._tables = [_empty_table(_FIRST_SLOTS)]
         self._count = 0
         self._forms: set[str] = set()  # what was between names and domains so far
 
@@ -52,15 +54,24 @@ class DuplicateFinder:
     def _find(self, name: str, line: int = 0) -> int | None:
         """The line that the name is stored with. If there is none, the name is stored with `line`, unless it is 0."""
         digest = int.from_bytes(blake2b(name.encode(), digest_size=8, key=self._key).digest(), "big")
-        slot, mark = digest & (_SLOTS - 1), digest >> _LINE_BITS
-        while entry := self._table[slot]:
-            if entry >> _LINE_BITS == mark:
-                return entry & _LINE_MAX
-            slot = (slot + 1) & (_SLOTS - 1)
+        mark = digest >> _LINE_BITS
+        for table in self._tables:
+            slot = digest % len(table)
+            while entry := table[slot]:
+                if entry >> _LINE_BITS == mark:
+                    return entry & _LINE_MAX
+                slot = (slot + 1) % len(table)
         if line and self._count < PEOPLE_MAX:
-            self._table[slot] = mark << _LINE_BITS | min(line, _LINE_MAX)
+            table[slot] = mark << _LINE_BITS | min(line, _LINE_MAX)
             self._count += 1
+            if self._count == _FIRST_MAX:
+                self._tables.append(_empty_table(_FURTHER_SLOTS))
         return None
+
+
+def _empty_table(slots: int) -> memoryview:
+    """Its pages take memory only when they are used."""
+    return memoryview(mmap.mmap(-1, 8 * slots)).cast("Q")
 
 
 def without_duplicates(

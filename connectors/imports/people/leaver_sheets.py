@@ -16,6 +16,7 @@ HEAD_ROWS: Final = 3  # of a sheet: its title and its headings
 _WORD: Final = re.compile(r"[\w.@'-]+")
 
 _Name = frozenset[str]  # its words, in any order
+_ALL: Final = "if it is about those in this list, say --disable-lines with all their lines"
 
 
 class LeaverSheets:
@@ -53,4 +54,4 @@ def about_titles(table: Table) -> Iterator[str]:
     """What the titles above the header say."""
     for line, cells in table.above:
         if says_left(" ".join(cells)):
-            yield f"line {line} speaks of people who have left or may not sign in; is it about those in this list?"
+            yield f"line {line} speaks of people who have left or may not sign in; {_ALL}"

@@ -228,6 +228,12 @@ lojistik şantiye vinç kiralama emlak noter avukat kuaför havuz kreş ünivers
 sendika dernek vakıf elçilik mahkeme bakanlık personel kargo
 """
 # The accounts that systems make for themselves, and what forms have in the row that shows how to fill them in.
+# Posts that nobody has, in the languages above and some more.
+_VACANCIES: Final = """
+vacancies unfilled vakanz vacature vacatures onbezet vaga vagas vakans ubesat ubesatt otillsatt avoin avoinna
+täyttämättä wakat wakaty wakujące nieobsadzone nieobsadzony neobsazeno neobsazené neobsadené betöltetlen üres neocupat
+upražnjeno nezasedeno вакансия вакантно вакансія вакантна свободно κενή münhal täitmata vakance laisva scoperto pourvoir
+"""
 _OF_SYSTEMS_AND_FORMS: Final = """
 krbtgt msol defaultaccount wdagutilityaccount healthmailbox azureadssoacc aadconnect adsync iusr sshd daemon nobody
 firstname lastname surname forename givenname yourname vorname nachname prénom nombre apellido apellidos nome cognome
@@ -264,7 +270,7 @@ def _plain(text: str) -> str:
 _TEXTS: Final = (_ENGLISH, _GERMAN, _FRENCH, _SPANISH_AND_PORTUGUESE, _ITALIAN_AND_ROMANIAN, _DUTCH_AND_NORDIC, _SLAVIC)
 _WORDS: Final = frozenset(
     form
-    for text in (*_TEXTS, _OTHERS, _OF_SYSTEMS_AND_FORMS)
+    for text in (*_TEXTS, _OTHERS, _VACANCIES, _OF_SYSTEMS_AND_FORMS)
     for word in text.split()
     for form in (_plain(word), _plain(word.translate(_UMLAUTS)))
 )

@@ -23,7 +23,11 @@ LIKENESS_MIN: Final = 0.85
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
 _LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNORECASE)
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
-_ODD_NAME: Final = re.compile(r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$")
+# A space beside a dot, and an empty cell that a program has joined with another one.
+_ODD_NAME: Final = re.compile(
+    r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$"
+    r"|^\w{3,}\. \w+$| \.|(?i:[._ ](?:nan|none|null|undefined)(?:@|$)|^(?:none|null|undefined)[._ ])"
+)
 
 
 class OddCells:

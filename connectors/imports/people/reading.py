@@ -119,7 +119,8 @@ def people_in(
     has_mail = signs_in_by_mail(table, reading)
     labels = _labels(table)
     headings = headings_of(reading)
-    if sum(map(bool, headings.columns([row.cells["user"] for row in table.first_rows()]))) > 1:
+    first_column = headings.columns([row.cells["user"] for row in table.first_rows()])
+    if len(table.columns) > 1 and sum(map(bool, first_column)) > 1:
         raise FileRefused("the first column has headings", advice="turn the table, so that each person has a row")
     if not reading.ignore_others:
         check_unused(table, reading.country, has_mail=has_mail)

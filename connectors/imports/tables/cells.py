@@ -43,7 +43,9 @@ _SUMS: Final = (
     r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|eindtotaal|zwischensumme|delsumma|mezisoučet"
     r"|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
     r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|aantal|suma|summa|liczba|razem"
-    r"|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο)\b"
+    r"|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο"
+    r"|ogółem|łącznie|(?:celkový )?součet|spolu|végösszeg|ukupno|skupaj|totalt|totalsumma|i alt|kaikki yhteensä"
+    r"|kokku|kopā|iš viso|genel toplam|общий итог|всього|разом|общо|合計|合计|总计|総計|합계)\b"
 )
 _PEOPLE: Final = (
     "rows?|records?|entries|users?|people|persons?|employees|members|accounts|contacts|zeilen|einträge|datensätze"
@@ -81,9 +83,8 @@ _CODED: Final = re.compile(
 _KIND: Final = re.compile(r"(?:System|Microsoft)\.[\w.`]+(?:\[.*\]|Collection)")
 # A name for signing in has none of these: they say something about it, or stand between two names.
 _BESIDE_NAME: Final = re.compile(r"""["“”„/\[\]:;|=*?<>&]|[\s,].*@|@.*[\s,]|^\d+[.)]\s""", re.DOTALL)
-_INITIAL: Final = re.compile(
-    r"(?=.*[^\W\d_]{2}).*\s(?:[^\W\d_]|[JSjs]r|[JSjs][ue]n)\."
-)  # at the end, as in "Berg, Anna M."
+# At the end, as in "Berg, Anna M.".
+_INITIAL: Final = re.compile(r"(?=.*[^\W\d_]{2}).*\s(?:[^\W\d_]|[JSjs]r|[JSjs][ue]n)\.")
 # UTF-8 that was read as Windows-1252, so that ü became Ã¼. No language has these pairs.
 _GARBLED: Final = re.compile(r"[ÂÃÄÅ][\u0080-\u00bf€‚ƒ„…†‡ˆ‰Š‹ŒŽ‘’“”•–—˜™š›œžŸ]")
 _WRONG_PAGES: Final = ("cp1250", "cp1251", "cp1257", "cp850", "mac_roman")  # other ways to read it wrongly
@@ -93,9 +94,8 @@ _SIGNS: Final = re.compile(
 )
 _HEX: Final = re.compile("X'((?:[0-9a-f]{2})+)'", re.IGNORECASE)  # csvde's form of names with umlauts
 
-_ESCAPE: Final = re.compile(
-    "_x(00(?:0[9ABD]|2[07DE]|40|5F|[A-F][0-9A-F]))_", re.IGNORECASE
-)  # Excel's and SharePoint's: _x000D_ is the end of a line
+# Excel's and SharePoint's: _x000D_ is the end of a line.
+_ESCAPE: Final = re.compile("_x(00(?:0[9ABD]|2[07DE]|40|5F|[A-F][0-9A-F]))_", re.IGNORECASE)
 
 STRUCK_OUT: Final = "#struck out"  # in place of a workbook's text that has a line through it
 

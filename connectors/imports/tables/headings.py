@@ -11,9 +11,8 @@ from typing import Final, Protocol
 from connectors.imports.errors import ColumnsNeeded, FileRefused
 from connectors.imports.tables.cells import plain
 
-_BRACKETS: Final = re.compile(
-    r"\([^()]*\)|\[[^\[\]]*\]|\brequired$", re.IGNORECASE
-)  # and a word of Entra ID's template
+# Entra ID's template also has a word behind its brackets.
+_BRACKETS: Final = re.compile(r"\([^()]*\)|\[[^\[\]]*\]|\brequired$", re.IGNORECASE)
 # People who are called in an emergency.
 OF_KIN: Final = re.compile(
     r"emergen[cz]|emergência|notfall|urgence|noodcontact|next.?of.?kin|\bnok\b|\bice\b|kontaktperson|spouse|guardian|relationship"
@@ -40,9 +39,8 @@ QUOTED_CHARACTERS_MAX: Final = 60
 
 def folded(heading: str) -> str:
     """Letters and digits in lower case, so that "Phone number", phone_number and phoneNumber are the same."""
-    text = (
-        unicodedata.normalize("NFKC", plain(heading.removeprefix(_GARBLED_MARK))).casefold().replace("ı", "i")
-    )  # in capitals, they are the same
+    # In capitals, they are the same.
+    text = unicodedata.normalize("NFKC", plain(heading.removeprefix(_GARBLED_MARK))).casefold().replace("ı", "i")
     return "".join(filter(str.isalnum, text)) or text.strip()
 
 

@@ -35,9 +35,8 @@ _FURTHER: Final = "has further serial numbers, whose tokens get no user; to assi
 _WERE_ROUNDED: Final = "a spreadsheet seems to have rounded the serial numbers; take the list from before"
 WRONG_SHOWN: Final = 20
 _GROUPS: Final = re.compile(r"\w{3,}(?:-\w{3,})+")
-_LABEL: Final = re.compile(
-    r"(?:s/?n|serial(?: ?(?:no|nr|number))?|token)\b[.:#]*\s+(?=\S*\d)", re.IGNORECASE
-)  # "SN: 4711"
+# As in "SN: 4711".
+_LABEL: Final = re.compile(r"(?:s/?n|serial(?: ?(?:no|nr|number))?|token)\b[.:#]*\s+(?=\S*\d)", re.IGNORECASE)
 
 
 class Assignments:

@@ -53,6 +53,9 @@ HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     "serial": re.compile(r"serial|s[ée]rie|matricola|token.?(?:id|no|nr|num)|\bs/?n\b|序列号|シリアル", re.IGNORECASE),
 }
 _COUNTER: Final = re.compile(r"([0-9]{1,10})(?:[.,]0)?")
+_FORMER: Final = re.compile(
+    r"\b(?:old|alte?|former|previous|replaces|bisher\w*|ancien|vecchio|antiguo)(?![^\W_])", re.I
+)
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
     r"\b(?:by|von|par|por|da|old|alt|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
@@ -141,7 +144,7 @@ def places_for(name: str, table: Table) -> Iterator[int]:
             continue
         is_repeated = 3 * len({*values}) < 2 * len(values)
         if (name != "user" or not (is_repeated or _OF_NO_USER.search(heading))) and (
-            name != "serial" or not (is_repeated or any(map(dates_in, values)))
+            name != "serial" or not (is_repeated or _FORMER.search(heading) or any(map(dates_in, values)))
         ):
             yield place
 

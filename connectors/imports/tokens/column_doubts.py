@@ -113,12 +113,13 @@ def _series(serial: str) -> tuple[int, str]:
 
 
 def _possible_serials(table: Table) -> list[str]:
-    """The headings of unused columns that may have serial numbers, if none are taken."""
+    """The headings of unused columns that may have serial numbers, if none are taken; the longest ones first."""
+    rows = table.first_rows()
     return [
         table.headings[place]
-        for place in places_for("serial", table)
+        for place in sorted(places_for("serial", table), key=lambda at: -max(len(row.all_cells[at]) for row in rows))
         if not _OF_TIME.search(table.headings[place])
-        if all(_LONG_NUMBER.search(row.all_cells[place]) for row in table.first_rows() if row.cells["secret"])
+        if all(_LONG_NUMBER.search(row.all_cells[place]) for row in rows if row.cells["secret"])
     ]
 
 

@@ -57,9 +57,8 @@ _IN_ANY_ORDER: Final = {
     "user": r"\S+@\S+",
 }
 _YUBICO_OTP: Final = (_SERIAL, ("ignored", _PRIVATE_ID), ("secret", "[0-9a-fA-F]{32}"))  # as Duo wants it
-_TEXT: Final = re.compile(
-    r"(?![0-9a-fA-F]{12,}$).*[^\W\d].*|\d{1,4}([-./])\d\d?\1\d{2,4}|"
-)  # a number may be a counter, or a key
+# A number may be a counter, or a key.
+_TEXT: Final = re.compile(r"(?![0-9a-fA-F]{12,}$).*[^\W\d].*|\d{1,4}([-./])\d\d?\1\d{2,4}|")
 _MODHEX: Final = str.maketrans("cbdefghijklnrtuv", "0123456789abcdef")
 _MAKER_CHARACTERS: Final = 4
 

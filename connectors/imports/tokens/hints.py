@@ -49,6 +49,12 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
     },
     "algorithm": {name: re.compile(rf"sha-?{name[3:]}(?!\d)", re.IGNORECASE) for name in ("SHA1", "SHA256", "SHA512")},
 }
+# What is said of the token before this one, up to the end of the clause.
+_OF_ANOTHER: Final = re.compile(
+    r"\b(?:replac(?:es|ing|ement for)|instead of|previously|formerly|ersetzt|ersatz für|(?:an)?statt|vorher|früher"
+    r"|remplace|au lieu d[eu]|sostituisce|reemplaza|sustituye|substitui|vervangt)\b[^,;()]*",
+    re.IGNORECASE,
+)
 _SEED: Final = re.compile(r"(?=\D*\d)[A-Za-z0-9+/=]{16}")
 _WORD: Final = re.compile(r"\b[^\W\d_][a-zß-ÿ]+\b")
 _NAME_WORDS_MAX: Final = 5
@@ -60,7 +66,7 @@ SHEET_ROWS_MAX: Final = 30  # of a sheet that describes the tokens
 @lru_cache(maxsize=1_000)
 def said_in(text: str) -> Mapping[str, str]:
     """Such as {"interval": "60"}. If a text names several values, it says none."""
-    text = text[:TEXT_CHARACTERS_MAX]
+    text = _OF_ANOTHER.sub("", text[:TEXT_CHARACTERS_MAX])
     found = {name: [value for value, form in forms.items() if form.search(text)] for name, forms in _FORMS.items()}
     return {name: values[0] for name, values in found.items() if len(values) == 1}
 

@@ -233,7 +233,9 @@ def _wrong(token: FoundToken, user: str) -> Iterator[str]:
         yield "its counter is out of range"
     if len(token.secret) not in SECRET_BYTES:
         yield f"its secret has {len(token.secret)} bytes instead of {SECRET_BYTES[0]} to {SECRET_BYTES[-1]}"
-    if token.serial and not SERIAL.fullmatch(token.serial):
+    if token.serial.startswith("#"):
+        yield "a # is before its serial number; remove the row if it is a comment, and otherwise the #"
+    elif token.serial and not SERIAL.fullmatch(token.serial):
         yield "its serial number is longer than 64 characters, or has others than letters, digits and . _ : / -"
     if not user and not token.serial:
         yield NO_USER

@@ -119,6 +119,7 @@ class TokenRemarks:
         self._further = [] if are_ignored else further_users(table)
         self._taken: dict[str, None] = {}
         self._known = known_by_columns(table)
+        self._models = [place for place in self._beside if _describes_codes(table, place)]
         self._lines = LineList(DOUBTFUL_LINES_MAX)
         # By heading. Cells with words for lost tokens or leavers are apart from others, and come first.
         self._special: defaultdict[tuple[bool, str], _Special] = defaultdict(_Special)
@@ -166,8 +167,11 @@ class TokenRemarks:
 
     def notes(self) -> list[str]:
         """The columns that aren't used, with what is in them."""
-        taken = f"{', '.join(self._taken)}: as a title, model or remark says for each token" if self._taken else ""
-        return [*filter(None, [taken, self._summary.text()])]
+        if not self._taken:
+            return [*filter(None, [self._summary.text()])]
+        where = f"the column {quoted(self._headings[self._models[0]])}" if len(self._models) == 1 else ""
+        taken = f"{', '.join(self._taken)}: as {where or 'a title, model or remark'} says for each token"
+        return [taken, *filter(None, [self._summary.text(but=self._models if where else ())])]
 
     def questions(self) -> list[str]:
         """What a person should look at before the import, with its lines."""
@@ -178,10 +182,18 @@ class TokenRemarks:
         return [self._special[key].question(key[1]) for key in sorted(self._special)] + users + self._lines.texts()
 
 
+def _describes_codes(table: Table, place: int) -> bool:
+    """Whether each cell of a column says something of its token's codes."""
+    cells = [row.all_cells[place] for row in table.first_rows()]
+    return all(said_in(_with_heading(table.headings[place], cell)) for cell in cells)
+
+
 def _with_heading(heading: str, cell: str) -> str:
     """What a cell says. A yes says what its heading does, and a number needs it."""
     if FLAGS.get(cell.lower()):
         return heading
+    if " " in cell:
+        return f"{cell};"  # so that what it says of another token ends here
     return f"{heading}: {cell}" if cell in ("6", "8", "30", "60") and heading.lower() in _SETTINGS else cell
 
 

@@ -12,9 +12,8 @@ from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table
 from connectors.imports.tokens.headerless import columns_without_header
 
 HEAD_LINES: Final = 20
-_ROW: Final = re.compile(
-    r"\s*(?!#)(?:\S+\s+)+?(?:(?=\S*\d)\S{16}|[A-Z]{16})|\s*\d{4}\S*\s+\S+\s*$"
-)  # perhaps with a wrong secret
+# Perhaps with a wrong secret.
+_ROW: Final = re.compile(r"\s*(?!#)(?:\S+\s+)+?(?:(?=\S*\d)\S{16}|[A-Z]{16})|\s*\d{4}\S*\s+\S+\s*$")
 _PAIR: Final = re.compile(r"^([\w.-]{1,64}) ?[=:] ?(?=[A-Za-z0-9]{16,}=*\s*$)")
 
 

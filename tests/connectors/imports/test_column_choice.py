@@ -55,3 +55,16 @@ def test_the_command_to_copy_has_the_column_that_people_sign_in_with(headings: s
     with pytest.raises(ColumnsNeeded) as refused:
         read("\n".join((headings, *(row.format(count) for count in range(10, 20)))))
     assert refused.value.columns == {"user": user}
+
+
+@pytest.mark.parametrize("heading", ["uid", "Login ID", "logon_id", "AD Account"])
+def test_the_only_column_for_signing_in_is_taken(heading: str) -> None:
+    rows = read(f"{heading},mail,nsAccountLock\nrosa,r@x.test,\nsven,s@x.test,TRUE\ntina,t@x.test,FALSE\n")
+    found = [(row.change.user_id, row.change.person.enabled) for row in rows if isinstance(row, PersonRow)]
+    assert ([name for name, _ in found], found[1:]) == (["rosa", "sven", "tina"], [("sven", False), ("tina", True)])
+
+
+@pytest.mark.parametrize("text", ["uid,mail\nu1001,r@x.test\nu1002,s@x.test\n", "uid,Login ID,mail\na,b,c@x.test\n"])
+def test_a_column_that_may_have_numbers_of_records_is_asked_about(text: str) -> None:
+    with pytest.raises(ColumnsNeeded):
+        read(text)

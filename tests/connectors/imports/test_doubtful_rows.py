@@ -56,7 +56,7 @@ def test_what_accounts_of_people_have() -> None:
         *(
             ("Uwagi", "", "zwolniona"),
             ("Left?", "", "x"),
-            ("Aktív", "igen", "nem"),
+            ("Belépés", "igen", "nem"),
             ("Zugang", "ja", "nein"),
             ("Situación", "Activo", "Jubilado"),
         ),
@@ -170,6 +170,8 @@ def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
         *(("anna", f"anna@{domain}", "the domain") for domain in ("firma.de1", "frima.de", "firmade", "firma.de_")),
         *(("anna", f"{local}@firma.de", "almost the same") for local in ("1.anna", "_anna", "ann")),
         *((user, "", "come along") for user in ("b'anna'", "_anna_", "1.anna", "annaÂ", "NA")),
+        *((user, "x@firma.de", "come along") for user in ("nan.nan", "anna.None", "David. Costa")),
+        ("wakat", "", "one person"),
         *(("anna", mail, "") for mail in ("anna@firma.at", "anna@it.firma.de")),
         ("İsmail", "", "İ is not the same"),
         ("x17", "mailtosven@firma.de", "a label"),

@@ -17,6 +17,7 @@ from connectors.imports.errors import FolderUnavailable
 from connectors.imports.folder import Arrivals, DropFolder, State, state_of
 from connectors.imports.people.checkpoint import Checkpoint
 from connectors.imports.watching import import_from
+from tests.connectors.imports.test_people_import import Cluster
 from watchword.v1.people_pb2 import HeldLease
 
 FIRST, SECOND = (1, 10, 100), (1, 20, 200)
@@ -147,5 +148,24 @@ async def test_a_file_that_cannot_be_claimed_does_not_stop_the_others(
             await import_from(
                 DropFolder(configuration.folder), cast("Any", None), configuration, HeldLease(), structlog.get_logger()
             )
-    assert [line["event"] for line in logs if line["log_level"] == "info"] == ["file_failed"], "b.txt"
+    assert [line["log_level"] for line in logs if line["event"] == "file_failed"] == ["warning"], "b.txt"
     assert len(list((configuration.folder / "failed").glob("*-b.txt"))) == 1
+
+
+async def test_the_log_warns_of_a_file_with_doubtful_rows(tmp_path: Path) -> None:
+    (tmp_path / "imports.toml").write_text('profile = "client.toml"\nfolder = "drop"\nquiet_s = 0\n')
+    configuration = load_configuration(tmp_path / "imports.toml")
+    configuration.folder.mkdir()
+    for name, second in (("clear.csv", "+491701234568"), ("doubtful.csv", "+491701234567")):
+        (configuration.folder / name).write_text(f"user,phone\nanna,+491701234567\nberta,{second}\n")
+    folder, client = DropFolder(configuration.folder), cast("Any", Cluster())
+    with structlog.testing.capture_logs() as logs:
+        working = asyncio.ensure_future(import_from(folder, client, configuration, HeldLease(), structlog.get_logger()))
+        async with asyncio.timeout(30):
+            while sum(line["event"] == "file_imported" for line in logs) < 2 and not working.done():  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+        working.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await working
+    warnings = [(line["event"], line["file"].partition("-")[2]) for line in logs if line["log_level"] == "warning"]
+    assert warnings == [("file_has_doubtful_rows", "doubtful.csv")]

@@ -43,7 +43,6 @@ class Cluster:
     async def preview_people(
         self, changes: Sequence[PersonChange], *, lease: HeldLease | None
     ) -> list[tuple[WatchwordError | None, str]]:
-        assert lease is None
         self.checked += len(changes)
         return [(self._refusal(change.user_id), "added") for change in changes]
 
@@ -159,6 +158,7 @@ def test_duplicates_are_found_within_the_limit_on_memory(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(duplicate_rows, "PEOPLE_MAX", 20_000)
+    monkeypatch.setattr(duplicate_rows, "_FIRST_MAX", 5_000)
     table = duplicate_rows.DuplicateFinder(b"key")
     assert not any(table.line_before(f"user{number}", number + 2) for number in range(20_100))
     assert [table.line_before(f"user{number}", 9) for number in (0, 19_999, 20_000)] == [2, 20_001, None]

@@ -195,7 +195,7 @@ REACHED = ["login;job;mail", *(f"{name};Nurse;{name}@x.test" for name in ("anna"
 
 
 def test_rows_without_a_number_or_an_address_are_asked_about(tmp_path: Path) -> None:
-    assert checked(tmp_path, [*REACHED, "wakat;Nurse;", "brak;Nurse;"]).doubts[0].startswith("lines 6, 7: these rows")
+    assert checked(tmp_path, [*REACHED, "nikt;Nurse;", "brak;Nurse;"]).doubts[0].startswith("lines 6, 7: these rows")
 
 
 def test_the_example_of_a_form_is_asked_about(tmp_path: Path) -> None:

@@ -39,6 +39,8 @@ def intervals(found: TokenFile) -> list[int]:
         ('{"subType":"totp","digits":8,"period":60}', {"type": "totp", "digits": "8", "interval": "60"}),
         ("OTP size 8, wechselt jede Minute", {"digits": "8", "interval": "60"}),
         ("30 s or 60 s", {}),
+        ("replaces old 30s token", {}),
+        ("ersetzt HOTP-Token, 60 s", {"interval": "60"}),
         ("Event, room C100, 60 pcs, 2026-06-30 spare, 18 digits", {}),
     ],
 )
@@ -275,3 +277,14 @@ def test_what_a_list_of_users_says_in_a_column_and_below_its_rows(tmp_path: Path
     assert "is this about some of these tokens?" in who.questions[0]
     checked(FoundToken(1, bytes(20), serial="7001"), who)
     assert "says interval 60, but 30 is taken" in who.findings("tokens.csv")[0]
+
+
+def test_a_title_that_only_says_the_interval_asks_nothing(tmp_path: Path) -> None:
+    found = read(tmp_path / "list", f"serial,secret\n# 30 seconds\n1,{SEEDS[0]}\n# 60 seconds\n2,{SEEDS[1]}\n")
+    assert (intervals(found), found.questions) == ([30, 60], [])
+
+
+def test_the_serial_numbers_of_former_tokens_are_not_taken(tmp_path: Path) -> None:
+    rows = "".join(f"110{number},260{number},{seed}\n" for number, seed in enumerate(SEEDS))
+    found = read(tmp_path / "list", f"Old serial,New serial,secret\n{rows}").found
+    assert [each.serial for each in found if isinstance(each, FoundToken)] == ["2600", "2601", "2602", "2603"]

@@ -81,3 +81,8 @@ def test_the_advice_after_a_refused_login() -> None:
     assert "allow authenticated SMTP" in login_advice(disabled, with_token=True)
     assert "permissions" in login_advice("5.7.3 Authentication unsuccessful", with_token=True)
     assert login_advice("5.7.8 wrong", with_token=False).startswith("correct server.user and server.password")
+
+
+def test_a_server_that_takes_the_password_and_then_no_mail() -> None:
+    refusal = judged(550, "5.7.30 Basic authentication is not supported for Client Submission.")
+    assert (refusal.final, "server.oauth instead" in refusal.why) == (False, True)

@@ -9,6 +9,7 @@ import pytest
 
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES
+from connectors.mail.configuration import load_configuration
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import KINDS, Templates
 from tools.people.mail import Template
@@ -181,11 +182,17 @@ def test_what_an_editor_has_spoilt_is_named(tmp_path: Path, html: str, what: str
     assert [what in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True] * bool(what)
 
 
+@pytest.mark.parametrize(("word", "count"), [("Phone", 1), ("email", 1), ("phone", 0), ("recovery_codes", 0)])
+def test_a_change_that_never_happens_is_named(tmp_path: Path, word: str, count: int) -> None:
+    write(tmp_path, "de/updated-user.txt", f'Subject: x\n\n{{% if "{word}" in changed %}}x{{% endif %}}')
+    assert ["never in changed" in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True] * count
+
+
 def test_further_headers_are_named_and_garbled_letters_mended(tmp_path: Path) -> None:
     write(tmp_path, "de/new-user.txt", "Subject: GrÃ¼ÃŸe\nFrom: it@example.org\n\n{{ pin }}")
     templates = Templates.load(tmp_path, "en", KNOWN)
     assert templates.fill("new-user", "de", NEW).subject == "Grüße"
-    assert ["is no header" in doubt for doubt in templates.doubts] == [True]
+    assert ["a header besides" in doubt for doubt in templates.doubts] == [True]
 
 
 def test_a_missing_template_directory_is_an_error(tmp_path: Path) -> None:
@@ -214,3 +221,32 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
     write(tmp_path, "layout.html", "<p>Logo</p>")
     with pytest.raises(ConfigurationError, match=r"layout\.html: the mail's text has no place"):
         Templates.load(tmp_path, "en", KNOWN)
+
+
+@pytest.mark.parametrize(
+    ("text", "what"),
+    [
+        ("\n<p>PIN <b>{{ pin }}</b></p>", "HTML belongs"),
+        ("\nGr&uuml;&szlig;e {{ pin }}", "HTML belongs"),
+        ("\nReply-To: it@x.test\n\n{{ pin }}", "a header besides"),
+        ("Hallo, {{ pin }}", "put an empty line"),
+        ("\n{{ pin }}: IT <it@x.test>, <https://x.test/?a=1&b=2>", ""),
+    ],
+)
+def test_what_does_not_belong_into_a_plain_text_is_named(tmp_path: Path, text: str, what: str) -> None:
+    write(tmp_path, "de/new-user.txt", f"Subject: x\n{text}")
+    write(tmp_path, "de/new-user.txt~", "an editor's backup")
+    templates = Templates.load(tmp_path, "en", KNOWN)
+    assert [what in doubt for doubt in templates.doubts] == [True] * bool(what)
+    assert template_notices(tmp_path, templates.files, "en") == ()
+
+
+@pytest.mark.parametrize(
+    ("language", "greeting", "is_named"),
+    [("German", "Guten Tag", False), ("deu", "Guten Tag", False), ("dk", "Hello", True), ("uk", "Hello", True)],
+)
+def test_the_language_as_people_write_it(tmp_path: Path, language: str, greeting: str, is_named: bool) -> None:
+    options = f'profile = "a"\nsender = "it@x.test"\nlanguage = "{language}"\n[server]\nhost = "x.test"\n'
+    configuration = load_configuration(write(tmp_path, "mail.toml", options))
+    assert configuration.sample("new-user", "").plain.startswith(greeting)
+    assert ["no texts in" in notice for notice in configuration.notices] == [True] * is_named
