@@ -119,9 +119,7 @@ def people_in(
     has_mail = signs_in_by_mail(table, reading)
     labels = _labels(table)
     headings = headings_of(reading)
-    first_column = headings.columns([row.cells["user"] for row in table.first_rows()])
-    if len(table.columns) > 1 and sum(map(bool, first_column)) > 1:
-        raise FileRefused("the first column has headings", advice="turn the table, so that each person has a row")
+    _check_direction(table, headings)
     if not reading.ignore_others:
         check_unused(table, reading.country, has_mail=has_mail)
     rows = reading.decisions.applied(without_marks(table.rows()))
@@ -169,6 +167,13 @@ def people_in(
                 elif headings.likeness([*row.cells.values()])[1] > 1:
                     raise another_header(row.line)
                 yield found
+
+
+def _check_direction(table: Table, headings: Headings) -> None:
+    """Raises FileRefused if each person has a column."""
+    first_column = headings.columns([row.cells["user"] for row in table.first_rows()])
+    if len(table.columns) > 1 and sum(map(bool, first_column)) > 1:
+        raise FileRefused("the first column has headings", advice="turn the table, so that each person has a row")
 
 
 def _with_doubts(row: PersonRow, doubts: Sequence[str], table: Table) -> PersonRow | Problem:
