@@ -71,6 +71,15 @@ def said_in(text: str) -> Mapping[str, str]:
     return {name: values[0] for name, values in found.items() if len(values) == 1}
 
 
+@lru_cache(maxsize=1_000)
+def says_only_codes(text: str) -> bool:
+    """Whether a text such as "TOTP, 60 seconds" has no further word, which might say that a token is lost."""
+    said = said_in(text)
+    for name, value in said.items():
+        text = _FORMS[name][value].sub("", text)
+    return bool(said) and not any(map(str.isalnum, text))
+
+
 def contradictions(said: Mapping[str, str], token: FoundToken) -> Iterator[str]:
     """Where a text says something else than was understood of a token."""
     for name, taken in settings_of(token).items() if said else ():

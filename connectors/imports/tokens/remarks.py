@@ -24,7 +24,7 @@ from connectors.imports.tables.workbooks import STRUCK
 from connectors.imports.tokens.column_doubts import further_users
 from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
-from connectors.imports.tokens.hints import contradictions, known_by_columns, said_in
+from connectors.imports.tokens.hints import contradictions, known_by_columns, said_in, says_only_codes
 
 STATES: Final = re.compile(
     rf"{STATE_HEADING.pattern}|[ée]tat\b|situa|condi[tc]|tila\b|állapot|stan\b|κατάσταση|состояние|状态|状態|狀態|상태",
@@ -134,7 +134,7 @@ class TokenRemarks:
             return
         for column in self._columns:
             cell = row.all_cells[column.place].strip()
-            if cell and _is_special(cell, column.usual):
+            if cell and _is_special(cell, column.usual) and not says_only_codes(cell):
                 shown = (
                     cell if dates_in(cell) and len(cell) <= _DATE_CHARACTERS else without_private(cells[column.place])
                 )

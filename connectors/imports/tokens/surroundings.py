@@ -18,12 +18,11 @@ from connectors.imports.tables.table import Table
 from connectors.imports.tokens.columns import COLUMNS
 from connectors.imports.tokens.fates import Fate, Verdict, fate_in_title, fate_mentioned
 from connectors.imports.tokens.headerless import LOG_START
-from connectors.imports.tokens.hints import FILE_NAME, said_in, titles_of
+from connectors.imports.tokens.hints import FILE_NAME, said_in, says_only_codes, titles_of
 from connectors.imports.tokens.remarks import ADVICE, without_secrets
 
 TITLES_MAX: Final = 1_000  # that are kept
 SERIAL_CHARACTERS_MIN: Final = 4  # shorter numbers may be anything
-_WORDS_OF_CODES: Final = 2  # as in "60 seconds"
 _SERIAL: Final = re.compile(r"[A-Za-z0-9][\w-]{0,63}")
 
 
@@ -146,10 +145,7 @@ def _is_remark_on_loss(text: str) -> bool:
 def _is_open(title: _Title) -> bool:
     """Whether it may say more of the tokens below it than was understood."""
     text = title.text
-    is_only_codes = len(text.strip("# ").split()) <= _WORDS_OF_CODES * len(said_in(text))
-    return title.tokens > 0 and not (
-        fate_in_title(text) or is_total(text) or (is_only_codes and not fate_mentioned(text))
-    )
+    return title.tokens > 0 and not (fate_in_title(text) or is_total(text) or says_only_codes(text))
 
 
 def _shown(titles: Sequence[_Title]) -> str:

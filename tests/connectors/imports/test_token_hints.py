@@ -288,3 +288,11 @@ def test_the_serial_numbers_of_former_tokens_are_not_taken(tmp_path: Path) -> No
     rows = "".join(f"110{number},260{number},{seed}\n" for number, seed in enumerate(SEEDS))
     found = read(tmp_path / "list", f"Old serial,New serial,secret\n{rows}").found
     assert [each.serial for each in found if isinstance(each, FoundToken)] == ["2600", "2601", "2602", "2603"]
+
+
+def test_a_column_that_says_the_intervals_is_not_called_unused(tmp_path: Path) -> None:
+    rows = f"1,{SEEDS[0]},30 s\n2,{SEEDS[1]},60 s\n3,{SEEDS[2]},60 s\n"
+    found = read(tmp_path / "list", f"serial,secret,remark\n{rows}")
+    assert (intervals(found), found.questions) == ([30, 60, 60], [])
+    assert found.doubts == ['interval: as the column "remark" says for each token']
+    assert read(tmp_path / "list", f"serial,secret,remark\n{rows}4,{SEEDS[3]},60 s weg\n").questions
