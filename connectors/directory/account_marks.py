@@ -1,5 +1,6 @@
 """The attributes by which LDAP directories bar an account. Pure."""
 
+import re
 import time
 
 from connectors.directory.options import DAY_S
@@ -18,15 +19,23 @@ EXPIRES = ("krbPrincipalExpiration", "pwdEndTime", "ds-pwp-account-expiration-ti
 # The server itself ignores these, so they may be left over from a service that is gone.
 SHADOW, SAMBA = "shadowExpire", "sambaAcctFlags"
 ATTRIBUTES = (*DISABLED, *EXPIRES, SHADOW, SAMBA)
-_TIME_DIGITS = len("20260101000000")
+# RFC 4517, section 3.3.13: minutes and seconds may be missing, and the zone may be another one.
+_TIME = re.compile(r"([0-9]{10}(?:[0-9]{2}){0,2})(?:[.,][0-9]+)?(?:Z|([+-])([0-9]{2})([0-9]{2})?)")
 _DAYS_DIGITS_MAX = 9
 
 
 def is_enabled(entry: LdapEntry, now_s: float) -> bool:
     """Whether an account is neither disabled nor expired."""
-    ends = (text[:_TIME_DIGITS] for name in EXPIRES if (text := entry.text(name)).endswith("Z"))
-    is_expired = any(len(end) == _TIME_DIGITS and end < ldap_time(now_s) for end in ends)
+    is_expired = any(_is_past(entry.text(name), now_s) for name in EXPIRES)
     return not is_expired and all(entry.text(name).lower() != value for name, value in DISABLED.items())
+
+
+def _is_past(text: str, now_s: float) -> bool:
+    if not (found := _TIME.fullmatch(text)):
+        return False
+    digits, sign, hours, minutes = found.groups("0")
+    ahead_s = (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
+    return f"{digits:0<14}Z" <= ldap_time(now_s + ahead_s)
 
 
 def marks_of_others(entry: LdapEntry, now_s: float) -> tuple[str, ...]:

@@ -185,7 +185,18 @@ class Directory:
             )
             client.set_password_policy(True)  # then OpenLDAP tells expired passwords from wrong ones
             async with client.connect(is_async=True, timeout=self._options.timeout_s) as opened:
-                yield opened[0] if isinstance(opened, tuple) else opened
+                connection, policy = opened if isinstance(opened, tuple) else (opened, None)
+                if policy is not None and name != self._options.bind_name:
+                    await self._check_not_reset(connection, name)
+                yield connection
+
+    async def _check_not_reset(self, connection: Any, name: str) -> None:
+        """Raises LDAPError if the password must be changed. OpenLDAP accepts such a bind, and refuses what follows."""
+        try:
+            await connection.search(name, BASE, "(objectClass=*)", ["1.1"], timeout=self._options.timeout_s)
+        except bonsai.LDAPError as error:
+            if refusal_of(error.code, str(error)) == "password_must_be_changed":  # not all may read their own entry
+                raise
 
 
 def _refused(error: bonsai.LDAPError) -> RefusedPassword:

@@ -17,6 +17,7 @@ CodePlace = Literal["none", "end", "start"]
 STATIC_CHALLENGE = b"SCRV1:"
 PUNCTUATION = dict.fromkeys(map(ord, ",.;:"))
 JOINERS = frozenset("\u200c\u200d")  # format characters that belong to some names
+DIGIT = rb"(?:[0-9]|\xef\xbc[\x90-\x99])"  # in UTF-8; also of full width, as East Asian keyboards type it
 # A passcode beside a password: digits, or four and four characters of a recovery code or a bypass, after a PIN or not.
 BESIDE_COMMA = re.compile(rb"[0-9 -]{6,}|[0-9 -]*[0-9A-Za-z]{4}[ -][0-9A-Za-z]{4}")
 
@@ -121,7 +122,7 @@ def split(raw: bytes, place: CodePlace, digits: int) -> Fields:
     if comma and (not code or BESIDE_COMMA.fullmatch(code)):
         return Fields(password if at_end else password.lstrip(b" "), code or None)
     half = digits // 2
-    pattern = rb"[0-9]{%d}[ -]?[0-9]{%d}" % (half, half)
+    pattern = rb"%s{%d}[ -]?%s{%d}" % (DIGIT, half, DIGIT, half)
     found = re.fullmatch(rb"(?s)(.*?) *(%s) *" % pattern if at_end else rb"(?s) *(%s) *(.*)" % pattern, raw)
     if found is None:
         return Fields(raw)

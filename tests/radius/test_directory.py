@@ -150,3 +150,5 @@ async def test_a_password_that_must_be_changed_is_no_outage(ldap: OpenLdap) -> N
     request = packets.read(access_request("reset", PASSWORD).RequestPacket(), SECRET.encode())
     refused = await looked_up.check("reset", Typed(PASSWORD.encode()), request)
     assert refused == Refused("password_must_be_changed")
+    bound_only = directory(ldap, ldap.tls)
+    assert await bound_only.check("reset", Typed(PASSWORD.encode()), request) == refused

@@ -29,6 +29,7 @@ FIELDS = [
     ("end", "head,phone", "head,phone", None),
     ("end", "Sommer,24,755224", "Sommer,24", "755224"),
     ("end", "green,blue-grey,", "green,blue-grey", None),
+    ("end", "hunter2７５５２２４", "hunter2", "７５５２２４"),
     ("end", "755224", "", "755224"),
     ("start", "755224hunter2", "hunter2", "755224"),
     ("start", "755 224 hunter2", "hunter2", "755 224"),

@@ -52,6 +52,8 @@ async def test_entries_without_an_id_are_refused(kind: Any) -> None:
         ("loginExpirationTime", "20200101000000Z", False),
         ("pwdEndTime", "20200101000000Z", False),
         ("ds-pwp-account-expiration-time", "20200101000000.000Z", False),
+        *(("pwdEndTime", past, False) for past in ("202001010000Z", "2020010100Z", "20240703114639+0200")),
+        *(("pwdEndTime", later, True) for later in ("20240703054641-0400", "20240703151641+0530", "never")),
         ("cn", "x", True),
     ],
 )
