@@ -28,6 +28,8 @@ _ADDED_ENDS: Final = re.compile(rb"(?<=\n\0)(?:\r\n)+\Z")  # by Add-Content, to 
 _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
+# The kind of an object, a password that is encrypted for one Windows account, and what echo says without a text.
+_NO_SECRET: Final = re.compile(r"System\.(?:\w+\[\]|[A-Z][a-z]+(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\.")
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
 # Characters without a width, which come along when an id is copied from a web page. They mean nothing here.
@@ -79,7 +81,7 @@ def read_private(spec: str, base: Path, bytes_max: int) -> tuple[Path, bytes]:
         with path.open("rb") as file:
             mode = os.fstat(file.fileno()).st_mode
             data = plain(file.read(bytes_max))
-        _check_edges(data)
+        _check_secret(data)
     except OSError as error:
         advice = renaming(path) or "put the secret there"
         raise UnusableFile(f"{path} can't be read ({error.strerror})", advice) from error
@@ -90,11 +92,13 @@ def read_private(spec: str, base: Path, bytes_max: int) -> tuple[Path, bytes]:
     return path, data
 
 
-def _check_edges(data: bytes) -> None:
-    """Raises UnusableFile if a secret was copied with something invisible beside it."""
+def _check_secret(data: bytes) -> None:
+    """Raises UnusableFile if a secret was copied with something invisible beside it, or is none."""
     text = data.decode(errors="ignore").strip("\r\n")
     if text.strip(_INVISIBLE) != text:
         raise UnusableFile("there is an invisible character before or behind the text", "type it, or copy less")
+    if _NO_SECRET.fullmatch(text.strip()):
+        raise UnusableFile("PowerShell or cmd has written something else in place of the secret", "use an editor")
 
 
 def renaming(path: Path) -> str:
@@ -128,7 +132,7 @@ def plain(data: bytes) -> bytes:
                 return data.removeprefix(mark).decode(encoding).encode()
             except UnicodeError as error:
                 raise UnusableFile("it is damaged UTF-16, or a part of it is something else", _SAVE_AS_UTF8) from error
-    if len(data) >= 2 and (not any(data[1::2]) or not any(data[::2])):
+    if len(data) >= 2 and any(10 * half.count(0) > 9 * len(half) for half in (data[::2], data[1::2])):
         raise UnusableFile("it seems to be UTF-16", _SAVE_AS_UTF8)
     return data
 

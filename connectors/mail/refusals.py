@@ -39,7 +39,9 @@ _SERVERS: Final = (
     ("it blocks this connector", re.compile(r"\bblock|blacklist|denylist|reputation|\bspam", re.IGNORECASE)),
     ("it refuses this machine's name or address", _MACHINE),
 )
+_BARRED: Final = re.compile(r"\b(?:locked|suspended|disabled|blocked)\b", re.IGNORECASE)
 _ONLY_TOKENS: Final = frozenset({"5.7.30", "5.7.9", "5.7.14"})  # Microsoft's code, and two of Google's
+_ONLY_TOKENS_WORDS: Final = ("basic authentication", "security defaults")
 NO_PASSWORDS: Final = (
     "this server takes no passwords: set up server.oauth instead of server.password, as docs/mail.md says"
 )
@@ -88,7 +90,7 @@ def judged(code: int, text: str) -> Refusal:
 
 def takes_no_passwords(text: str) -> bool:
     """A server may accept the login, and say this only of the mail."""
-    return _enhanced(text) in _ONLY_TOKENS or "basic authentication" in text.lower()
+    return _enhanced(text) in _ONLY_TOKENS or any(words in text.lower() for words in _ONLY_TOKENS_WORDS)
 
 
 def login_advice(text: str, *, with_token: bool) -> str:
@@ -99,4 +101,6 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
     if takes_no_passwords(text):
         return NO_PASSWORDS
+    if _BARRED.search(text):
+        return "the server has locked or disabled the account of server.user: ask its administrator"
     return "correct server.user and server.password; each blank, quotation mark and long dash in its file counts"

@@ -9,6 +9,12 @@ from typing import Final
 _PLACEHOLDER: Final = re.compile(
     r"(?:%|\$\{?|\{ ?|\[|«|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b[%}\]»]?", re.IGNORECASE
 )
+# The same with other names. In brackets and quotation marks, only a few words are no ordinary text.
+_OTHER_PLACEHOLDER: Final = re.compile(
+    r"\*\|\w+\|\*|(?<!\w)%[^\W\d]\w{2,}%|\$\{\w+\}|<<\w+>>|##\w+##|(?<!\{)\{[^\W\d]\w+\}"
+    r"|[«\[](?:\w{0,12}[ _]?(?:name|naam|namn|navn)|(?:pré)?nom|(?:cog)?nome|nombre|anrede|firma|company|link)[»\]]",
+    re.IGNORECASE,
+)
 _TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces
 _MARKUP: Final = re.compile(
     r"</(?:html|body|p|div|a|b|i|strong|h[1-6]|li|td)>|<(?:br|p) ?/?>|&(?:nbsp|amp|[aou]uml|szlig|eacute);",
@@ -44,6 +50,8 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
     visible = unescape(_TAG.sub("", shown))
     if found := _PLACEHOLDER.search(f"{shown}\n{visible}"):
         yield f"has {found[0]}: write {{{{ {found[1].lower()} }}}} instead"
+    elif found := _OTHER_PLACEHOLDER.search(_ADDRESS.sub("", visible)):
+        yield f"has {found[0]}, which is sent as it is: write {{{{ user }}}} or another value that docs/mail.md lists"
     if not is_html and (found := _MARKUP.search(shown)):
         yield f"has {found[0]}, which people will see as it is: HTML belongs into a file that ends in .html"
     if lacks_letter(visible):

@@ -21,6 +21,7 @@ _COUNTRIES: Final = {
     "gb": "en",
     "gr": "el",
     "jp": "ja",
+    "se": "sv",
     "ua": "uk",
     "us": "en",
 }

@@ -41,14 +41,14 @@ SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
     "choose-pin": {"url": "https://mfa.example.org/enrol"},
 }
 KINDS: Final = tuple(SAMPLES)
-# Further examples: every branch of a template is tried before any mail is sent.
+# Further examples: every branch of a template is tried before any mail is sent, and a PIN may begin with zeros.
 _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
-    "new-user": [{"pin": "", "url": "https://mfa.example.org/enrol"}, {"codes_alone": True, "pin": "805316"}],
+    "new-user": [{"pin": "", "url": "https://mfa.example.org/enrol"}, {"codes_alone": True, "pin": "005316"}],
     "updated-user": [{"changed": ["pin"]}],
-    "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": "805316"}],
+    "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": "005316"}],
 }
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
-_HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block|extends|include)\b")
+_HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block\s+text|extends|include)\b")
 _BETWEEN: Final = re.compile(r"<[^>]*>|\s|-")  # what may stand between the digits of a PIN
 
 
@@ -121,7 +121,7 @@ class Templates:
         def read(folders: Iterable[tuple[str, Path]]) -> dict[tuple[str, str], _Parts]:
             """The templates in the folders, each with its language."""
             found = {}
-            for tag, path in ((tag, path) for tag, folder in folders for path in sorted(folder.glob("*.txt"))):
+            for tag, path in ((tag, path) for tag, folder in folders for path in sorted(folder.glob("[!.]*.txt"))):
                 if path.stem not in KINDS:
                     raise ConfigurationError(
                         f"{path}: there is no kind of mail with this name",
@@ -182,7 +182,7 @@ class Templates:
 
 
 def _check_layout(path: Path) -> None:
-    """Raises ConfigurationError if the layout has no block. A later error would name a built-in template instead."""
+    """Raises ConfigurationError if the layout lacks its block. A later error would name a built-in template instead."""
     if not _HAS_TEXT.search(_source(path)):
         raise ConfigurationError(f"{path}: the mail's text has no place in it", advice=f"write {TEXT_BLOCK} there")
 

@@ -11,7 +11,7 @@ from frontends.radius.configuration import Configuration
 _LABEL: Final = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
 # A comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
 _BESIDE: Final = re.compile(rb"\s[#;]|\S{16}\s|\s\S{16}")
-_BRACKETS: Final = (b"<>", b"[]", b"()")
+_BRACKETS: Final = (b"<>", b"[]", b"()", b"{}")
 _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
 _TEXTS: Final = {

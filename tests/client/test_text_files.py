@@ -34,6 +34,7 @@ def test_a_file_means_the_same_however_it_was_saved(data: bytes) -> None:
     [
         (TEXT.encode("cp1252"), "line 1 has a character that is not UTF-8", "save the file as UTF-8"),
         (TEXT.encode("utf-16-le"), "seems to be UTF-16", "save the file as UTF-8"),
+        (f"# Łódź\n{TEXT}".encode("utf-16-le"), "seems to be UTF-16", "save the file as UTF-8"),
         (b"\xff\xfea", "damaged UTF-16", "save the file as UTF-8"),
         ("\na = \u201cb\u201d".encode(), "at line 2", "quotation mark \u201c"),
         ("a =\u2003\u200b1".encode(), "at line 1", "invisible character (U+2003)"),
@@ -118,7 +119,9 @@ def test_a_secret_is_the_same_however_it_was_saved(data: bytes) -> None:
     assert secret_of(plain(data)) == b"s3cret"
 
 
-@pytest.mark.parametrize("text", ["s3cret\u00a0", "\u200bs3cret\n", "{\\rtf1 s3cret}"])
+@pytest.mark.parametrize(
+    "text", ["s3cret\u00a0", "\u200bs3cret\n", "{\\rtf1 s3cret}", "System.Security.SecureString\r\n", "ECHO is on.\n"]
+)
 def test_nothing_comes_along_with_a_secret(tmp_path: Path, text: str) -> None:
     (tmp_path / "secret").write_text(text)
     (tmp_path / "secret").chmod(0o600)

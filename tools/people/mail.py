@@ -85,7 +85,7 @@ def preview(
 ) -> ExitCode:
     """Print a mail with example values. Nothing is sent.
 
-    With --json: {"subject", "text", "html"}
+    With --json: {"subject", "text", "html", "notices"}
     """
     configuration = load(session, config)
     if isinstance(configuration, ExitCode):
@@ -93,7 +93,8 @@ def preview(
     show_notices(session, configuration)
     text = configuration.sample(template.value, language)
     lines = text.html.splitlines() if html else [f"Subject: {text.subject}", "", *text.plain.splitlines()]
-    session.output.answer({"subject": text.subject, "text": text.plain, "html": text.html}, *lines)
+    document = {"subject": text.subject, "text": text.plain, "html": text.html, "notices": [*configuration.notices]}
+    session.output.answer(document, *lines)
     return ExitCode.OK
 
 

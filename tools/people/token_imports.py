@@ -105,7 +105,7 @@ PasswordOption = Annotated[
 ]
 
 RemarksOption = Annotated[
-    bool, typer.Option("--ignore-remarks", help="Import tokens that the file calls lost or returned like all others.")
+    bool, typer.Option("--ignore-remarks", help="Take no notice of remarks: that a token is lost, or lasts 60 s.")
 ]
 DomainOption = Annotated[
     str,

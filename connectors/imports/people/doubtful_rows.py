@@ -116,7 +116,7 @@ class DoubtfulRows:
             yield NO_PERSON
         elif self._has_named_mail and person.mail and not _is_named(person.mail, _beginnings(row)):
             yield OTHERS_MAIL
-        elif self._are_reached and not _is_reached(row):
+        elif self._are_reached and not (person.phone or person.backup_phone or person.mail):
             yield NOT_REACHED
         elif 2 * sum(not cells[place].strip() for place in self._usual) > len(self._usual):
             yield LACKS_CELLS
@@ -228,5 +228,5 @@ def _is_named(mail: str, beginnings: set[str]) -> bool:
     letters = "".join(filter(str.isalpha, local))
     is_short = len(letters) <= _INITIALS_MAX
     return any(len(beginning) > 1 and beginning in local for beginning in beginnings) or (
-        is_short and beginnings.issuperset(letters)
+        is_short and (beginnings.issuperset(letters) or any(each.startswith(letters) for each in beginnings))
     )

@@ -7,9 +7,9 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import Final
 
-from connectors.exponents import ROUNDED
+from connectors.exponents import EXACT_DIGITS_MAX, ROUNDED
 from connectors.imports.people.columns import is_our_export
-from connectors.imports.tables.cells import WITH_DECIMALS
+from connectors.imports.tables.cells import WITH_DECIMALS, MarkedText
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.mail_addresses import mail_address
@@ -62,7 +62,9 @@ class OddCells:
             yield "user: İ is not the same as i or I in a name; is this how these people type theirs?"
         if _LABELLED.match(mail):
             yield "mail: a label such as mailto seems to have become a part of the address; is it right?"
-        if ROUNDED.fullmatch(user):
+        if "#ext#@" in mail.lower():
+            yield "mail: this is the name of a guest in Entra ID, and gets no mail; write the guest's own address"
+        if _is_rounded(user) and not isinstance(row.cells["user"], MarkedText):
             yield "user: a spreadsheet seems to have rounded these numbers; if so, take the file from before"
         if is_last and self._column and (digits := self._digits(row)):
             start = digits[:_ALIKE_DIGITS]
@@ -72,6 +74,10 @@ class OddCells:
 
     def _digits(self, row: Row) -> str:
         return "".join(filter(str.isdecimal, row.cells[self._column]))
+
+
+def _is_rounded(name: str) -> bool:
+    return bool(ROUNDED.fullmatch(name)) or (name.isdecimal() and {*name[EXACT_DIGITS_MAX:]} == {"0"})
 
 
 def _address(row: Row) -> str:

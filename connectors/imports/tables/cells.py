@@ -45,7 +45,9 @@ _SUMS: Final = (
     r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|aantal|suma|summa|liczba|razem"
     r"|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο"
     r"|ogółem|łącznie|(?:celkový )?součet|spolu|végösszeg|ukupno|skupaj|totalt|totalsumma|i alt|kaikki yhteensä"
-    r"|kokku|kopā|iš viso|genel toplam|общий итог|всього|разом|общо|合計|合计|总计|総計|합계)\b"
+    r"|kokku|kopā|iš viso|genel toplam|общий итог|всього|разом|общо"
+    r"|合計|合计|总计|總計|総計|小計|小计|합계|총계|jumlah|tổng(?: cộng| số)?"
+    r"|รวม(?:ทั้งหมด)?|المجموع|الإجمالي|جمع کل|סה.כ)\b"
 )
 _PEOPLE: Final = (
     "rows?|records?|entries|users?|people|persons?|employees|members|accounts|contacts|zeilen|einträge|datensätze"
@@ -75,7 +77,7 @@ _SAME: Final = re.compile(r"[-–\s]*(?:\"|''|[”″〃„])[-–\s]*")
 _SAME_WORDS: Final = ("dito", "ditto", "dto.", "idem", "as above", "same as above", "wie oben", "s.o.", "siehe oben")
 DITTO: Final = frozenset(form for word in _SAME_WORDS for form in (word, word.capitalize(), word.upper()))
 # A letter that a program didn't know became ?, as in m?ller. A list of values became the name of its kind.
-_LOST: Final = re.compile(r"\w\?|\?\w|\w\"\w")
+_LOST: Final = re.compile(r"[\w?]\?|\?\w|\w\"\w")
 # A letter in the form of web pages, mails, addresses and JSON; and a backslash that a program has doubled.
 _CODED: Final = re.compile(
     r"&#?\w+;|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|%(?:20|40|5C)|=(?:20|0D|0A)|\\u[0-9a-fA-F]{4}|\w\\\\\w"

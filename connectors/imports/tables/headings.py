@@ -2,6 +2,7 @@
 
 import re
 import unicodedata
+from codecs import BOM_UTF8
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from difflib import get_close_matches
@@ -30,7 +31,9 @@ OF_OTHERS: Final = re.compile(
     re.IGNORECASE,
 )
 _SECRET: Final = re.compile(r"(?=(?:\D*\d){3})[A-Za-z0-9+/=]{16,}")
-_GARBLED_MARK: Final = "ï»¿"  # UTF-8's, after a spreadsheet has opened the file as Windows-1252
+# UTF-8's byte-order mark, after a spreadsheet has opened the file in a code page.
+_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1257", "cp437", "cp850", "mac_roman")
+_GARBLED_MARK: Final = re.compile(f"^(?:{'|'.join(BOM_UTF8.decode(page) for page in _PAGES)})")
 LIKENESS_MIN: Final = 0.85
 LIKE_CHARACTERS_MIN: Final = 4
 HEADINGS_MAX: Final = 15  # in an error
@@ -40,7 +43,7 @@ QUOTED_CHARACTERS_MAX: Final = 60
 def folded(heading: str) -> str:
     """Letters and digits in lower case, so that "Phone number", phone_number and phoneNumber are the same."""
     # In capitals, they are the same.
-    text = unicodedata.normalize("NFKC", plain(heading.removeprefix(_GARBLED_MARK))).casefold().replace("ı", "i")
+    text = unicodedata.normalize("NFKC", plain(_GARBLED_MARK.sub("", heading))).casefold().replace("ı", "i")
     return "".join(filter(str.isalnum, text)) or text.strip()
 
 

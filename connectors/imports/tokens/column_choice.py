@@ -54,12 +54,15 @@ HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
 }
 _COUNTER: Final = re.compile(r"([0-9]{1,10})(?:[.,]0)?")
 _FORMER: Final = re.compile(
-    r"\b(?:old|alte?|former|previous|replaces|bisher\w*|ancien|vecchio|antiguo)(?![^\W_])", re.I
+    r"\b(?:old|alte?r?|ex|oude?)(?![^\W_])|former|previous|prior|replaces|bisher|ehemal|vorbesitz|vorher|früher|ancien|précéd"
+    r"|vecchio|precedente|anterior|antig[ou]|vorige|poprzedni|předchoz|tidigare|tidligere|forrige|edellinen|entinen|előző"
+    r"|önceki|eski\b|предыдущ|прежн|前の|旧",
+    re.IGNORECASE,
 )
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
-    r"\b(?:by|von|par|por|da|old|alt|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
-    r"|emergency|former|previous|vorgesetzt|leiter|chef|bisher|ancien|vecchio|antiguo|jefe|backup|deputy|vertret|respons",
+    r"\b(?:by|von|par|por|da|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
+    r"|emergency|vorgesetzt|leiter|chef|jefe|backup|deputy|vertret|respons",
     re.IGNORECASE,
 )
 
@@ -143,9 +146,9 @@ def places_for(name: str, table: Table) -> Iterator[int]:
         if not values or not all(map(VALUES[name].fullmatch, values)):
             continue
         is_repeated = 3 * len({*values}) < 2 * len(values)
-        if (name != "user" or not (is_repeated or _OF_NO_USER.search(heading))) and (
-            name != "serial" or not (is_repeated or _FORMER.search(heading) or any(map(dates_in, values)))
-        ):
+        if name in ("user", "serial") and (is_repeated or _FORMER.search(heading)):
+            continue
+        if not (_OF_NO_USER.search(heading) if name == "user" else name == "serial" and any(map(dates_in, values))):
             yield place
 
 

@@ -1,9 +1,10 @@
 """Finds unused columns in a list of tokens that may have been needed: further secrets, serial numbers, counters."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final
 
+from connectors.imports.errors import FileRefused
 from connectors.imports.tables.headings import folded, quoted
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.column_choice import HEADINGS, VALUES, counter_in, places_for
@@ -19,6 +20,14 @@ NUMERIC_IDENTIFIERS: Final = (
     "these keys seem to type an identifier of digits alone before each code, so that their codes will be rejected; "
     "program them with letters in it, or without one"
 )
+_HOLDER: Final = re.compile(
+    r"(?:current |token.?)?(?:employee|holder|owner|person|assignee|(?:assigned|issued).?to|mitarbeiter)"
+    r"|e-?mail(?: address)?",
+    re.IGNORECASE,
+)
+_ENCRYPTED: Final = re.compile(
+    r"(?<!un)(?<!not )(?<!non )(?<!non-)(?:encrypt|verschlüssel|chiffré|cifra[dt])|\b(?:aes|3des|cipher)", re.IGNORECASE
+)
 _IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
 _OF_TIME: Final = re.compile("last|time|date|step|phone", re.IGNORECASE)
 _LONG_NUMBER: Final = re.compile(r"\d{6}")
@@ -30,6 +39,13 @@ _OF_OFFICE: Final = re.compile(
 _DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 
 
+def check_not_encrypted(heading: str) -> None:
+    """Of the secrets. Raises FileRefused."""
+    if _ENCRYPTED.search(heading):
+        how = f"ask the maker for plain ones, or for PSKC; if they are plain, say --column secret={quoted(heading)}"
+        raise FileRefused(f"the secrets below {quoted(heading)} seem to be encrypted", advice=how)
+
+
 def notes_on_columns(table: Table) -> Iterator[str]:
     if _has_drift(table):
         yield DRIFT_LEFT_OUT
@@ -37,7 +53,10 @@ def notes_on_columns(table: Table) -> Iterator[str]:
         yield f"the tokens get no serial numbers; if {heading} has them, say --column serial={heading}"
 
 
-def questions_on_columns(table: Table) -> Iterator[str]:
+def questions_on_columns(table: Table, guessed: Collection[str]) -> Iterator[str]:
+    """`guessed`: the columns that were chosen by their values."""
+    if "user" in guessed and not _HOLDER.fullmatch(heading := table.headings[table.columns.index("user")]):
+        yield f"the people below {quoted(heading)} get the tokens; if they don't have them now, say --ignore-columns"
     how = "if they are other tokens', put these into rows of their own"
     for heading in _further_secrets(table):
         yield f"{quoted(heading)} has further secrets, which are not imported; {how}"

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from connectors.imports.problem_list import LineList, lines_in_words
-from connectors.imports.tokens.found import ALGORITHMS, NO_COUNTER, FoundToken
+from connectors.imports.tokens.found import ALGORITHMS, NO_COUNTER, USUAL_SECRET_BYTES, FoundToken
 from watchword.errors import one_line
 from watchword.names import normalised_name
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
@@ -32,7 +32,10 @@ def notes_on(tokens: Sequence[FoundToken]) -> Iterator[str]:
         yield f"serial numbers that may have lost zeros at their beginning: {lines_in_words(lines)}"
 
 
-def notes_on_uris(tokens: Sequence[FoundToken], services: set[str]) -> Iterator[str]:
+def notes_on_uris(tokens: Sequence[FoundToken], services: set[str], *, may_be_cut: bool = False) -> Iterator[str]:
+    """`may_be_cut`: the file ends with a secret."""
+    if may_be_cut and tokens and len(tokens[-1].secret) not in USUAL_SECRET_BYTES:
+        yield f"line {tokens[-1].line} ends with a secret of an unusual length; is a part missing?"
     if len(named := sorted(filter(None, services))) > 1:
         some = ", ".join(named[:SERVICES_SHOWN])
         yield f"these tokens are of {len(named)} services, such as {one_line(some)}; remove those that aren't yours"

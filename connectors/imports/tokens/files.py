@@ -17,7 +17,7 @@ from connectors.imports.tables.table import FOUND_OUT, Layout, Table, read_table
 from connectors.imports.tables.workbooks import Workbook
 from connectors.imports.tokens import freeipa, rcdevs, xml_text
 from connectors.imports.tokens.column_choice import heading_of_secrets, with_found_columns
-from connectors.imports.tokens.column_doubts import notes_on_columns, questions_on_columns
+from connectors.imports.tokens.column_doubts import check_not_encrypted, notes_on_columns, questions_on_columns
 from connectors.imports.tokens.columns import COLUMNS, is_heading
 from connectors.imports.tokens.doubts import notes_on, notes_on_uris, questions_on, questions_on_xml
 from connectors.imports.tokens.found import (
@@ -137,8 +137,10 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
     if _has_uris(file):
         services: set[str] = set()
         rows = list(tokens_in_uris(file.lines(), opening.given, services))
-        found = without_cut(rows, is_unfinished=not file.has_last_end and ends_in_secret(deque(file.lines(), 1)[0]))
-        return _reviewed("otpauth:// URIs", found, opening, [*notes_on_uris(good(rows), services)])
+        may_be_cut = ends_in_secret(deque(file.lines(), 1)[0])
+        is_unfinished = may_be_cut and not file.has_last_end
+        notes = [*notes_on_uris(good(rows), services, may_be_cut=may_be_cut)]
+        return _reviewed("otpauth:// URIs", without_cut(rows, is_unfinished=is_unfinished), opening, notes)
     if _has_uris_in_cells(file):
         return _of_uris_in_table(file, opening)
     if _is_of_pam_oath(file):
@@ -208,6 +210,8 @@ def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
     """`name`: the file's, which may say what its list doesn't."""
     table, taken = with_found_columns(table, are_ignored=opening.ignore_others)
     secrets = table.headings[table.columns.index("secret")]
+    if "secret" not in opening.columns:
+        check_not_encrypted(secrets)
     if secrets and "secret" not in opening.columns and not any(_headings(opening).columns([secrets])):
         taken["secret"] = quoted(secrets)
     review = Review(table, name, opening.users_sheet, ignore_remarks=opening.ignore_remarks)
@@ -219,11 +223,13 @@ def _of_table(table: Table, opening: Opening, name: str = "") -> TokenFile:
         if value != USUAL[each] and not getattr(opening.given, each)
     ]
     notes += notes_on_columns(table)
-    if "slot_counter" in table.columns and not opening.given.digits:
-        notes.append("codes of 6 digits are taken; if the keys were programmed for 8, say --digits 8")
+    # YubiKeys often have 8, and a title may say so in words that aren't known.
+    may_have_more = "slot_counter" in table.columns or (above and "digits" not in (*above, *table.columns))
+    if may_have_more and not opening.given.digits:
+        notes.append("codes of 6 digits are taken, unless a row says more; if the tokens make 8, say --digits 8")
     tokens = tokens_in_table(table, opening.given, {each: value for each, (value, _) in above.items()}, review)
     found = _list_file(table, tokens, review, opening, notes)
-    found.questions += questions_on_columns(table)
+    found.questions += questions_on_columns(table, taken)
     return found
 
 

@@ -11,7 +11,10 @@ from connectors.imports.tables.table import Table
 from connectors.imports.tokens.found import FoundToken, settings_of
 
 _SECONDS: Final = r"[ -]?(?:s|secs?|sek|sec?onds?|sekund\w*|secondes?|secondi|seg|segundos?|сек\w*|秒|초)(?![^\W\d_])"
-_DIGITS: Final = r"[ -]?(?:digits?|stellig\w*|stellen|ziffern|chiffres|cifre|dígitos|cyfr\w*|číslic\w*|桁|位)"
+_DIGITS: Final = (
+    r"[ -]?(?:digits?|stellig\w*|stellen|ziffern|chiffres|cifre|dígitos|cyfr\w*|číslic\w*|桁|位"
+    r"|cijfer\w*|siffr\w*|sifre\w*|cifr\w*|míst\w*|jegy\w*|haneli|numero\w*|значн\w*|цифр\w*|자리)"
+)
 _OR: Final = r"(?: ?(?:[/,-]|or|oder|ou|o|and|und|et|y|e) ?\d+)?"  # as in "30 or 60 s"
 # As in "Time step: 60", and "OTP length = 8".
 _INTERVAL: Final = r"(?:time[ _-]?(?:step|window)|interval\w*|p[ée]riod[eo]?|zeit(?:schritt|fenster)|takt)"
@@ -45,7 +48,10 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
             rf"(?<![\d.,:])(?:{number}|{words}){_OR}{_DIGITS}|{_LENGTH}{_IS}{number}{_ALONE}|(?:otp|sha-?\d+)[/|]{number}\b",
             re.IGNORECASE,
         )
-        for number, words in (("6", "six|sechs|seis"), ("8", "eight|acht|huit|otto|ocho"))
+        for number, words in (
+            ("6", "six|sechs|seis|sei|zes|sex|seks|sześcio|šesti|шести"),
+            ("8", "eight|acht|huit|otto|ocho|oito|åtta|åtte|otte|ośmio|osmi|восьми"),
+        )
     },
     "algorithm": {name: re.compile(rf"sha-?{name[3:]}(?!\d)", re.IGNORECASE) for name in ("SHA1", "SHA256", "SHA512")},
 }

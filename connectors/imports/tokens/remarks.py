@@ -51,6 +51,7 @@ _DATE_CHARACTERS: Final = 10
 STATES_MAX: Final = 3  # different values of a column that may have states, whatever its heading
 TEXTS_MAX: Final = 100  # of a column
 ADVICE: Final = "if such a token is lost, returned or the like, remove all its rows"
+_OTHERWISE: Final = "if a remark means something else, say --ignore-remarks"
 _IN_CELL: Final = "if that matters, correct the row. A cell that only says lost or returned is understood"
 # Dates below other headings may end a token's use, whatever else the heading says.
 _HARMLESS_DATES: Final = re.compile(
@@ -170,7 +171,7 @@ class TokenRemarks:
         if not self._taken:
             return [*filter(None, [self._summary.text()])]
         where = f"the column {quoted(self._headings[self._models[0]])}" if len(self._models) == 1 else ""
-        taken = f"{', '.join(self._taken)}: as {where or 'a title, model or remark'} says for each token"
+        taken = f"{', '.join(self._taken)}: as {where or 'a title, model or remark'} says for each token; {_OTHERWISE}"
         return [taken, *filter(None, [self._summary.text(but=self._models if where else ())])]
 
     def questions(self) -> list[str]:

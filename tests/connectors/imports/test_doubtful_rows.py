@@ -137,7 +137,7 @@ def test_addresses_with_initials() -> None:
 
 
 def test_headings_and_totals_in_a_list_of_names_alone() -> None:
-    assert list(doubtful("Login\na.berg\nUsername\no.tal\ne.lang\nm.roth\nJumlah\n合計数\n")) == [3, 7, 8]
+    assert list(doubtful("Login\na.berg\nUsername\no.tal\ne.lang\nm.roth\nJami\n合計数\n")) == [3, 7, 8]
     assert list(doubtful("Login\nAnna\nOtto\nUsername\nEva\n")) == [4]
 
 
@@ -172,6 +172,10 @@ def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
         *((user, "", "come along") for user in ("b'anna'", "_anna_", "1.anna", "annaÂ", "NA")),
         *((user, "x@firma.de", "come along") for user in ("nan.nan", "anna.None", "David. Costa")),
         ("wakat", "", "one person"),
+        ("ak", "ak_mail.test#EXT#@firma.de", "a guest in Entra ID"),
+        ("4711081547110810", "x@firma.de", "rounded"),
+        ("anna", "anna＠firma.de", ""),
+        ("anna", "[anna@firma.de](mailto:anna@firma.de)", ""),
         *(("anna", mail, "") for mail in ("anna@firma.at", "anna@it.firma.de")),
         ("İsmail", "", "İ is not the same"),
         ("x17", "mailtosven@firma.de", "a label"),
@@ -191,3 +195,12 @@ def test_staff_numbers_that_may_have_lost_their_zeros() -> None:
 def test_placeholders_and_rounded_numbers_as_names() -> None:
     people = "".join(f"{name},+49301234567{len(name)}\n" for name in ("ann", "otto", "maria"))
     assert list(doubtful(f"user,phone\n{people}pendiente,-\n100045000000,+493012345670\n")) == [5, 6]
+
+
+def test_initials_in_an_address_belong_to_the_name() -> None:
+    assert not doubtful("user,mail\njkowalski,jk@x.test\nanowak,an@x.test\neva,eva@x.test\notto,otto@x.test\n")
+
+
+@pytest.mark.parametrize("mark", ["ï»¿", "ď»ż", "п»ї"])
+def test_a_garbled_mark_is_no_part_of_a_heading(mark: str) -> None:
+    assert not doubtful(f"{mark}user,phone\nanna,Mob. +46 73 123 45 68\n")

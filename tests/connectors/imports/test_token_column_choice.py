@@ -33,6 +33,7 @@ def read(
         ("Employee", ["anna@example.org", "", "berta@example.org"], "user"),
         ("Carried by", ["anna.berg", "ben.dahl", ""], ""),  # perhaps not its user
         ("Innehas av", ["anna.berg", "ben.dahl", ""], "user"),
+        *((heading, ["anna.berg", "ben.dahl", ""], "") for heading in ("Utente precedente", "Vorbesitzer", "Ex-user")),
         ("Manager", ["anna.berg", "ben.dahl", ""], ""),
         ("Origin", ["anna.berg", "anna.berg", "anna.berg"], ""),
     ],
@@ -90,3 +91,15 @@ def test_advice_to_ignore_columns_keeps_those_that_were_taken(tmp_path: Path) ->
     (_, lost, _) = read(tmp_path / "list", "Okres;Status", ["60;", "60;lost", "60;"]).found
     assert isinstance(lost, Problem)
     assert lost.what.endswith("say --ignore-remarks")
+
+
+@pytest.mark.parametrize(("heading", "is_asked"), [("Innehas av", True), ("Employee", False)])
+def test_users_below_an_unknown_heading_are_asked_about(tmp_path: Path, heading: str, is_asked: bool) -> None:
+    questions = read(tmp_path / "list", heading, ["anna.berg", "ben.dahl", "eva.lang"]).questions
+    assert ["get the tokens" in each for each in questions] == [True] * is_asked
+
+
+def test_secrets_that_are_called_encrypted_are_refused(tmp_path: Path) -> None:
+    with pytest.raises(FileRefused, match="seem to be encrypted"):
+        read(tmp_path / "list", "interval", ["30"] * 3, "Encrypted Seed (AES-128-CTR)")
+    assert len(read(tmp_path / "list", "interval", ["30"] * 3, "Seed (unencrypted)").found) == 3

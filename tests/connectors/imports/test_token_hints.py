@@ -39,6 +39,7 @@ def intervals(found: TokenFile) -> list[int]:
         ('{"subType":"totp","digits":8,"period":60}', {"type": "totp", "digits": "8", "interval": "60"}),
         ("OTP size 8, wechselt jede Minute", {"digits": "8", "interval": "60"}),
         ("30 s or 60 s", {}),
+        ("ośmiocyfrowe, 60 sekund", {"digits": "8", "interval": "60"}),
         ("replaces old 30s token", {}),
         ("ersetzt HOTP-Token, 60 s", {"interval": "60"}),
         ("Event, room C100, 60 pcs, 2026-06-30 spare, 18 digits", {}),
@@ -291,8 +292,16 @@ def test_the_serial_numbers_of_former_tokens_are_not_taken(tmp_path: Path) -> No
 
 
 def test_a_column_that_says_the_intervals_is_not_called_unused(tmp_path: Path) -> None:
-    rows = f"1,{SEEDS[0]},30 s\n2,{SEEDS[1]},60 s\n3,{SEEDS[2]},60 s\n"
+    rows = f"1,{SEEDS[0]},30 s\n2,{SEEDS[1]},every minute\n3,{SEEDS[2]},60 s\n"
     found = read(tmp_path / "list", f"serial,secret,remark\n{rows}")
     assert (intervals(found), found.questions) == ([30, 60, 60], [])
-    assert found.doubts == ['interval: as the column "remark" says for each token']
+    assert found.doubts == [
+        'interval: as the column "remark" says for each token; if a remark means something else, say --ignore-remarks'
+    ]
     assert read(tmp_path / "list", f"serial,secret,remark\n{rows}4,{SEEDS[3]},60 s weg\n").questions
+
+
+def test_a_single_uri_that_may_be_cut_is_named(tmp_path: Path) -> None:
+    uri = "otpauth://totp/anna?secret=Z5JWX4YBZ66OW3AATCZZH25BYGGK3AAA"
+    assert read(tmp_path / "uri", uri).doubts == []
+    assert ["is a part missing" in doubt for doubt in read(tmp_path / "uri", uri[:-3]).doubts] == [True]

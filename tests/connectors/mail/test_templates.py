@@ -218,7 +218,7 @@ def test_a_folder_for_a_languages_own_country_is_named(tmp_path: Path) -> None:
 
 
 def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
-    write(tmp_path, "layout.html", "<p>Logo</p>")
+    write(tmp_path, "layout.html", "<p>Logo</p>{% block body %}{% endblock %}")
     with pytest.raises(ConfigurationError, match=r"layout\.html: the mail's text has no place"):
         Templates.load(tmp_path, "en", KNOWN)
 
@@ -229,12 +229,18 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
         ("\n<p>PIN <b>{{ pin }}</b></p>", "HTML belongs"),
         ("\nGr&uuml;&szlig;e {{ pin }}", "HTML belongs"),
         ("\nReply-To: it@x.test\n\n{{ pin }}", "a header besides"),
+        *(
+            (f"\n{field} {{{{ pin }}}}", "sent as it is")
+            for field in ("«Vorname»", "*|FNAME|*", "[First Name]", "%ORT%")
+        ),
+        ("\n{{ pin }}: auf «Weiter» klicken [1], 50% oder 60%", ""),
         ("Hallo, {{ pin }}", "put an empty line"),
         ("\n{{ pin }}: IT <it@x.test>, <https://x.test/?a=1&b=2>", ""),
     ],
 )
 def test_what_does_not_belong_into_a_plain_text_is_named(tmp_path: Path, text: str, what: str) -> None:
     write(tmp_path, "de/new-user.txt", f"Subject: x\n{text}")
+    write(tmp_path, "de/._new-user.txt", "of macOS")
     write(tmp_path, "de/new-user.txt~", "an editor's backup")
     templates = Templates.load(tmp_path, "en", KNOWN)
     assert [what in doubt for doubt in templates.doubts] == [True] * bool(what)
@@ -250,3 +256,9 @@ def test_the_language_as_people_write_it(tmp_path: Path, language: str, greeting
     configuration = load_configuration(write(tmp_path, "mail.toml", options))
     assert configuration.sample("new-user", "").plain.startswith(greeting)
     assert ["no texts in" in notice for notice in configuration.notices] == [True] * is_named
+
+
+def test_a_template_that_drops_the_zeros_of_a_pin_is_refused(tmp_path: Path) -> None:
+    write(tmp_path, "de/new-user.txt", "Subject: x\n\n{{ pin|int }}")
+    with pytest.raises(ConfigurationError, match="does not show the PIN"):
+        Templates.load(tmp_path, "en", KNOWN)
