@@ -9,21 +9,21 @@ from dataclasses import dataclass
 
 from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
-from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of, merged
+from frontends.radius.merging import added_up, merged, replaced, with_upstream
+from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of
 from frontends.radius.state import Progress
 
 GROUP_SEPARATOR = ";"  # between the names of a person's groups
 _UNBROKEN = str.maketrans("\u00a0\u2007\u202f\u2010\u2011", "   --")  # as in the configuration
-# An acceptance may have one of each (RFC 2865, section 5.44; RFC 2869, section 5.19; RFC 3162, section 3).
-TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
-# Such as Service-Type (6), Framed-IP-Address (8), Port-Limit (62) and Framed-Pool (88).
-ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88, 96, 100})
 
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
+    """`replaced`: the numbers of an upstream server's attributes that have given way to ours, for the log."""
+
     attributes: tuple[Attribute, ...] = ()
     because: str = "decided"
+    replaced: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +54,10 @@ def accept(
     """
     client = attempt.client
     upstream = tuple(attributes_of(progress.attributes))
-    attributes = merged(_of_groups(client, progress.group), client.attributes, upstream) + further
+    attributes = with_upstream(merged(_of_groups(client, progress.group), client.attributes), upstream) + further
     if len(attribute_bytes(attributes)) > attempt.request.answer_bytes_max:
         return Rejected("too_many_attributes")
-    return Accepted(attributes, because)
+    return Accepted(attributes, because, replaced(upstream, attributes))
 
 
 def _of_groups(client: RadiusClient, names: str) -> tuple[Attribute, ...]:
@@ -75,15 +75,7 @@ def _of_groups(client: RadiusClient, names: str) -> tuple[Attribute, ...]:
 
     if (whole := of(names)) is not None:
         return whole
-    groups = (of(name.strip()) or () for name in names.split(GROUP_SEPARATOR))
-    found = dict.fromkeys(each for group in groups for each in group)
-    only: dict[int, bytes] = {}
-    for kind, value in found:
-        if kind in TIMEOUTS:
-            only[kind] = min(only.get(kind, value), value, key=lambda seconds: (not any(seconds), seconds))  # 0: none
-        elif kind in ONLY_ONCE:
-            only.setdefault(kind, value)
-    return tuple((kind, value) for kind, value in found if only.get(kind, value) == value)
+    return added_up(of(name.strip()) or () for name in names.split(GROUP_SEPARATOR))
 
 
 def ask(prompt: str, state: bytes, because: str, *, is_secret: bool) -> Challenged:

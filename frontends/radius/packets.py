@@ -5,7 +5,6 @@ attacker between client and server could turn an Access-Reject into an Access-Ac
 """
 
 import hashlib
-import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -20,22 +19,6 @@ PACKET_BYTES_MAX = 4096  # RFC 2865, section 3
 HEADER_BYTES = 20
 AUTHENTICATOR_BYTES = 18  # of the attribute Message-Authenticator
 VALUE_BYTES_MAX = 253
-# Vendors' attributes that hold a pair of a name and a value (`AVPair`): the vendor type by the vendor's number.
-PAIRS = {
-    9: 1,  # Cisco
-    94: 1,  # Nokia
-    674: 1,  # Dell EMC
-    2011: 188,  # Huawei
-    2636: 52,  # Juniper
-    6027: 1,  # Force10
-    8744: 0,  # Colubris
-    25506: 210,  # H3C
-    26928: 8,  # Aerohive
-    30065: 1,  # Arista
-    35098: 1,  # Pica8
-    35265: 1,  # Eltex
-    37538: 2,  # Big Switch
-}
 
 
 class Code(IntEnum):
@@ -216,45 +199,21 @@ def name_of(attribute: Attribute) -> bytes:
     return bytes([kind]) + (value[:5] if kind == Type.VENDOR_SPECIFIC else b"")
 
 
-def setting_of(attribute: Attribute) -> bytes:
-    """A key for what the attribute sets: its kind, and the name in a text such as `shell:priv-lvl=15`.
-
-    Cisco's and other vendors' `AVPair` attributes hold pairs of a name and a value. A `*` instead of `=` marks a value
-    that the gateway may ignore. Routes and the numbered lines of lists add up, so each is a setting of its own.
-    """
-    name, (kind, value) = name_of(attribute), attribute
-    if kind != Type.VENDOR_SPECIFIC or PAIRS.get(int.from_bytes(value[:4], "big")) != int.from_bytes(value[4:5], "big"):
-        return name
-    pair = re.match(rb"[^=*]*#.*|ip(?:v6)?:route\b.*|[^=*]*", value[6:], re.DOTALL)
-    return name + (pair[0].strip().lower() if pair else b"")
-
-
 def selected(attributes: Iterable[Attribute], is_wanted: Callable[[Attribute], bool]) -> Iterator[Attribute]:
     """The attributes that are wanted. If a Vendor-Specific attribute holds several, each is judged by itself."""
     for kind, value in attributes:
-        wanted = [part[1] for part in _parts_of((kind, value)) if is_wanted(part)]
+        wanted = [part[1] for part in parts_of((kind, value)) if is_wanted(part)]
         if wanted:
             yield kind, wanted[0] + b"".join(part[4:] for part in wanted[1:])
 
 
-def _parts_of(attribute: Attribute) -> list[Attribute]:
+def parts_of(attribute: Attribute) -> list[Attribute]:
     """Each of a vendor's attributes in one Vendor-Specific attribute. Any other attribute or form is one part."""
     kind, value = attribute
     inner = [*vendor_attributes([attribute], int.from_bytes(value[:4], "big"))]
     if not inner or attribute_bytes(inner) != value[4:]:
         return [attribute]
     return [(kind, value[:4] + attribute_bytes([each])) for each in inner]
-
-
-def merged(*groups: Iterable[Attribute]) -> tuple[Attribute, ...]:
-    """The attributes of all groups. If several groups set the same, the earliest group wins."""
-    found: list[Attribute] = []
-    named: set[bytes] = set()
-    for group in groups:
-        fresh = [*selected(group, lambda part: setting_of(part) not in named)]
-        found += fresh
-        named.update(setting_of(part) for each in fresh for part in _parts_of(each))
-    return tuple(found)
 
 
 def attribute_bytes(attributes: Iterable[Attribute]) -> bytes:

@@ -61,6 +61,7 @@ class Server:
         self._discards = DiscardLog(log)
         self._stopping = False
         # By the packets' hashes:
+        self._replaced: set[tuple[str, str]] = set()  # clients and attributes that the log has named
         self._in_progress: dict[bytes, set[Sender]] = {}
         self._answered: OrderedDict[bytes, tuple[float, bytes]] = OrderedDict()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -127,6 +128,10 @@ class Server:
             return None
         say = log.warning if answer.because in WITHOUT_CODE else log.info
         say("answered", answer=type(answer).__name__.lower(), because=answer.because, elapsed_ms=elapsed_ms)
+        for attribute in sorted(answer.replaced) if isinstance(answer, Accepted) else ():
+            if (client.options.name, attribute) not in self._replaced:
+                self._replaced.add((client.options.name, attribute))
+                log.warning("upstream_attribute_replaced", attribute=attribute)
         return packed(request, answer, self._encryptions)
 
     async def _decide(

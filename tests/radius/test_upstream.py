@@ -66,6 +66,7 @@ async def test_only_listed_upstream_attributes_and_configured_ones_first(tmp_pat
             asked = await gateway.sign_in(running.port, "alice", PASSWORD)
             answer = await gateway.sign_in(running.port, "alice", "755224", asked[STATE][0])
     assert (answer[FILTER_ID], answer.get(CLASS)) == ([b"ours"], None)
+    assert running.log.getvalue().count("upstream_attribute_replaced") == 1
 
 
 async def test_large_upstream_attributes_while_the_cluster_is_unavailable(tmp_path: Path, free: FreeRadius) -> None:

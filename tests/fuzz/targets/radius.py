@@ -3,7 +3,7 @@
 import hmac
 from contextlib import suppress
 
-from frontends.radius import ms_chap, packets
+from frontends.radius import merging, ms_chap, packets
 from frontends.radius.eap import message_of
 from frontends.radius.errors import Discarded
 from frontends.radius.packets import Code, Type
@@ -44,7 +44,7 @@ def answered(request: packets.Request) -> None:
         message_of(request)
     state = request.value(Type.STATE)
     assert state is None or _SEALER.open(state, "vpn", "alice") is None, "a forged State is accepted"
-    packets.merged(request.attributes, request.attributes)
+    merging.replaced(request.attributes, merging.merged(merging.added_up([request.attributes]), request.attributes))
     answer = packets.reply(request, Code.ACCESS_REJECT)
     assert packets.framed(answer) == answer
     assert answer[20] == Type.MESSAGE_AUTHENTICATOR

@@ -1,0 +1,94 @@
+"""Puts the attributes of a person's groups, of a client and of an upstream server together. Pure."""
+
+import re
+from collections.abc import Iterable, Sequence
+
+from frontends.radius.packets import Attribute, Type, name_of, parts_of, selected
+
+# Vendors' attributes that hold a pair of a name and a value (`AVPair`): the vendor type by the vendor's number.
+PAIRS = {
+    9: 1,  # Cisco
+    94: 1,  # Nokia
+    674: 1,  # Dell EMC
+    2011: 188,  # Huawei
+    2636: 52,  # Juniper
+    6027: 1,  # Force10
+    8744: 0,  # Colubris
+    25506: 210,  # H3C
+    26928: 8,  # Aerohive
+    30065: 1,  # Arista
+    35098: 1,  # Pica8
+    35265: 1,  # Eltex
+    37538: 2,  # Big Switch
+}
+# An acceptance may have one of each (RFC 2865, section 5.44; RFC 2869, section 5.19; RFC 3162, section 3).
+TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
+# Such as Service-Type (6), Framed-IP-Address (8), Port-Limit (62) and Framed-Pool (88).
+ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88, 96, 100})
+ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
+VLAN = 81  # Tunnel-Private-Group-Id, of which each tunnel has one
+TAG_MAX = 0x1F  # RFC 2868, section 3.6: a greater first byte belongs to the value
+_LEVEL = re.compile(rb"(?:shell:)?priv-lvl[=*]", re.IGNORECASE)
+
+
+def setting_of(attribute: Attribute) -> bytes:
+    """A key for what the attribute sets: its kind, and the name in a text such as `shell:priv-lvl=15`.
+
+    Cisco's and other vendors' `AVPair` attributes hold pairs of a name and a value. A `*` instead of `=` marks a value
+    that the gateway may ignore. Routes and the numbered lines of lists add up, so each is a setting of its own.
+    """
+    name, (kind, value) = name_of(attribute), attribute
+    if kind != Type.VENDOR_SPECIFIC or PAIRS.get(int.from_bytes(value[:4], "big")) != int.from_bytes(value[4:5], "big"):
+        return name
+    pair = re.match(rb"[^=*]*#.*|ip(?:v6)?:route\b.*|[^=*]*", value[6:], re.DOTALL)
+    return name + (pair[0].strip().lower() if pair else b"")
+
+
+def merged(*sources: Iterable[Attribute]) -> tuple[Attribute, ...]:
+    """The attributes of all sources. If several set the same, the earliest one wins."""
+    found: list[Attribute] = []
+    named: set[bytes] = set()
+    for source in sources:
+        fresh = [*selected(source, lambda part: setting_of(part) not in named)]
+        found += fresh
+        named.update(setting_of(part) for each in fresh for part in parts_of(each))
+    return tuple(found)
+
+
+def with_upstream(ours: Sequence[Attribute], theirs: Sequence[Attribute]) -> tuple[Attribute, ...]:
+    """As `merged`, but an upstream server's routes lead to this person's networks, and stay beside ours."""
+    found = merged(ours, theirs)
+    return found + tuple(each for each in theirs if each[0] in ROUTES and each not in found)
+
+
+def replaced(given: Iterable[Attribute], sent: Iterable[Attribute]) -> frozenset[str]:
+    """The numbers of attributes that were given and aren't sent, such as `92`, or `26.2636.3` of a vendor."""
+    missing = {part for each in given for part in parts_of(each)} - {part for each in sent for part in parts_of(each)}
+    return frozenset(
+        f"{kind}.{int.from_bytes(value[:4], 'big')}.{int.from_bytes(value[4:5], 'big')}"
+        if kind == Type.VENDOR_SPECIFIC
+        else str(kind)
+        for kind, value in missing
+    )
+
+
+def added_up(groups: Iterable[Iterable[Attribute]]) -> tuple[Attribute, ...]:
+    """The attributes of all groups, each once. Of what a person can have only one, the first; of timeouts the least."""
+    found = dict.fromkeys(each for group in groups for each in group)
+    only: dict[bytes, bytes] = {}
+    for kind, value in found:
+        if kind in TIMEOUTS:
+            before = only.get(key := _single_setting((kind, value)), value)
+            only[key] = min(before, value, key=lambda seconds: (not any(seconds), seconds))  # 0: none
+        elif key := _single_setting((kind, value)):
+            only.setdefault(key, value)
+    return tuple(each for each in found if only.get(_single_setting(each), each[1]) == each[1])
+
+
+def _single_setting(attribute: Attribute) -> bytes:
+    """A key for what the attribute sets, if that can have only one value; empty otherwise."""
+    name, (kind, value) = name_of(attribute), attribute
+    if kind == VLAN:
+        return name + (value[:1].strip(b"\0") if value[:1] <= bytes([TAG_MAX]) else b"")
+    is_level = kind == Type.VENDOR_SPECIFIC and _LEVEL.match(value[6:])
+    return name if is_level or kind in TIMEOUTS or kind in ONLY_ONCE else b""

@@ -1,0 +1,52 @@
+"""The attributes of groups, of a client and of an upstream server in one acceptance."""
+
+from frontends.radius import packets
+from frontends.radius.merging import added_up, merged, replaced, with_upstream
+
+
+def pair(text: bytes) -> packets.Attribute:
+    return 26, b"\0\0\0\x09\x01" + bytes([len(text) + 2]) + text
+
+
+def test_a_groups_attributes_replace_those_for_all() -> None:
+    other, aruba = b"\0\0\0\x0a\x01", b"\0\0\x39\xe7\x01"
+    group = ((11, b"admins"), (26, other + b"\x03a"), (26, other + b"\x03b"))
+    everybody = ((11, b"staff"), (25, b"x"), (26, other + b"\x03c"), (26, aruba + b"\x03d"))
+    assert merged(group, everybody) == (*group, (25, b"x"), (26, aruba + b"\x03d"))
+
+
+def test_pairs_of_name_and_value_replace_the_pair_of_that_name() -> None:
+    """Otherwise an access list of the upstream server would be dropped as soon as another pair is set here."""
+    ours = (pair(b"shell:priv-lvl=15"), pair(b"ip:dns-servers*192.0.2.53"))
+    lists = (pair(b"ip:inacl#1=permit ip any any"), pair(b"ip:inacl#2=deny ip any any"))
+    assert merged(ours, (*lists, pair(b"shell:priv-lvl=1"))) == (*ours, *lists)
+    ours = (pair(b"ip:route=10.9.0.0 255.255.0.0"), pair(b"ip:inacl#2=permit tcp any any"))
+    theirs = (pair(b"ip:route=10.1.0.0 255.255.0.0"), *lists)
+    assert merged(ours, (*theirs, ours[0])) == (*ours, *theirs)
+
+
+def test_several_attributes_of_a_vendor_in_one() -> None:
+    """RFC 2865, section 5.26. Only the one that is set here is replaced."""
+
+    def packed(*texts: bytes) -> packets.Attribute:
+        return 26, b"\0\0\0\x09" + packets.attribute_bytes((1, text) for text in texts)
+
+    ours, level, lists = packed(b"shell:priv-lvl=15"), b"shell:priv-lvl=1", (b"ip:inacl#1=deny", b"ip:inacl#2=deny")
+    for theirs in (packed(level, *lists), packed(lists[0], level, lists[1]), packed(*lists)):
+        assert merged([ours], [theirs]) == (ours, packed(*lists))
+    other_form = 26, packed(*lists)[1] + b"\x01"
+    assert merged([ours], [other_form]) == (ours, other_form)
+
+
+def test_routes_add_up_and_what_is_replaced_is_named() -> None:
+    ours = ((22, b"10.6.0.0/16"), (92, b"permit"), (11, b"same"), pair(b"shell:priv-lvl=15"))
+    theirs = ((22, b"10.5.0.0/16"), (92, b"deny"), (11, b"same"), pair(b"shell:priv-lvl=1"))
+    sent = with_upstream(ours, theirs)
+    assert (sent, replaced(theirs, sent)) == ((*ours, theirs[0]), {"92", "26.9.1"})
+    assert merged(ours, theirs) == ours, "a group's routes replace those for all"
+
+
+def test_a_person_in_two_groups_gets_one_level_and_one_vlan() -> None:
+    first = (pair(b"shell:priv-lvl=1"), pair(b"ipsec:route-set=a"), (81, b"\x0010"))
+    others = (pair(b"ipsec:route-set=b"), (81, b"\x0230"))
+    assert added_up([first, (pair(b"shell:priv-lvl=15"), (81, b"20"), *others)]) == (*first, *others)
