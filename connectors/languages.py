@@ -4,8 +4,24 @@ from pathlib import Path
 from typing import Final
 
 LANGUAGES: Final = Path(__file__).resolve().parent.parent / "languages"
+_SAME: Final = {
+    "no": ("nb",),
+    "nb": ("no",),
+    "nn": ("no", "nb"),
+    "zh-hans": ("zh-cn",),
+    "zh-hant": ("zh-tw",),
+    **dict.fromkeys(("zh-cn", "zh-sg"), ("zh-hans",)),
+    **dict.fromkeys(("zh-tw", "zh-hk", "zh-mo"), ("zh-hant",)),
+}
 
 
 def built_in(name: str) -> dict[str, Path]:
     """By language, the file or folder of this name in `languages/TAG/`."""
     return {path.parent.name.lower(): path for path in sorted(LANGUAGES.glob(f"*/{name}"))}
+
+
+def fallbacks(language: str) -> list[str]:
+    """A tag, followed by its shorter forms (RFC 4647, section 3.4), each with other tags for the same texts."""
+    parts = language.lower().split("-") if language else []
+    shorter = ("-".join(parts[:length]) for length in range(len(parts), 0, -1))
+    return [each for tag in shorter for each in (tag, *_SAME.get(tag, ()))]

@@ -30,6 +30,8 @@ _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
 # The kind of an object, a password that is encrypted for one Windows account, and what echo says without a text.
 _NO_SECRET: Final = re.compile(r"System\.(?:\w+\[\]|[A-Z][a-z]+(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\.")
+_WINDOWS_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254")
+_CONTROLS: Final = re.compile("([\x80-\x9f])")
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
 # Characters without a width, which come along when an id is copied from a web page. They mean nothing here.
@@ -157,11 +159,14 @@ def text_of(data: bytes) -> str:
 
 
 def ungarbled(text: str) -> str:
-    """The text with ü in place of Ã¼, if all of it was UTF-8 that PowerShell has copied as Windows-1252."""
-    with suppress(UnicodeError):
-        meant = text.encode("cp1252").decode("utf-8-sig")
-        meant.encode("cp1252")  # otherwise it may be chance, as in PÅ…
-        return meant
+    """The text with ü in place of Ã¼, if all of it was UTF-8 that PowerShell has copied in Windows' code page."""
+    for page in () if text.isascii() else _WINDOWS_PAGES:
+        with suppress(UnicodeError):
+            # Windows makes control characters of the bytes that a code page lacks.
+            parts = enumerate(_CONTROLS.split(text))
+            meant = b"".join(part.encode("latin-1" if place % 2 else page) for place, part in parts).decode("utf-8-sig")
+            meant.encode(page)  # otherwise it may be chance, as in PÅ…
+            return meant
     return text
 
 

@@ -6,11 +6,11 @@ import time
 from connectors.directory.options import DAY_S
 from connectors.directory.people import LdapEntry
 
-# With their values in lower case: 389 Directory Server and FreeIPA; OpenLDAP's password policy (a time means locked for
-# a while); PingDS and OpenDJ; eDirectory; Oracle Internet Directory.
+# With the beginnings of their values in lower case: 389 Directory Server and FreeIPA; OpenLDAP's password policy
+# (a later time means locked for a while); PingDS and OpenDJ; eDirectory; Oracle Internet Directory.
 DISABLED = {
     "nsAccountLock": "true",
-    "pwdAccountLockedTime": "000001010000z",
+    "pwdAccountLockedTime": "000001010000",
     "ds-pwp-account-disabled": "true",
     "loginDisabled": "true",
     "orclIsEnabled": "disabled",
@@ -18,7 +18,8 @@ DISABLED = {
 EXPIRES = ("krbPrincipalExpiration", "pwdEndTime", "ds-pwp-account-expiration-time", "loginExpirationTime")
 # The server itself ignores these, so they may be left over from a service that is gone.
 SHADOW, SAMBA = "shadowExpire", "sambaAcctFlags"
-ATTRIBUTES = (*DISABLED, *EXPIRES, SHADOW, SAMBA)
+STATES = {"inetUserStatus": ("inactive", "deleted"), "zimbraAccountStatus": ("closed", "locked")}
+ATTRIBUTES = (*DISABLED, *EXPIRES, SHADOW, SAMBA, *STATES)
 # RFC 4517, section 3.3.13: minutes and seconds may be missing, and the zone may be another one.
 _TIME = re.compile(r"([0-9]{10}(?:[0-9]{2}){0,2})(?:[.,][0-9]+)?(?:Z|([+-])([0-9]{2})([0-9]{2})?)")
 _DAYS_DIGITS_MAX = 9
@@ -27,7 +28,7 @@ _DAYS_DIGITS_MAX = 9
 def is_enabled(entry: LdapEntry, now_s: float) -> bool:
     """Whether an account is neither disabled nor expired."""
     is_expired = any(_is_past(entry.text(name), now_s) for name in EXPIRES)
-    return not is_expired and all(entry.text(name).lower() != value for name, value in DISABLED.items())
+    return not is_expired and not any(entry.text(name).lower().startswith(DISABLED[name]) for name in DISABLED)
 
 
 def _is_past(text: str, now_s: float) -> bool:
@@ -39,10 +40,11 @@ def _is_past(text: str, now_s: float) -> bool:
 
 
 def marks_of_others(entry: LdapEntry, now_s: float) -> tuple[str, ...]:
-    """The attributes by which Unix logins or Samba would bar the account."""
+    """The attributes by which Unix logins, Samba or other services would bar the account."""
     days = entry.text(SHADOW)
     is_expired = days.isdecimal() and len(days) <= _DAYS_DIGITS_MAX and 0 < int(days) * DAY_S <= now_s
-    return (SHADOW,) * is_expired + (SAMBA,) * ("D" in entry.text(SAMBA))
+    states = tuple(name for name, barred in STATES.items() if entry.text(name).lower() in barred)
+    return (SHADOW,) * is_expired + (SAMBA,) * ("D" in entry.text(SAMBA)) + states
 
 
 def ldap_time(time_s: float) -> str:

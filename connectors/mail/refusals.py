@@ -4,6 +4,7 @@ A result never quotes the server's text, since that could name the person or quo
 """
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -38,6 +39,13 @@ _SERVERS: Final = (
     ),
     ("it blocks this connector", re.compile(r"\bblock|blacklist|denylist|reputation|\bspam", re.IGNORECASE)),
     ("it refuses this machine's name or address", _MACHINE),
+)
+_WAITS: Final = (
+    ("it wants a second try (greylisting)", re.compile(r"gr[ae]y.?list", re.IGNORECASE)),
+    (
+        "the mailbox is full",
+        re.compile(r"mailbox (?:is )?full|over.?quota|quota exceeded|out of storage", re.IGNORECASE),
+    ),
 )
 _BARRED: Final = re.compile(r"\b(?:locked|suspended|disabled|blocked)\b", re.IGNORECASE)
 _ONLY_TOKENS: Final = frozenset({"5.7.30", "5.7.9", "5.7.14"})  # Microsoft's code, and two of Google's
@@ -74,18 +82,24 @@ def judged(code: int, text: str) -> Refusal:
     enhanced, words = _enhanced(text), _ADDRESS.sub("", text)
     codes = codes_of(code, text)
     if code < PERMANENT:
-        return Refusal(final=False, why=codes)
+        return _later(codes, _reason(_WAITS, words))
     if enhanced in {*_NO_MAILBOX, "5.4.1"} and _RECIPIENT in words.lower():
         return Refusal(final=True, why=codes)
-    if takes_no_passwords(text):
-        return Refusal(final=False, why=f"{codes}: {NO_PASSWORDS}")
-    reason = next((reason for reason, pattern in _SERVERS if pattern.search(words)), "")
-    if reason:
-        return Refusal(final=False, why=f"{codes}: {reason}")
+    if reason := NO_PASSWORDS if takes_no_passwords(text) else _reason(_SERVERS, words):
+        return _later(codes, reason)
     if enhanced in _NO_MAILBOX:  # only now: some servers give these codes for the sender's mailbox too
         return Refusal(final=True, why=codes)
-    is_unclear = enhanced in ("", "5.0.0", "5.1.0", "5.5.0")
-    return Refusal(final=is_unclear and bool(_NO_MAILBOX_TEXT.search(words)), why=codes)
+    if enhanced in ("", "5.0.0", "5.1.0", "5.5.0") and _NO_MAILBOX_TEXT.search(words):
+        return Refusal(final=True, why=f"{codes}: there is no such mailbox")
+    return _later(codes, _reason(_WAITS, words) or "the mail server's log has the reason")
+
+
+def _reason(known: Sequence[tuple[str, re.Pattern[str]]], words: str) -> str:
+    return next((reason for reason, pattern in known if pattern.search(words)), "")
+
+
+def _later(codes: str, reason: str) -> Refusal:
+    return Refusal(final=False, why=f"{codes}: {reason}" if reason else codes)
 
 
 def takes_no_passwords(text: str) -> bool:

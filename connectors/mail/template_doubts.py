@@ -48,10 +48,11 @@ def doubts_about_conditions(source: str) -> Iterator[str]:
 def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
     """Of a subject and a body that were filled in. Each text goes behind the file's name."""
     visible = unescape(_TAG.sub("", shown))
-    if found := _PLACEHOLDER.search(f"{shown}\n{visible}"):
-        yield f"has {found[0]}: write {{{{ {found[1].lower()} }}}} instead"
-    elif found := _OTHER_PLACEHOLDER.search(_ADDRESS.sub("", visible)):
-        yield f"has {found[0]}, which is sent as it is: write {{{{ user }}}} or another value that docs/mail.md lists"
+    for field, name in {found[0]: found[1].lower() for found in _PLACEHOLDER.finditer(f"{shown}\n{visible}")}.items():
+        yield f"has {field}: write {{{{ {name} }}}} instead"
+    others = (each for each in _OTHER_PLACEHOLDER.findall(_ADDRESS.sub("", visible)) if not _PLACEHOLDER.search(each))
+    if fields := ", ".join(dict.fromkeys(others)):
+        yield f"has {fields}, which is sent as it is: write {{{{ user }}}} or another value that docs/mail.md lists"
     if not is_html and (found := _MARKUP.search(shown)):
         yield f"has {found[0]}, which people will see as it is: HTML belongs into a file that ends in .html"
     if lacks_letter(visible):

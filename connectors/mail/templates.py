@@ -22,7 +22,7 @@ from jinja2.loaders import split_template_path
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
-from connectors.languages import LANGUAGES, built_in
+from connectors.languages import LANGUAGES, built_in, fallbacks
 from connectors.mail.template_doubts import doubts_about_conditions, doubts_about_source, doubts_about_text
 from watchword.text_files import UnusableFile, text_of, ungarbled
 
@@ -148,7 +148,7 @@ class Templates:
         return templates
 
     def has_texts_in(self, language: str) -> bool:
-        return not {tag for tag, _ in self._found}.isdisjoint(_parents(language))
+        return not {tag for tag, _ in self._found}.isdisjoint(fallbacks(language))
 
     def check(self, language: str, kind: str) -> None:
         """Fill in a template with each of its examples, which must show the PIN. Raises ConfigurationError."""
@@ -174,7 +174,7 @@ class Templates:
         Raises:
             ConfigurationError: the template can't be filled in. The message may quote a value, so don't log it.
         """
-        tags = [*_parents(language), *_parents(self._language), DEFAULT_LANGUAGE]
+        tags = [*fallbacks(language), *fallbacks(self._language), DEFAULT_LANGUAGE]
         parts = next(parts for tag in tags if (parts := self._found.get((tag, kind))) is not None)
         given = {**self._known, **values}
         html = _fill(parts.html, given) if parts.html is not None else ""
@@ -185,12 +185,6 @@ def _check_layout(path: Path) -> None:
     """Raises ConfigurationError if the layout lacks its block. A later error would name a built-in template instead."""
     if not _HAS_TEXT.search(_source(path)):
         raise ConfigurationError(f"{path}: the mail's text has no place in it", advice=f"write {TEXT_BLOCK} there")
-
-
-def _parents(language: str) -> list[str]:
-    """A language tag, followed by its shorter forms (RFC 4647, section 3.4)."""
-    parts = language.lower().split("-") if language else []
-    return ["-".join(parts[:length]) for length in range(len(parts), 0, -1)]
 
 
 def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Template, Template]:

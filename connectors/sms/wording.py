@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from connectors.errors import ConfigurationError
-from connectors.languages import built_in
+from connectors.languages import built_in, fallbacks
 from watchword.text_files import UnusableFile
 from watchword.toml_files import toml_of
 
@@ -58,8 +58,8 @@ def wrong_name(text: str) -> str | None:
 
 def text_of(texts: Mapping[str, str], default: str, language: str, code: str, application: str, minutes: int) -> str:
     """The text in the person's language, without its region if necessary, or in the default one."""
-    tags = (language, language.partition("-")[0], default, default.partition("-")[0], "en")
+    tags = (*fallbacks(language), *fallbacks(default), "en")
     by_tag = {tag.lower(): text for tag, text in texts.items()}
-    template = next(by_tag[tag] for tag in map(str.lower, tags) if tag in by_tag)
+    template = next(by_tag[tag] for tag in tags if tag in by_tag)
     name = application[:NAME_CHARACTERS_MAX] or UNNAMED
     return template.format_map({"code": code, "application": name, "minutes": max(1, minutes)})

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from connectors.errors import ConfigurationError
-from connectors.languages import built_in
+from connectors.languages import built_in, fallbacks
 from watchword.v1 import errands_pb2 as errands
 
 FOLDER: Final = "calls"
@@ -54,7 +54,7 @@ class Prompts:
 
     def find(self, part: str, language: str, application: str) -> str:
         """The file of a part, in the person's language if there is one: `de-CH`, `de`, the connector's, English."""
-        wanted = (language.lower(), language.lower().partition("-")[0], self._language, "en")
+        wanted = (*fallbacks(language), *fallbacks(self._language), "en")
         places = (self._applications.get(application.casefold(), {}), self._own, self._built_in)
         for each in wanted:
             if each not in self._built_in and not any(each in place for place in places):

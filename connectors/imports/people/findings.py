@@ -25,7 +25,7 @@ BY_LINES: Final = "may not sign in, because of --disable-lines"
 FOR_LEAVERS: Final = (
     "people who seem to have left may still sign in: say --disable-leavers for all, or --disable-lines for some"
 )
-FOR_OTHERS: Final = "to leave out rows that are no person, say --skip-lines"
+FOR_OTHERS: Final = "if some of these rows are no person, leave them out with --skip-lines"
 
 
 class Findings:

@@ -21,6 +21,7 @@ SHORT_NUMBER: Final = "the file ends with a number that is shorter than all like
 LOST_ZEROS: Final = "user: a program took the names for numbers; have these shorter ones lost zeros at the beginning?"
 LIKENESS_MIN: Final = 0.85
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
+_ODD_APOSTROPHE: Final = re.compile(r"\w(?:''|`)\w")  # SQL and Entra ID double it
 _LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNORECASE)
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
 # A space beside a dot, and an empty cell that a program has joined with another one.
@@ -62,6 +63,8 @@ class OddCells:
             yield "user: İ is not the same as i or I in a name; is this how these people type theirs?"
         if _LABELLED.match(mail):
             yield "mail: a label such as mailto seems to have become a part of the address; is it right?"
+        if _ODD_APOSTROPHE.search(f"{user} {mail}"):
+            yield "the name or the address has two apostrophes, or a sign like one; is it right?"
         if "#ext#@" in mail.lower():
             yield "mail: this is the name of a guest in Entra ID, and gets no mail; write the guest's own address"
         if _is_rounded(user) and not isinstance(row.cells["user"], MarkedText):

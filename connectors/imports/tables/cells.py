@@ -28,7 +28,7 @@ _SPACED: Final = re.compile(r"[^\s']{2,} ")  # a name of several words; in 't Ha
 _SPACES: Final = re.compile(r"[ \u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]+")
 _TYPED: Final = {  # hyphens, apostrophes, and letters of full width
     **{ord(dash): ord("-") for dash in "‐‑‒–—―−﹣"},
-    **{ord(apostrophe): ord("'") for apostrophe in "‘’ʼ"},
+    **{ord(apostrophe): ord("'") for apostrophe in "‘’‛ʼ′´"},
     **{code: code - 0xFEE0 for code in range(0xFF01, 0xFF5F)},
 }
 # "#N/A" and the like, in Excel's and LibreOffice's languages; "####" is a column that was too narrow.
@@ -37,7 +37,8 @@ _ERROR: Final = re.compile(
 )
 WITH_DECIMALS: Final = re.compile(r"(\d+)[.,]00?")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
-GROUPED: Final = re.compile(r"\d{1,3}(?:([.,' \u00a0\u202f])\d{3})(?:\1\d{3})*")
+# In India, the first groups have two digits: 1,00,045.
+GROUPED: Final = re.compile(r"\d{1,3}([.,' \u00a0\u202f])(?:(?<=,)\d\d,)*\d{3}(?:\1\d{3})*")
 _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
     r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|eindtotaal|zwischensumme|delsumma|mezisoučet"
@@ -94,6 +95,7 @@ _WRONG_PAGES: Final = ("cp1250", "cp1251", "cp1257", "cp850", "mac_roman")  # ot
 _SIGNS: Final = re.compile(
     "[¡¢£¤¥¦§¨©¬®¯±²³´¶¸¹¼½¾¿×÷†‡ˆ‰˜][^\\W\\d_]|[^\\W\\d_](?:[¡¢¥¦§¨¬¯±³´¶¸¹¼½¾¿×÷†‡ˆ‰˜]|[“”„‟«»‹›][^\\W\\d_])"
 )
+_AS_APOSTROPHE: Final = re.compile(r"(?<=\b[dlo])´", re.IGNORECASE)  # d´arc, O´Brien
 _HEX: Final = re.compile("X'((?:[0-9a-f]{2})+)'", re.IGNORECASE)  # csvde's form of names with umlauts
 
 # Excel's and SharePoint's: _x000D_ is the end of a line.
@@ -273,7 +275,7 @@ def cell_error(cell: str) -> str:
         return "this is an error of the spreadsheet; correct its formula there"
     if not cell.isascii() and _is_garbled(cell):
         return "its letters were garbled when a UTF-8 file was opened as another one; use the file from before"
-    if not cell.isascii() and _SIGNS.search(cell):
+    if not cell.isascii() and _SIGNS.search(_AS_APOSTROPHE.sub("'", cell)):
         return "a word has a sign in it; remove that or, if it stands for a letter, name the encoding with --encoding"
     return ""
 

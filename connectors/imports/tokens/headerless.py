@@ -77,12 +77,21 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
         raise no_oath_keys()
     if not filled:
         return ()
+    if all(re.fullmatch(_SLOT_USE[1], cells[0]) for cells in filled) and any(map(_starts_log, rows)):
+        raise FileRefused(
+            "this is a log of Yubico's program, but its rows have other cells than that writes",
+            advice="take the file as it was written",
+        )
     first = ["".join(cells[:1]) for cells in filled]
     if _says_nothing(first) and (others := _with_texts([cells[1:] for cells in filled])):
         return (_OTHER[0], *others)
     reordered = _reordered(filled)
     # Behind a known list, an address may be that of who ordered the tokens.
     return reordered if reordered and "user" not in reordered else _with_texts(filled) or reordered
+
+
+def _starts_log(row: Sequence[str]) -> bool:
+    return row[0].startswith(LOG_START)
 
 
 def _reordered(rows: Sequence[list[str]]) -> Sequence[str]:

@@ -161,6 +161,8 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
 
 def _user(label: str, issuer: str, services: set[str]) -> str:
     """The name in a label like `Example Ltd:anna`. Raises ValueError."""
+    if (before := label.rpartition(":")[0]) and re.fullmatch(rf"{re.escape(before)}[,;|]\S+", issuer):
+        raise ValueError("something stands behind the URI; write one URI a line, and nothing else")
     services.add((issuer or label.rpartition(":")[0]).strip())
     user = label.removeprefix(f"{issuer}:") if issuer else label
     if user.count(":") > 1:

@@ -45,6 +45,7 @@ async def test_entries_without_an_id_are_refused(kind: Any) -> None:
         ("nsAccountLock", "false", True),
         ("pwdAccountLockedTime", "000001010000Z", False),
         ("pwdAccountLockedTime", "20240703100000Z", True),  # for a while, after wrong passwords
+        ("pwdAccountLockedTime", "00000101000000Z", False),
         ("loginDisabled", "TRUE", False),
         ("krbPrincipalExpiration", "20240703094639Z", False),
         ("krbPrincipalExpiration", "20240703094641Z", True),
@@ -66,6 +67,7 @@ def test_accounts_that_ldap_servers_have_disabled(attribute: str, value: str, en
     ("attribute", "value", "is_marked"),
     [
         *(("shadowExpire", days, days == "1") for days in ("1", "0", "-1", "99999", "9" * 5_000)),
+        *(("inetUserStatus", "Inactive", True), ("zimbraAccountStatus", "active", False)),
         *(("sambaAcctFlags", "[DU         ]", True), ("sambaAcctFlags", "[UX         ]", False)),
     ],
     ids=lambda value: str(value)[:15],

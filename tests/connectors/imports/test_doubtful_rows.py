@@ -10,6 +10,7 @@ from connectors.imports.errors import LeftOut
 from connectors.imports.people.duplicate_rows import SHARED, without_duplicates
 from connectors.imports.people.reading import PersonRow, Reading, headings_of, people_in
 from connectors.imports.tables.table import table_in_lines
+from tests.connectors.imports.test_people import read
 
 
 def doubtful(text: str, *, user: str = "") -> dict[int, str]:
@@ -172,6 +173,8 @@ def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
         *((user, "", "come along") for user in ("b'anna'", "_anna_", "1.anna", "annaÂ", "NA")),
         *((user, "x@firma.de", "come along") for user in ("nan.nan", "anna.None", "David. Costa")),
         ("wakat", "", "one person"),
+        ("EOF", "eof@firma.de", "one person"),
+        ("neil", "o''neil@firma.de", "two apostrophes"),
         ("ak", "ak_mail.test#EXT#@firma.de", "a guest in Entra ID"),
         ("4711081547110810", "x@firma.de", "rounded"),
         ("anna", "anna＠firma.de", ""),
@@ -204,3 +207,11 @@ def test_initials_in_an_address_belong_to_the_name() -> None:
 @pytest.mark.parametrize("mark", ["ï»¿", "ď»ż", "п»ї"])
 def test_a_garbled_mark_is_no_part_of_a_heading(mark: str) -> None:
     assert not doubtful(f"{mark}user,phone\nanna,Mob. +46 73 123 45 68\n")
+
+
+@pytest.mark.parametrize(
+    ("cell", "name"), [("o′brien", "o'brien"), ("d´arc", "d'arc"), ('"1,00,045"', ""), ('"12,34,567.00"', "")]
+)
+def test_a_name_is_the_one_that_is_meant_or_refused(cell: str, name: str) -> None:
+    _, _, row = read(f"user,group\nanna,a\nberta,a\n{cell},a\n")
+    assert (row.change.user_id if isinstance(row, PersonRow) else "") == name

@@ -59,6 +59,8 @@ def test_an_address_that_does_not_exist_is_final(code: int, text: str) -> None:
         (552, "5.2.2 Mailbox full", "552 5.2.2"),
         (550, "Requested action not taken: mailbox unavailable", "550"),
         (554, "Transaction failed", "554"),
+        (450, "4.2.0 Greylisted", "450 4.2.0: it wants a second try"),
+        (550, "Weiterleitung nicht möglich", "550: the mail server's log has the reason"),
         (451, "4.7.1 unknown user, try again", "451 4.7.1"),
     ],
 )

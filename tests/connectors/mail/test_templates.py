@@ -262,3 +262,9 @@ def test_a_template_that_drops_the_zeros_of_a_pin_is_refused(tmp_path: Path) -> 
     write(tmp_path, "de/new-user.txt", "Subject: x\n\n{{ pin|int }}")
     with pytest.raises(ConfigurationError, match="does not show the PIN"):
         Templates.load(tmp_path, "en", KNOWN)
+
+
+@pytest.mark.parametrize(("folder", "language"), [("nb", "no"), ("no", "nb-NO"), ("zh-Hans", "zh-CN")])
+def test_another_tag_for_the_same_language(tmp_path: Path, folder: str, language: str) -> None:
+    write(tmp_path, f"{folder}/new-user.txt", "Subject: own\n\n{{ pin }}")
+    assert Templates.load(tmp_path, "en", KNOWN).fill("new-user", language, NEW).subject == "own"
