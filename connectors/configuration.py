@@ -82,6 +82,5 @@ def trusting(ca_file: str, base: Path, option: str) -> ssl.SSLContext:
     except UnusableFile as error:
         raise ConfigurationError(f"{option}: {base / ca_file} can't be used: {error}", advice=error.advice) from error
     except (OSError, ValueError) as error:  # ssl.SSLError is an OSError
-        raise ConfigurationError(
-            f"{option}: {base / ca_file} can't be used", advice="put the CA certificates there, as PEM"
-        ) from error
+        advice = "put the CA certificates there, as PEM; `openssl x509 -in FILE` converts a TRUSTED CERTIFICATE"
+        raise ConfigurationError(f"{option}: {base / ca_file} can't be used", advice=advice) from error

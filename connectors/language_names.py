@@ -39,5 +39,5 @@ COUNTRIES_WITH_SEVERAL: Final = frozenset(("BE", "CH", "LU", "CA"))
 
 
 def tag_of(option: str) -> str:
-    """The tag that an option such as `language = "German"` or `"dk"` means. In options, uk is Ukrainian."""
+    """The tag that an option such as `language = "German"` or `"dk"` means. Outside lists, uk is Ukrainian."""
     return option if option.casefold() == "uk" else LANGUAGES.get(option.casefold(), option)

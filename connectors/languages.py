@@ -3,6 +3,8 @@
 from pathlib import Path
 from typing import Final
 
+from connectors.language_names import tag_of
+
 LANGUAGES: Final = Path(__file__).resolve().parent.parent / "languages"
 _SAME: Final = {
     "no": ("nb",),
@@ -21,7 +23,10 @@ def built_in(name: str) -> dict[str, Path]:
 
 
 def fallbacks(language: str) -> list[str]:
-    """A tag, followed by its shorter forms (RFC 4647, section 3.4), each with other tags for the same texts."""
+    """A tag, followed by its shorter forms (RFC 4647, section 3.4), each with other tags for the same texts.
+
+    A name such as `German` is followed by its tag.
+    """
     parts = language.lower().split("-") if language else []
     shorter = ("-".join(parts[:length]) for length in range(len(parts), 0, -1))
-    return [each for tag in shorter for each in (tag, *_SAME.get(tag, ()))]
+    return [each for tag in shorter for each in dict.fromkeys((tag, tag_of(tag), *_SAME.get(tag_of(tag), ())))]

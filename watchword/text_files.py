@@ -31,6 +31,7 @@ _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u206
 # The kind of an object, a password that is encrypted for one Windows account, and what echo says without a text.
 _NO_SECRET: Final = re.compile(r"System\.(?:\w+\[\]|[A-Z][a-z]+(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\.")
 _WINDOWS_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254")
+_CHANCE_MAX: Final = 2
 _CONTROLS: Final = re.compile("([\x80-\x9f])")
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
@@ -165,9 +166,17 @@ def ungarbled(text: str) -> str:
             # Windows makes control characters of the bytes that a code page lacks.
             parts = enumerate(_CONTROLS.split(text))
             meant = b"".join(part.encode("latin-1" if place % 2 else page) for place, part in parts).decode("utf-8-sig")
-            meant.encode(page)  # otherwise it may be chance, as in PÅ…
-            return meant
+            if _is_no_chance(meant):
+                return meant
     return text
+
+
+def _is_no_chance(text: str) -> bool:
+    """Whether a text has many letters beyond ASCII, or only common ones. PÅ… would be PŅ."""
+    signs = [each for each in text if not each.isascii()]
+    return len(signs) > _CHANCE_MAX or all(
+        any(each.encode(page, "ignore") for page in _WINDOWS_PAGES) for each in signs
+    )
 
 
 def secret_of(data: bytes) -> bytes:

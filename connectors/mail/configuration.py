@@ -8,7 +8,6 @@ from pathlib import Path
 
 from connectors.configuration import load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
-from connectors.language_names import tag_of
 from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
@@ -59,7 +58,7 @@ def load_configuration(path: Path) -> Configuration:
     options = load_options(path, Options, MANUAL)
     base = path.absolute().parent
     own = base / options.templates if options.templates else None
-    language = options.language if own and (own / options.language).is_dir() else tag_of(options.language)
+    language = options.language
     try:
         templates = Templates.load(own, language, known(options))
         notices = (*template_notices(own, templates.files, language), *templates.doubts) if own else _unused(base)

@@ -110,7 +110,7 @@ class MailServer:
         except SMTPResponseException as error:
             with suppress(*_SMTP_ERRORS):
                 await smtp.rset()
-            refusal = judged(error.code, error.message)
+            refusal = judged(error.code, error.message, "" if sender.addr_spec == to.addr_spec else sender.addr_spec)
             return Delivery(Fate.NEVER if refusal.final else Fate.LATER, refusal.why)
         except _SMTP_ERRORS as error:
             await self.close()

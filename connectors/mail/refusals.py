@@ -33,7 +33,8 @@ _SERVERS: Final = (
     (
         "it refuses the sender",
         re.compile(
-            r"\bsend ?as|\bsender|\bfrom address|mail from|return.path|\byour (?:account|address|mailbox)",
+            r"\bsend ?as|\bsender|\bfrom address|mail from|return.path|\byour (?:account|address|mailbox)"
+            r"|absender|expéditeur|remitente|remetente|mittente|afzender",
             re.IGNORECASE,
         ),
     ),
@@ -47,7 +48,9 @@ _WAITS: Final = (
         re.compile(r"mailbox (?:is )?full|over.?quota|quota exceeded|out of storage", re.IGNORECASE),
     ),
 )
-_BARRED: Final = re.compile(r"\b(?:locked|suspended|disabled|blocked)\b", re.IGNORECASE)
+_BARRED: Final = re.compile(
+    r"\b(?:account|user|mailbox) (?:is |has been )?(?:locked|suspended|disabled|blocked)", re.IGNORECASE
+)
 _ONLY_TOKENS: Final = frozenset({"5.7.30", "5.7.9", "5.7.14"})  # Microsoft's code, and two of Google's
 _ONLY_TOKENS_WORDS: Final = ("basic authentication", "security defaults")
 NO_PASSWORDS: Final = (
@@ -73,12 +76,14 @@ def _enhanced(text: str) -> str:
     return match[1] or match[2] if match else ""
 
 
-def judged(code: int, text: str) -> Refusal:
+def judged(code: int, text: str, sender: str = "") -> Refusal:
     """What the refusal of one mail means.
 
     It is final only if it clearly says that this recipient gets no mail. Everything else may be the server's trouble,
     such as forbidden relaying, and no mail should be lost until an administrator has corrected that.
+    `sender`: its address, unless it is the recipient's, too.
     """
+    text = text.replace(f"<{sender}>", "sender") if sender else text
     enhanced, words = _enhanced(text), _ADDRESS.sub("", text)
     codes = codes_of(code, text)
     if code < PERMANENT:
@@ -104,7 +109,7 @@ def _later(codes: str, reason: str) -> Refusal:
 
 def takes_no_passwords(text: str) -> bool:
     """A server may accept the login, and say this only of the mail."""
-    return _enhanced(text) in _ONLY_TOKENS or any(words in text.lower() for words in _ONLY_TOKENS_WORDS)
+    return any(words in text.lower() for words in _ONLY_TOKENS_WORDS)
 
 
 def login_advice(text: str, *, with_token: bool) -> str:
@@ -113,7 +118,7 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "allow authenticated SMTP for this mailbox, as docs/mail.md says"
     if with_token:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
-    if takes_no_passwords(text):
+    if _enhanced(text) in _ONLY_TOKENS or takes_no_passwords(text):
         return NO_PASSWORDS
     if _BARRED.search(text):
         return "the server has locked or disabled the account of server.user: ask its administrator"

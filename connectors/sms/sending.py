@@ -8,7 +8,6 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from connectors.errands import Report
-from connectors.language_names import tag_of
 from connectors.sms.accounts import Account, Accounts
 from connectors.sms.options import Options
 from connectors.sms.provider import Fate, Sending, Text
@@ -89,7 +88,7 @@ class Texts:
         if replies:
             texts = {**texts_of("reply_with_pin" if errand.pin else "reply"), **options.reply_texts}
         minutes = round(left_s / 60)
-        return text_of(texts, tag_of(options.language), errand.language, errand.text_code, errand.application, minutes)
+        return text_of(texts, options.language, errand.language, errand.text_code, errand.application, minutes)
 
     async def _lost_or_answered(self, waiting: Waiting, report: Report) -> Sending | None:
         """Report answers until one decides. Networks deliver some twice, and a wrong one must not count twice."""

@@ -8,7 +8,6 @@ from typing import Final
 
 from connectors.configuration import load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
-from connectors.language_names import tag_of
 from connectors.voice import messages
 from connectors.voice.options import Options
 from connectors.voice.prompts import Prompts
@@ -40,7 +39,7 @@ def load_configuration(path: Path) -> Configuration:
             options,
             base / options.profile,
             tuple(_trunk(options, place, base) for place in range(len(options.trunk))),
-            Prompts(base / options.prompts if options.prompts else None, tag_of(options.language)),
+            Prompts(base / options.prompts if options.prompts else None, options.language),
             messages.Begin(_address(options), str(base / options.ca_file) if options.ca_file else ""),
         )
     except ConfigurationError as error:

@@ -94,7 +94,12 @@ def test_an_option_behind_a_word_processors_line_break_is_no_comment() -> None:
 def test_letters_that_powershell_has_garbled() -> None:
     text = 'a = "Müller – Größe"\n'
     assert toml_of(text.encode("utf-8-sig").decode("cp1252").encode()) == {"a": "Müller – Größe"}
-    for meant, page in (("Городская больница", "cp1251"), ("Urząd Miasta Kraków", "cp1250"), ("İş", "cp1254")):
+    for meant, page in (
+        ("Городская больница", "cp1251"),
+        ("Urząd Miasta Kraków", "cp1250"),
+        ("İş", "cp1254"),
+        ("Plzeň", "cp1252"),
+    ):
         assert toml_of(f'a = "{meant}"'.encode().decode(page).encode()) == {"a": meant}
     for right in ("ПІН", "„Ä“ âgé SÃO Åäö", "PÅ…", "”KYLLÄ”", "«AMANHÃ»"):
         assert toml_of(f'a = "{right}"'.encode()) == {"a": right}

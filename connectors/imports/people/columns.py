@@ -105,7 +105,7 @@ COLUMNS: Final[Mapping[str, tuple[str, ...]]] = {
         *("is active", "is enabled", "active status", "פעיל", "ενεργός"),
         *("account enabled", "active", "aktiv", "aktiviert", "activé", "actif", "attivo", "activo", "ativo"),
         *("actief", "aktywny", "aktivní", "aktívny", "aktív", "aktif", "activ", "aktivan", "aktiven", "aktiivinen"),
-        *("aktiveret", "aktivert", "aktiverad", "habilitado", "abilitato", "ingeschakeld", "активен", "активный"),
+        *("habilitado", "abilitato", "ingeschakeld", "активен", "активный"),
     ),
 }
 # Columns that say something about the others. The parts of a backup number are named like those of the first one.

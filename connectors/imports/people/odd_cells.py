@@ -27,7 +27,7 @@ _LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNOREC
 # A space beside a dot, and an empty cell that a program has joined with another one.
 _ODD_NAME: Final = re.compile(
     r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$"
-    r"|^\w{3,}\. \w+$| \.|(?i:[._ ](?:nan|none|null|undefined)(?:@|$)|^(?:none|null|undefined)[._ ])"
+    r"|^\w{3,}\. \w+$| \.|(?i:[._ ](?:none|null|undefined)(?:@|$)|^(?:none|null|undefined|nan(?=.nan\b))[._ ])"
 )
 
 

@@ -17,7 +17,7 @@ from connectors.phones import e164
 
 _LOCK: Final = re.compile(r"(?<![bc])lock(?!(?:ed)?.?out)|blocked|sperr|disab|suspend|deakt|bloq", re.IGNORECASE)
 _FLAG: Final = re.compile(r"[01]|[^\W\d]{1,6}")  # yes or no, in any language, or a mark
-_ADDRESS: Final = re.compile(r"(?:.*[{;,\s])?(?:SMTP|smtp):.*|[^\s@]+@[^\s@]+\.\w+")
+_ADDRESS: Final = re.compile(r"(?:.*[{;,\s])?(?:SMTP|smtp):.*|[^\s@]+@[^\s@]+\.\w+", re.DOTALL)
 _PRIVATE: Final = re.compile(r"priv|personal|home|particular", re.IGNORECASE)
 _PHONE: Final = re.compile(
     rf"contact|kontakt|phone|mobil|\bmob\b|handy|cel(?:l|u)|\bcel\b|(?<!ho)tel(?!l)|móvil|\bhp\b|{PHONE_WORDS}",

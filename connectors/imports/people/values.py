@@ -7,13 +7,13 @@ _YES: Final = """
 yes true 1 1.0 on y t ja wahr j x ✓ ✔ ☑ ☒ oui vrai o sì si vero sí s
 verdadero sim verdadeiro waar tak prawda ano áno
 pravda igen igaz evet doğru kyllä tosi sant sann sand jah tõene jā patiess taip tiesa da adevărat istina да истина так
-істина вярно ναι αληθής αληθησ はい 是 예 כן نعم
+істина вярно ya ναι αληθής αληθησ はい 是 예 כן نعم
 """
 _NO: Final = """
 ☐ no false 0 0.0 off n f
 nein falsch non faux falso não nee onwaar nie fałsz ne nepravda nem hamis hayır hayir yanlış
 yanliş yanlis ei epätosi falskt falsk usann nei nej väär nē aplams netiesa nu fals neistina нет ложь ні хибність не
-невярно όχι ψευδής ψευδησ いいえ 否 아니오 아니요 לא لا
+невярно tidak όχι ψευδής ψευδησ いいえ 否 아니오 아니요 לא لا
 """
 FLAGS: Final = {**dict.fromkeys(_YES.split(), True), **dict.fromkeys(_NO.split(), False)}
 # Whether somebody may sign in, in columns of a person's state. The last ones of each are Okta's and Duo's.

@@ -26,8 +26,9 @@ _HOLDER: Final = re.compile(
     re.IGNORECASE,
 )
 _ENCRYPTED: Final = re.compile(
-    r"(?<!un)(?<!not )(?<!non )(?<!non-)(?:encrypt|verschlüssel|chiffré|cifra[dt])|\b(?:aes|3des|cipher)", re.IGNORECASE
+    r"(?<![^\W_])(?:encrypted|verschlüsselt|chiffré|cifra[dt]|aes|3des|cipher)", re.IGNORECASE
 )
+_DENIED: Final = re.compile(r"(?<![^\W_])(?:no[nt]?|nicht|ohne|sin|un|plain|klartext)(?![^\W_])", re.IGNORECASE)
 _IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
 _OF_TIME: Final = re.compile("last|time|date|step|phone", re.IGNORECASE)
 _LONG_NUMBER: Final = re.compile(r"\d{6}")
@@ -41,7 +42,7 @@ _DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 
 def check_not_encrypted(heading: str) -> None:
     """Of the secrets. Raises FileRefused."""
-    if _ENCRYPTED.search(heading):
+    if _ENCRYPTED.search(heading) and not _DENIED.search(heading):
         how = f"ask the maker for plain ones, or for PSKC; if they are plain, say --column secret={quoted(heading)}"
         raise FileRefused(f"the secrets below {quoted(heading)} seem to be encrypted", advice=how)
 

@@ -13,7 +13,7 @@ from connectors.imports.tokens.found import FoundToken, settings_of
 _SECONDS: Final = r"[ -]?(?:s|secs?|sek|sec?onds?|sekund\w*|secondes?|secondi|seg|segundos?|сек\w*|秒|초)(?![^\W\d_])"
 _DIGITS: Final = (
     r"[ -]?(?:digits?|stellig\w*|stellen|ziffern|chiffres|cifre|dígitos|cyfr\w*|číslic\w*|桁|位"
-    r"|cijfer\w*|siffr\w*|sifre\w*|cifr\w*|míst\w*|jegy\w*|haneli|numero\w*|значн\w*|цифр\w*|자리)"
+    r"|cijfer\w*|siffr\w*|sifre\w*|cifr[ae]s?\b|místn[éýá]\b|jegyű|haneli|значн\w*|цифр\w*|자리)"
 )
 _OR: Final = r"(?: ?(?:[/,-]|or|oder|ou|o|and|und|et|y|e) ?\d+)?"  # as in "30 or 60 s"
 # As in "Time step: 60", and "OTP length = 8".
@@ -45,7 +45,7 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
     },
     "digits": {
         number: re.compile(
-            rf"(?<![\d.,:])(?:{number}|{words}){_OR}{_DIGITS}|{_LENGTH}{_IS}{number}{_ALONE}|(?:otp|sha-?\d+)[/|]{number}\b",
+            rf"(?<![\d.,:])(?:{number}|\b(?:{words})){_OR}{_DIGITS}|{_LENGTH}{_IS}{number}{_ALONE}|(?:otp|sha-?\d+)[/|]{number}\b",
             re.IGNORECASE,
         )
         for number, words in (
@@ -58,7 +58,7 @@ _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
 # What is said of the token before this one, up to the end of the clause.
 _OF_ANOTHER: Final = re.compile(
     r"\b(?:replac(?:es|ing|ement for)|instead of|previously|formerly|ersetzt|ersatz für|(?:an)?statt|vorher|früher"
-    r"|remplace|au lieu d[eu]|sostituisce|reemplaza|sustituye|substitui|vervangt)\b[^,;()]*",
+    r"|remplace|au lieu d[eu]|sostituisce|reemplaza|sustituye|substitui|vervangt)\b(?:(?! [-–] )[^,;:()])*",
     re.IGNORECASE,
 )
 _SEED: Final = re.compile(r"(?=\D*\d)[A-Za-z0-9+/=]{16}")
@@ -72,15 +72,21 @@ SHEET_ROWS_MAX: Final = 30  # of a sheet that describes the tokens
 @lru_cache(maxsize=1_000)
 def said_in(text: str) -> Mapping[str, str]:
     """Such as {"interval": "60"}. If a text names several values, it says none."""
-    text = _OF_ANOTHER.sub("", text[:TEXT_CHARACTERS_MAX])
+    text = of_itself(text)
     found = {name: [value for value, form in forms.items() if form.search(text)] for name, forms in _FORMS.items()}
     return {name: values[0] for name, values in found.items() if len(values) == 1}
 
 
 @lru_cache(maxsize=1_000)
+def of_itself(text: str) -> str:
+    """The beginning of a text, without what it says of another token, as in "replaces the one with 30 s"."""
+    return _OF_ANOTHER.sub("", text[:TEXT_CHARACTERS_MAX])
+
+
+@lru_cache(maxsize=1_000)
 def says_only_codes(text: str) -> bool:
     """Whether a text such as "TOTP, 60 seconds" has no further word, which might say that a token is lost."""
-    said = said_in(text)
+    said = said_in(text) if len(text) <= TEXT_CHARACTERS_MAX else {}
     for name, value in said.items():
         text = _FORMS[name][value].sub("", text)
     return bool(said) and not any(map(str.isalnum, text))

@@ -24,7 +24,7 @@ from connectors.imports.tables.workbooks import STRUCK
 from connectors.imports.tokens.column_doubts import further_users
 from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
-from connectors.imports.tokens.hints import contradictions, known_by_columns, said_in, says_only_codes
+from connectors.imports.tokens.hints import contradictions, known_by_columns, of_itself, said_in, says_only_codes
 
 STATES: Final = re.compile(
     rf"{STATE_HEADING.pattern}|[ée]tat\b|situa|condi[tc]|tila\b|állapot|stan\b|κατάσταση|состояние|状态|状態|狀態|상태",
@@ -154,7 +154,7 @@ class TokenRemarks:
     def codes_of(self, row: Row) -> Mapping[str, str]:
         """What the texts in a row say of its token's codes, such as {"interval": "60"}."""
         cells = ((place, cell) for place in self._beside + self._kinds if (cell := row.all_cells[place]))
-        return said_in(" ".join(_with_heading(self._headings[place], cell) for place, cell in cells))
+        return said_in(" ".join(of_itself(_with_heading(self._headings[place], cell)) for place, cell in cells))
 
     def compare(self, token: FoundToken, beside: Mapping[str, str]) -> None:
         """Note what these texts said, and whether the token was understood otherwise."""
@@ -193,8 +193,6 @@ def _with_heading(heading: str, cell: str) -> str:
     """What a cell says. A yes says what its heading does, and a number needs it."""
     if FLAGS.get(cell.lower()):
         return heading
-    if " " in cell:
-        return f"{cell};"  # so that what it says of another token ends here
     return f"{heading}: {cell}" if cell in ("6", "8", "30", "60") and heading.lower() in _SETTINGS else cell
 
 

@@ -34,6 +34,7 @@ _TRASHED: Final = re.compile(r'"trashed":\s*true')  # Ente Auth exports deleted 
 _NOTE: Final = re.compile(r'"note":\s*"([^"]*)"')
 _PARAMETER: Final = re.compile(rf"(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
 _WORD: Final = re.compile("[a-z_]{3,12}")
+_BEHIND: Final = "something stands behind the URI; write one URI a line, and nothing else"
 _BREAKS: Final = re.compile(r"[\s\ufffd\"'<>]")
 
 
@@ -87,7 +88,7 @@ def _tokens_of(
 ) -> Iterator[FoundToken | Problem]:
     """Raises ValueError."""
     if _BREAKS.search(uri.partition("?")[2]):  # urlsplit would join what a tab separates
-        raise ValueError("something stands behind the URI; write one URI a line, and nothing else")
+        raise ValueError(_BEHIND)
     if uri.lower().startswith(f"{MIGRATION}:"):
         return exports.read(line, uri, services)
     return iter([_single(line, uri, given, services)])
@@ -126,6 +127,8 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
         )
     if any(map(_PARAMETER.search, (unquote(parts.path), *(said[name] for name in said.keys() - _OF_IMAGES)))):
         raise ValueError("one parameter stands within another; write a ? before the first, and an & before the others")
+    if re.search(rf"&issuer={re.escape(parts.path[1:].partition(':')[0])}[,;][\w.@-]*\w$", parts.query):
+        raise ValueError(_BEHIND)
     # Some programs write counter=0 or counter=1 into each URI, and others both parameters.
     has_counter = said.get("counter", "0") not in ("0", "1")
     if kind == TOKEN_TYPE_TOTP and has_counter and "period" not in said:
@@ -161,8 +164,6 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
 
 def _user(label: str, issuer: str, services: set[str]) -> str:
     """The name in a label like `Example Ltd:anna`. Raises ValueError."""
-    if (before := label.rpartition(":")[0]) and re.fullmatch(rf"{re.escape(before)}[,;|]\S+", issuer):
-        raise ValueError("something stands behind the URI; write one URI a line, and nothing else")
     services.add((issuer or label.rpartition(":")[0]).strip())
     user = label.removeprefix(f"{issuer}:") if issuer else label
     if user.count(":") > 1:

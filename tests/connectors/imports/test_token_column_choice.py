@@ -102,4 +102,5 @@ def test_users_below_an_unknown_heading_are_asked_about(tmp_path: Path, heading:
 def test_secrets_that_are_called_encrypted_are_refused(tmp_path: Path) -> None:
     with pytest.raises(FileRefused, match="seem to be encrypted"):
         read(tmp_path / "list", "interval", ["30"] * 3, "Encrypted Seed (AES-128-CTR)")
-    assert len(read(tmp_path / "list", "interval", ["30"] * 3, "Seed (unencrypted)").found) == 3
+    for heading in ("Seed (unencrypted)", "Secret (nicht verschlüsselt)", "secret_not_encrypted", "Secret (déchiffré)"):
+        assert len(read(tmp_path / "list", "interval", ["30"] * 3, heading).found) == 3

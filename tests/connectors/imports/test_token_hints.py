@@ -40,6 +40,8 @@ def intervals(found: TokenFile) -> list[int]:
         ("OTP size 8, wechselt jede Minute", {"digits": "8", "interval": "60"}),
         ("30 s or 60 s", {}),
         ("ośmiocyfrowe, 60 sekund", {"digits": "8", "interval": "60"}),
+        ("Lotto numero 4711, patro 8 místnost 12", {}),
+        ("Ersatz für RSA: 60 Sekunden", {"interval": "60"}),
         ("replaces old 30s token", {}),
         ("ersetzt HOTP-Token, 60 s", {"interval": "60"}),
         ("Event, room C100, 60 pcs, 2026-06-30 spare, 18 digits", {}),
@@ -305,3 +307,9 @@ def test_a_single_uri_that_may_be_cut_is_named(tmp_path: Path) -> None:
     uri = "otpauth://totp/anna?secret=Z5JWX4YBZ66OW3AATCZZH25BYGGK3AAA"
     assert read(tmp_path / "uri", uri).doubts == []
     assert ["is a part missing" in doubt for doubt in read(tmp_path / "uri", uri[:-3]).doubts] == [True]
+
+
+@pytest.mark.parametrize(("issuer", "is_read"), [("Corp,berta", False), ("Corp%2CInc", True), ("Corp,Inc.", True)])
+def test_a_name_behind_the_issuer_of_a_uri(tmp_path: Path, issuer: str, is_read: bool) -> None:
+    uri = f"otpauth://totp/Corp:anna?secret=Z5JWX4YBZ66OW3AATCZZH25BYGGK3AAA&issuer={issuer}\n"
+    assert isinstance(read(tmp_path / "uri", uri).found[0], FoundToken) is is_read

@@ -90,3 +90,9 @@ def test_the_advice_after_a_refused_login() -> None:
 def test_a_server_that_takes_the_password_and_then_no_mail() -> None:
     refusal = judged(550, "5.7.30 Basic authentication is not supported for Client Submission.")
     assert (refusal.final, "server.oauth instead" in refusal.why) == (False, True)
+
+
+@pytest.mark.parametrize("text", ["5.1.1 <it@x.test> is not a valid mailbox", "5.1.1 Absender unbekannt"])
+def test_an_unknown_sender_is_no_unknown_recipient(text: str) -> None:
+    refusal = judged(550, text, "it@x.test")
+    assert (refusal.final, refusal.why) == (False, "550 5.1.1: it refuses the sender")

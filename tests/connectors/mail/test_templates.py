@@ -264,7 +264,7 @@ def test_a_template_that_drops_the_zeros_of_a_pin_is_refused(tmp_path: Path) -> 
         Templates.load(tmp_path, "en", KNOWN)
 
 
-@pytest.mark.parametrize(("folder", "language"), [("nb", "no"), ("no", "nb-NO"), ("zh-Hans", "zh-CN")])
+@pytest.mark.parametrize(("folder", "language"), [("nb", "no"), ("no", "nb-NO"), ("zh-Hans", "zh-CN"), ("cz", "CZ")])
 def test_another_tag_for_the_same_language(tmp_path: Path, folder: str, language: str) -> None:
     write(tmp_path, f"{folder}/new-user.txt", "Subject: own\n\n{{ pin }}")
     assert Templates.load(tmp_path, "en", KNOWN).fill("new-user", language, NEW).subject == "own"
