@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
-from frontends.radius.merging import added_up, merged, replaced, with_upstream
+from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of
 from frontends.radius.state import Progress
 
@@ -19,11 +19,12 @@ _UNBROKEN = str.maketrans("\u00a0\u2007\u202f\u2010\u2011", "   --")  # as in th
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
-    """`replaced`: the numbers of an upstream server's attributes that have given way to ours, for the log."""
+    """For the log, `replaced`: an upstream server's attributes that ours set, too. `disputed`: see `merging`."""
 
     attributes: tuple[Attribute, ...] = ()
     because: str = "decided"
     replaced: frozenset[str] = frozenset()
+    disputed: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,14 +55,18 @@ def accept(
     """
     client = attempt.client
     upstream = tuple(attributes_of(progress.attributes))
-    attributes = with_upstream(merged(_of_groups(client, progress.group), client.attributes), upstream) + further
+    groups = _of_groups(client, progress.group)
+    attributes = (
+        with_upstream(merged(groups[0] if len(groups) == 1 else added_up(groups), client.attributes), upstream)
+        + further
+    )
     if len(attribute_bytes(attributes)) > attempt.request.answer_bytes_max:
         return Rejected("too_many_attributes")
-    return Accepted(attributes, because, replaced(upstream, attributes))
+    return Accepted(attributes, because, replaced(upstream, attributes), disputed(groups))
 
 
-def _of_groups(client: RadiusClient, names: str) -> tuple[Attribute, ...]:
-    """The attributes of all groups in a text such as `staff; administrators`, each attribute once."""
+def _of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:
+    """The attributes of each group in a text such as `staff; administrators`."""
 
     def of(name: str) -> tuple[Attribute, ...] | None:
         return next(
@@ -74,8 +79,8 @@ def _of_groups(client: RadiusClient, names: str) -> tuple[Attribute, ...]:
         )
 
     if (whole := of(names)) is not None:
-        return whole
-    return added_up(of(name.strip()) or () for name in names.split(GROUP_SEPARATOR))
+        return [whole]
+    return [of(name.strip()) or () for name in names.split(GROUP_SEPARATOR)]
 
 
 def ask(prompt: str, state: bytes, because: str, *, is_secret: bool) -> Challenged:

@@ -1,6 +1,7 @@
 """Puts the attributes of a person's groups, of a client and of an upstream server together. Pure."""
 
 import re
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
 from frontends.radius.packets import Attribute, Type, name_of, parts_of, selected
@@ -28,6 +29,7 @@ ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88
 ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
 VLAN = 81  # Tunnel-Private-Group-Id, of which each tunnel has one
 TAG_MAX = 0x1F  # RFC 2868, section 3.6: a greater first byte belongs to the value
+_PAIR_NAME = re.compile(rb"[\w:#-]{1,64}(?= ?[=*])")
 _LEVEL = re.compile(rb"(?:shell:)?priv-lvl[=*]", re.IGNORECASE)
 
 
@@ -62,14 +64,32 @@ def with_upstream(ours: Sequence[Attribute], theirs: Sequence[Attribute]) -> tup
 
 
 def replaced(given: Iterable[Attribute], sent: Iterable[Attribute]) -> frozenset[str]:
-    """The numbers of attributes that were given and aren't sent, such as `92`, or `26.2636.3` of a vendor."""
-    missing = {part for each in given for part in parts_of(each)} - {part for each in sent for part in parts_of(each)}
-    return frozenset(
-        f"{kind}.{int.from_bytes(value[:4], 'big')}.{int.from_bytes(value[4:5], 'big')}"
-        if kind == Type.VENDOR_SPECIFIC
-        else str(kind)
-        for kind, value in missing
-    )
+    """The labels of attributes that were given, and aren't sent."""
+    return frozenset(map(_label, _parts(given) - _parts(sent)))
+
+
+def disputed(groups: Sequence[Iterable[Attribute]]) -> frozenset[str]:
+    """The labels of vendors' attributes that several groups set differently. A gateway may take only one of them."""
+    values: defaultdict[str, set[frozenset[Attribute]]] = defaultdict(set)
+    for group in groups if len(groups) > 1 else ():
+        own = {part for part in _parts(group) if part[0] == Type.VENDOR_SPECIFIC and not _single_setting(part)}
+        for label in {*map(_label, own)}:
+            values[label].add(frozenset(part for part in own if _label(part) == label))
+    return frozenset(label for label, each in values.items() if len(each) > 1 and not label.endswith(":route"))
+
+
+def _parts(attributes: Iterable[Attribute]) -> set[Attribute]:
+    return {part for each in attributes for part in parts_of(each)}
+
+
+def _label(attribute: Attribute) -> str:
+    """For the log: `92`; `26.2636.3` with a vendor's number and type; `26.9.1 ip:inacl#1` with a pair's name."""
+    kind, value = attribute
+    if kind != Type.VENDOR_SPECIFIC:
+        return str(kind)
+    vendor, own = int.from_bytes(value[:4], "big"), int.from_bytes(value[4:5], "big")
+    pair = _PAIR_NAME.match(value[6:]) if PAIRS.get(vendor) == own else None
+    return f"{kind}.{vendor}.{own} {pair[0].decode().lower() if pair else ''}".rstrip()
 
 
 def added_up(groups: Iterable[Iterable[Attribute]]) -> tuple[Attribute, ...]:

@@ -61,7 +61,7 @@ class Server:
         self._discards = DiscardLog(log)
         self._stopping = False
         # By the packets' hashes:
-        self._replaced: set[tuple[str, str]] = set()  # clients and attributes that the log has named
+        self._named: dict[tuple[str, str], set[str]] = {}
         self._in_progress: dict[bytes, set[Sender]] = {}
         self._answered: OrderedDict[bytes, tuple[float, bytes]] = OrderedDict()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -128,11 +128,19 @@ class Server:
             return None
         say = log.warning if answer.because in WITHOUT_CODE else log.info
         say("answered", answer=type(answer).__name__.lower(), because=answer.because, elapsed_ms=elapsed_ms)
-        for attribute in sorted(answer.replaced) if isinstance(answer, Accepted) else ():
-            if (client.options.name, attribute) not in self._replaced:
-                self._replaced.add((client.options.name, attribute))
+        if isinstance(answer, Accepted):
+            for attribute in self._not_named(client, "replaced", answer.replaced):
                 log.warning("upstream_attribute_replaced", attribute=attribute)
+            for attribute in self._not_named(client, "disputed", answer.disputed):
+                log.warning("groups_disagree", attribute=attribute)
         return packed(request, answer, self._encryptions)
+
+    def _not_named(self, client: RadiusClient, why: str, attributes: frozenset[str]) -> list[str]:
+        """Those that the log has not named for this reason yet. The configuration limits their number."""
+        named = self._named.setdefault((client.options.name, why), set())
+        fresh = sorted(attributes - named)
+        named.update(fresh)
+        return fresh
 
     async def _decide(
         self, request: Request, client: RadiusClient, request_id: str, log: FilteringBoundLogger

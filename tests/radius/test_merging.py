@@ -1,7 +1,7 @@
 """The attributes of groups, of a client and of an upstream server in one acceptance."""
 
 from frontends.radius import packets
-from frontends.radius.merging import added_up, merged, replaced, with_upstream
+from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
 
 
 def pair(text: bytes) -> packets.Attribute:
@@ -42,7 +42,7 @@ def test_routes_add_up_and_what_is_replaced_is_named() -> None:
     ours = ((22, b"10.6.0.0/16"), (92, b"permit"), (11, b"same"), pair(b"shell:priv-lvl=15"))
     theirs = ((22, b"10.5.0.0/16"), (92, b"deny"), (11, b"same"), pair(b"shell:priv-lvl=1"))
     sent = with_upstream(ours, theirs)
-    assert (sent, replaced(theirs, sent)) == ((*ours, theirs[0]), {"92", "26.9.1"})
+    assert (sent, replaced(theirs, sent)) == ((*ours, theirs[0]), {"92", "26.9.1 shell:priv-lvl"})
     assert merged(ours, theirs) == ours, "a group's routes replace those for all"
 
 
@@ -50,3 +50,12 @@ def test_a_person_in_two_groups_gets_one_level_and_one_vlan() -> None:
     first = (pair(b"shell:priv-lvl=1"), pair(b"ipsec:route-set=a"), (81, b"\x0010"))
     others = (pair(b"ipsec:route-set=b"), (81, b"\x0230"))
     assert added_up([first, (pair(b"shell:priv-lvl=15"), (81, b"20"), *others)]) == (*first, *others)
+
+
+def test_what_groups_set_differently_is_named() -> None:
+    def group(value: bytes) -> list[packets.Attribute]:
+        pairs = (b"ip:inacl#1=", b"ip:route=", b"shell:priv-lvl=", b"ip:inacl#" + value + b"=")
+        return [(25, value), (26, b"\0\0\x39\xe7\x02\x03" + value), *(pair(name + value) for name in pairs)]
+
+    assert disputed([group(b"2"), group(b"3")]) == {"26.14823.2", "26.9.1 ip:inacl#1"}
+    assert not disputed([[*group(b"2"), *group(b"3")], []])

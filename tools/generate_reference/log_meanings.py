@@ -125,6 +125,7 @@ OF_CONNECTORS: Final = {
 OF_RADIUS_SERVERS: Final = {
     "answered": "A request was answered.",
     "certificate_ends": "The server's certificate ends soon: `watchword client renew`.",
+    "groups_disagree": "A person's groups give a vendor's attribute different values, and all were sent.",
     "upstream_attribute_replaced": "An upstream server's attribute was not sent, since ours sets the same.",
     "secret_has_spaces": "The client's secret has a space, quote or bracket at its edge, or a label; it counts.",
     "secret_is_not_ascii": "The client's secret has control characters, or some beyond ASCII.",
