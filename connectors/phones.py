@@ -37,7 +37,7 @@ _LABEL: Final = re.compile(
 # What people write beside a number; other words may say that it is none.
 _BESIDE: Final = re.compile(
     r"^(?:privat|private|home|work|office|dienstl(?:ich|\.)?|geschäftl(?:ich|\.)?)[\s.:]+(?=[\d+(])"
-    r"|(?<=\d)\s*\(?\b(?:privat|private|home|work|office|dienstl(?:ich|\.)?|geschäftl(?:ich|\.)?)\)?$",
+    r"|(?<=\d)\s*\(?\b(?:privat|private|perso|pro|home|work|office|dienstl(?:ich|\.)?|geschäftl(?:ich|\.)?)\)?$",
     re.IGNORECASE,
 )
 _EXTENSION: Final = re.compile(
@@ -51,7 +51,7 @@ _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
 _EXPONENT: Final = re.compile(r"[+-]?\d+(?:[.,]\d+)?\s*E\s*\+?\d+", re.IGNORECASE)
 _DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})|(\+?[1-9]\d{6,})[.,](0+)", re.DOTALL)
 _AMOUNT: Final = re.compile(r"[1-9]\d?\d?([.,' \u00a0\u202f])\d{3}(?:\1\d{3})+(?!\1)(?=[.,]0+$)")  # 1.701.234.567,00
-_DIFFERENCE: Final = re.compile(r"-[1-9]\d{2,7}")  # what Excel makes of +49-171-2603757
+_DIFFERENCE: Final = re.compile(r"-[1-9]\d{2,10}")  # what Excel makes of +49-171-2603757
 _PUNCTUATED: Final = re.compile(r"\+?[\d\s()\[\]/.,;|+\u2010-\u2015\u2212-]+")
 # Between two numbers, or the ends of a range such as 030 12345-10 - 19.
 _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d\d)) [-\u2010-\u2015] ")

@@ -31,6 +31,7 @@ _OF_NO_OFFICE: Final = re.compile(rf"{_MOBILE.pattern}|home|priv|personal|domic|
 _NUMBERS_MIN: Final = 4  # by which a column's kind is known
 _BEFORE_EXTENSION: Final = re.compile(r"(?:x|#|extn?)[\s.:]*", re.IGNORECASE)
 _ABROAD: Final = re.compile(r"[\s'(\[]*(?:\+|00)")
+_ROUND: Final = re.compile(r"[1-9]\d{5,}000")
 _AMOUNT: Final = re.compile(r"([1-9]\d{8,})(?:[.,]0+)?")
 _EXTENSION_DIGITS_MAX: Final = 6
 _LABEL: Final = re.compile(r"\((?:mobile?|cell|handy|landline|telephone|work|office)\)$", re.IGNORECASE)
@@ -200,6 +201,8 @@ class PhoneColumns:
         for name, bare in self.bare.items():
             if bare.may_be_foreign(row.cells[name], getattr(person, name)) and not self._has_country(name, row):
                 yield f"{name}: {_LOST_PLUS}"
+            if bare.may_be_rounded(row.cells[name]):
+                yield f"{name}: a spreadsheet seems to have rounded these numbers; if so, export the list again"
         for name in self.mobile:
             number = getattr(person, name)
             if number and not _ABROAD.match(row.cells[name]) and _is_landline(number):
@@ -255,6 +258,12 @@ class _BareDigits:
         found = [amount[1] for row in table.first_rows() if (amount := _AMOUNT.fullmatch(row.cells[name]))]
         (length, count), (_, second), *_ = [*Counter(map(len, found)).most_common(2), (0, 0), (0, 0)]
         self._length = length if count > second else 0
+        round_ones = {each for each in found if _ROUND.fullmatch(each)}
+        self._are_rounded = len(round_ones) > 1 and 2 * len(round_ones) >= len(found)
+
+    def may_be_rounded(self, cell: str) -> bool:
+        """Whether it ends with zeros, like most others."""
+        return self._are_rounded and bool((amount := _AMOUNT.fullmatch(cell)) and _ROUND.fullmatch(amount[1]))
 
     def may_be_foreign(self, cell: str, number: str) -> bool:
         """Whether digits that are taken for `number` are another one with a + before them.

@@ -26,6 +26,7 @@ from connectors.imports.tables.cells import (
     CORRECT,
     GROUPED,
     MARK,
+    WITH_DECIMALS,
     MarkedText,
     is_ditto,
     is_empty,
@@ -248,7 +249,8 @@ class _Usual:
         """Why a name is unlike the others; "" if it is not."""
         if isinstance(name, MarkedText):
             return ""
-        if self.digits and len(name) < self.digits and name.isdecimal():
+        number = whole[1] if (whole := WITH_DECIMALS.fullmatch(name)) else name
+        if self.digits and len(number) < self.digits and number.isdecimal():
             return f"other names have {self.digits} digits, so this one may have lost zeros at its beginning"
         return "the other names have no spaces" if " " in name and not self.has_spaces else ""
 

@@ -2,6 +2,7 @@
 
 import re
 import unicodedata
+from collections.abc import Mapping
 from typing import Final
 
 from connectors.alphabets import MIXED_SCRIPTS
@@ -26,9 +27,10 @@ _CHANGED: Final = re.compile(
 _MARKED: Final = re.compile(rf"(?:{_CHANGED.pattern}|\d[\d\s()/+.-]*)", re.IGNORECASE | re.DOTALL)
 _SPACED: Final = re.compile(r"[^\s']{2,} ")  # a name of several words; in 't Hart, the apostrophe is a letter
 _SPACES: Final = re.compile(r"[ \u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]+")
-_TYPED: Final = {  # hyphens, apostrophes, and letters of full width
+_TYPED: Final[Mapping[int, int | str]] = {  # hyphens, apostrophes, and letters of full width
     **{ord(dash): ord("-") for dash in "‐‑‒–—―−﹣"},
     **{ord(apostrophe): ord("'") for apostrophe in "‘’‛ʼ′´"},
+    0xAD: "",  # where a word processor may break the line
     **{code: code - 0xFEE0 for code in range(0xFF01, 0xFF5F)},
 }
 # "#N/A" and the like, in Excel's and LibreOffice's languages; "####" is a column that was too narrow.

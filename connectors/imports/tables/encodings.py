@@ -27,6 +27,7 @@ EAST_ASIAN: Final = frozenset(("cp932", "gbk", "cp949", "big5"))  # Chinese name
 # What müller is in Chinese encodings, m黮ler, and the letters of half width that Korean is in the Japanese one.
 _MISREAD: Final = re.compile("[A-Za-z][^\\x00-\\x7f]{1,2}[A-Za-z]|[\uff61-\uff9f]")
 _PADDING: Final = re.compile(rb"(?:\0\0){4,}")  # room for a part that was never copied
+_CUT_LETTER: Final = re.compile(rb"[\0-\x7f]*[a-z][\xc3-\xc5]")  # the file ends with the first half of ö in UTF-8
 NAMES: Final = {"ansi": "cp1252", "windows": "cp1252", "excel": "cp1252", "dos": "cp850", "mac": "mac_roman"}
 CHAOS_MORE_MAX: Final = 0.05  # more disorder than in the most orderly reading, which makes another one unlikely
 
@@ -76,7 +77,7 @@ def encoding_of(head: bytes, pieces: Iterable[bytes], country: str = "") -> str 
                 strange += line
         if len(strange) > SAMPLE_BYTES_MAX:
             break
-    if not strange:
+    if not strange or _CUT_LETTER.fullmatch(strange):
         return "utf-8"
     is_of_macintosh = b"\r" in head and b"\n" not in head  # only its programs end lines so
     sample = bytes(strange[:SAMPLE_BYTES_MAX])

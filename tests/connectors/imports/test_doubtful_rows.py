@@ -210,8 +210,24 @@ def test_a_garbled_mark_is_no_part_of_a_heading(mark: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("cell", "name"), [("o′brien", "o'brien"), ("d´arc", "d'arc"), ('"1,00,045"', ""), ('"12,34,567.00"', "")]
+    ("cell", "name"),
+    [
+        ("le\u00adgrand", "legrand"),
+        ("o′brien", "o'brien"),
+        ("d´arc", "d'arc"),
+        ('"1,00,045"', ""),
+        ('"12,34,567.00"', ""),
+    ],
 )
 def test_a_name_is_the_one_that_is_meant_or_refused(cell: str, name: str) -> None:
     _, _, row = read(f"user,group\nanna,a\nberta,a\n{cell},a\n")
     assert (row.change.user_id if isinstance(row, PersonRow) else "") == name
+
+
+def test_numbers_that_all_end_with_zeros_may_be_rounded() -> None:
+    assert list(doubtful("user,phone\nanna,491701230000\nberta,491761230000\ncarl,491511234567\n")) == [2, 3]
+    assert not doubtful("user,phone\nanna,491701230000\nberta,491761234567\ncarl,491511234567\n")
+
+
+def test_a_name_with_a_fraction_has_lost_its_zeros_too() -> None:
+    assert [isinstance(row, PersonRow) for row in read("user\n00123\n00124\n125.0\n")] == [True, True, False]
