@@ -31,6 +31,7 @@ _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u206
 # The kind of an object, a password that is encrypted for one Windows account, and what echo says without a text.
 _NO_SECRET: Final = re.compile(r"System\.(?:\w+\[\]|[A-Z][a-z]+(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\.")
 _WINDOWS_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254")
+_CONSOLE_PAGES: Final = ("cp850", "cp437", "cp852")  # in all of them, ü becomes ├╝
 _CHANCE_MAX: Final = 2
 _CONTROLS: Final = re.compile("([\x80-\x9f])")
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
@@ -161,7 +162,8 @@ def text_of(data: bytes) -> str:
 
 def ungarbled(text: str) -> str:
     """The text with ü in place of Ã¼, if all of it was UTF-8 that PowerShell has copied in Windows' code page."""
-    for page in () if text.isascii() else _WINDOWS_PAGES:
+    pages = _CONSOLE_PAGES if "├" in text else _WINDOWS_PAGES
+    for page in () if text.isascii() else pages:
         with suppress(UnicodeError):
             # Windows makes control characters of the bytes that a code page lacks.
             parts = enumerate(_CONTROLS.split(text))

@@ -6,6 +6,7 @@ Results never quote the server's text, since it could name the person or quote t
 import asyncio
 import email.policy
 import ssl
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from email.headerregistry import Address
@@ -40,9 +41,13 @@ class Delivery:
 
 
 class MailServer:
-    """One connection to the mail server. It is open while there is mail to send."""
+    """One connection to the mail server. It is open while there is mail to send.
 
-    def __init__(self, server: Server) -> None:
+    `hear`: gets the text of each refusal but that of the login, which could quote the password.
+    """
+
+    def __init__(self, server: Server, hear: Callable[[str], None] = lambda _text: None) -> None:
+        self._hear = hear
         self._server = server
         self._smtp: SMTP | None = None
 
@@ -100,6 +105,8 @@ class MailServer:
         try:
             await smtp.mail(sender.addr_spec, options=options, encoding=encoding)
         except _SMTP_ERRORS as error:
+            if isinstance(error, SMTPResponseException):
+                self._hear(error.message)
             await self.close()
             raise _server_error(error, "the mail server") from None
         if_disconnected = Fate.LATER
@@ -110,6 +117,7 @@ class MailServer:
         except SMTPResponseException as error:
             with suppress(*_SMTP_ERRORS):
                 await smtp.rset()
+            self._hear(error.message)
             refusal = judged(error.code, error.message, "" if sender.addr_spec == to.addr_spec else sender.addr_spec)
             return Delivery(Fate.NEVER if refusal.final else Fate.LATER, refusal.why)
         except _SMTP_ERRORS as error:

@@ -11,6 +11,8 @@ from typing import Final
 PERMANENT: Final = 500
 # RFC 3463. Some servers write the code at the end of the text, as (#5.1.1).
 _ENHANCED: Final = re.compile(r"^([245]\.[0-9]{1,3}\.[0-9]{1,3})\b|#([245]\.[0-9]{1,3}\.[0-9]{1,3})\b")
+_PRIVATE: Final = re.compile(r".*@.*|^(?=.*[0-9=])(?=.*[A-Za-z]).{8,}")
+TEXT_CHARACTERS_MAX: Final = 300
 _ADDRESS: Final = re.compile(r"<[^>]*>|\S+@\S+")
 # Codes that say that this mailbox or its domain does not exist, or takes no mail. Others with the same subjects are
 # about the sender (5.1.7, 5.1.8) or a limit of the server's (5.1.90, 5.2.2).
@@ -18,7 +20,7 @@ _NO_MAILBOX: Final = frozenset({"5.1.1", "5.1.2", "5.1.3", "5.1.4", "5.1.6", "5.
 _NO_MAILBOX_TEXT: Final = re.compile(
     r"\b(?:unknown|invalid|no such|unrouteable|non-?existent|bad) (?:\w+ )?(?:user|recipient|mailbox|address|account)"
     r"|\b(?:user|recipient|mailbox|address|account)\b.{0,40}"
-    r"\b(?:unknown|not found|(?:does not|doesn't) exist|(?:is )?invalid|is disabled|no longer)",
+    r"\b(?:unknown|not found|(?:does not|doesn't) exist|(?:is )?invalid|is disabled|no longer)|no mailbox here",
     re.IGNORECASE,
 )
 # Servers that don't take mail for unknown people at their edge, such as Exchange Online's, write this with 5.4.1.
@@ -34,7 +36,7 @@ _SERVERS: Final = (
         "it refuses the sender",
         re.compile(
             r"\bsend ?as|\bsender|\bfrom address|mail from|return.path|\byour (?:account|address|mailbox)"
-            r"|absender|expéditeur|remitente|remetente|mittente|afzender",
+            r"|address is not verified|absender|expéditeur|remitente|remetente|mittente|afzender",
             re.IGNORECASE,
         ),
     ),
@@ -71,6 +73,11 @@ def codes_of(code: int, text: str) -> str:
     return f"{code} {_enhanced(text)}".rstrip()
 
 
+def without_private(text: str) -> str:
+    """The server's text without addresses, and words that may be secrets. Only for who sends a trial at a terminal."""
+    return " ".join(_PRIVATE.sub("…", word) for word in text[:TEXT_CHARACTERS_MAX].split())
+
+
 def _enhanced(text: str) -> str:
     match = _ENHANCED.search(text)
     return match[1] or match[2] if match else ""
@@ -94,9 +101,9 @@ def judged(code: int, text: str, sender: str = "") -> Refusal:
         return _later(codes, reason)
     if enhanced in _NO_MAILBOX:  # only now: some servers give these codes for the sender's mailbox too
         return Refusal(final=True, why=codes)
-    if enhanced in ("", "5.0.0", "5.1.0", "5.5.0") and _NO_MAILBOX_TEXT.search(words):
+    if enhanced in ("", "5.0.0", "5.1.0", "5.5.0", "5.7.17") and _NO_MAILBOX_TEXT.search(words):
         return Refusal(final=True, why=f"{codes}: there is no such mailbox")
-    return _later(codes, _reason(_WAITS, words) or "the mail server's log has the reason")
+    return _later(codes, _reason(_WAITS, words) or "`watchword mail test` to this address shows its words")
 
 
 def _reason(known: Sequence[tuple[str, re.Pattern[str]]], words: str) -> str:
@@ -122,4 +129,6 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return NO_PASSWORDS
     if _BARRED.search(text):
         return "the server has locked or disabled the account of server.user: ask its administrator"
-    return "correct server.user and server.password; each blank, quotation mark and long dash in its file counts"
+    return (
+        "correct server.user and server.password; all in its file counts: a label, blank, quotation mark or long dash"
+    )

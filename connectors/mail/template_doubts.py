@@ -26,6 +26,8 @@ _LOST_LETTER: Final = re.compile(r"\ufffd|(?<!\S)\?{3}|[^\W\d_]\?{1,3}[a-z]|=C[2
 _LINK: Final = re.compile(r"""\s(href|src)\s*=\s*["']?([^"'\s>]*)""", re.IGNORECASE)
 _USABLE: Final = re.compile(r"(?!.*%7b)(?:https?://(?!https?:)|mailto:|tel:|data:|#|$)", re.IGNORECASE)
 CHANGES: Final = ("phone", "mail", "pin", "device", "recovery_codes")
+_SIGN_BEFORE: Final = re.compile(r"[$%]\{\{")
+_BEHIND_LINK: Final = re.compile(r"\{\{ ?url ?\}\}(?:[?/][A-Za-z0-9]|/|[A-Za-z0-9])")
 _ASKED_CHANGE: Final = re.compile(r"""["']([^"'\n]{1,40})["']\s+(?:not\s+)?in\s+changed\b""")
 _HEADER: Final = re.compile(r"\n*.+\n+(?:from|to|cc|bcc|reply-to|content-type|mime-version):", re.IGNORECASE)
 _SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
@@ -39,8 +41,12 @@ def doubts_about_source(source: str) -> Iterator[str]:
         yield "has a line below the subject that is no header, and begins the text: put an empty line between them"
 
 
-def doubts_about_conditions(source: str) -> Iterator[str]:
+def doubts_about_values(source: str) -> Iterator[str]:
     """Of any template. Each text goes behind the file's name."""
+    if found := _SIGN_BEFORE.search(source):
+        yield f"has {found[0]}, so that people see {found[0][0]} before the value: remove that sign"
+    if _BEHIND_LINK.search(source):
+        yield "has something right behind {{ url }}, which ends with a secret: remove it, or the link does not work"
     for word in _ASKED_CHANGE.findall(source):
         if word not in CHANGES:
             yield f'asks for "{word}", which is never in changed: write one of {", ".join(CHANGES)}'

@@ -15,6 +15,7 @@ _BACKUP: Final = re.compile(r"(?:~|\.(?:bak|orig))$")  # of editors
 # Codes of countries that are no languages, and the language that is probably meant (ISO 639-1).
 _COUNTRIES: Final = {
     "at": "de",
+    "ch": "de-CH, fr-CH or it-CH",
     "cn": "zh",
     "cz": "cs",
     "dk": "da",
@@ -25,6 +26,7 @@ _COUNTRIES: Final = {
     "ua": "uk",
     "us": "en",
 }
+_CYRILLIC: Final = {"uk": "Ukrainian", "be": "Belarusian"}  # also codes of countries
 
 
 def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[str, ...]:
@@ -54,6 +56,8 @@ def _folder_advice(path: Path, language: str) -> str:
         return ""
     if tag in _COUNTRIES:
         return f"the code of this language is {_COUNTRIES[tag]}; rename the folder"
+    if tag in _CYRILLIC and all(each.read_bytes().isascii() for each in path.glob("*.txt") if each.is_file()):
+        return f"{tag} is the code of {_CYRILLIC[tag]}; rename the folder to the code of its language"
     parent, _, region = tag.partition("-")
     if region and parent in (region, "en") and not path.with_name(parent).exists():
         return f"at least not for people whose language is just {parent}; rename the folder to {parent}"
@@ -65,7 +69,7 @@ def _folder_advice(path: Path, language: str) -> str:
 def _file_advice(path: Path, own: Path) -> str:
     kind, _, ending = path.name.lower().partition(".")
     if kind not in KINDS:
-        return f"texts are called {', '.join(KINDS)}"
+        return f"texts are called {', '.join(KINDS)}, and their frame layout.html"
     if path.parent == own:
         return "put it into a folder with the code of its language, such as de"
     if path.parent.parent != own:

@@ -23,7 +23,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES, built_in, fallbacks
-from connectors.mail.template_doubts import doubts_about_conditions, doubts_about_source, doubts_about_text
+from connectors.mail.template_doubts import doubts_about_source, doubts_about_text, doubts_about_values
 from watchword.text_files import UnusableFile, text_of, ungarbled
 
 FOLDER: Final = "mail"
@@ -144,7 +144,7 @@ class Templates:
             path = Path(parts.plain.filename or "")
             templates.doubts |= dict.fromkeys(f"{path} {doubt}" for doubt in doubts_about_source(_source(path)))
         for path in sorted(filter(Path.is_file, files)):
-            templates.doubts |= dict.fromkeys(f"{path} {doubt}" for doubt in doubts_about_conditions(_source(path)))
+            templates.doubts |= dict.fromkeys(f"{path} {doubt}" for doubt in doubts_about_values(_source(path)))
         return templates
 
     def has_texts_in(self, language: str) -> bool:
@@ -200,6 +200,7 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
         codes = [environment.compile(part, path.name, str(path)) for part in parts]
     except TemplateSyntaxError as error:
         advice = "if { and # stand together, put a space between" if "comment" in str(error) else "correct that line"
+        advice = "write two braces around a value, not three" if "{{{" in source else advice
         raise ConfigurationError(f"{path}:{error.lineno}: {error.message}", advice=advice) from error
     subject, body = (
         environment.template_class.from_code(environment, code, environment.make_globals(None)) for code in codes

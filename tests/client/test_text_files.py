@@ -101,7 +101,8 @@ def test_letters_that_powershell_has_garbled() -> None:
         ("Plzeň", "cp1252"),
     ):
         assert toml_of(f'a = "{meant}"'.encode().decode(page).encode()) == {"a": meant}
-    for right in ("ПІН", "„Ä“ âgé SÃO Åäö", "PÅ…", "”KYLLÄ”", "«AMANHÃ»"):
+    assert toml_of('a = "Gr├╝├ƒe"'.encode()) == {"a": "Grüße"}
+    for right in ("├─ ü", "ПІН", "„Ä“ âgé SÃO Åäö", "PÅ…", "”KYLLÄ”", "«AMANHÃ»"):
         assert toml_of(f'a = "{right}"'.encode()) == {"a": right}
 
 

@@ -34,6 +34,7 @@ class Typed:
     profile: Path
     monkeypatch: pytest.MonkeyPatch
     capsys: pytest.CaptureFixture[str]
+    notes: str = ""  # the last command's standard error
 
     def __call__(self, line: str, code: int = 0) -> str:
         """Run a command, which must exit with `code`. Returns its standard output."""
@@ -43,4 +44,5 @@ class Typed:
         found = run(shlex.split(line))
         said = self.capsys.readouterr()
         assert found == code, said.out + said.err
+        self.notes = said.err
         return said.out

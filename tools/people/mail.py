@@ -118,7 +118,7 @@ async def send_test(
     from connectors.mail.trial import send_sample
 
     show_notices(session, configuration)
-    delivery = await send_sample(configuration, address, template.value, language)
+    delivery = await send_sample(configuration, address, template.value, language, session.output.note)
     accepted = delivery.fate.value == "accepted"
     line = "the mail server accepted it" if accepted else f"the mail server did not accept it: {delivery.why}"
     session.output.answer({"result": delivery.fate.value, "error": delivery.why or None}, line)

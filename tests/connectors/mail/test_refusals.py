@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from connectors.mail.refusals import judged, login_advice
+from connectors.mail.refusals import judged, login_advice, without_private
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_an_address_that_does_not_exist_is_final(code: int, text: str) -> None:
         (550, "Requested action not taken: mailbox unavailable", "550"),
         (554, "Transaction failed", "554"),
         (450, "4.2.0 Greylisted", "450 4.2.0: it wants a second try"),
-        (550, "Weiterleitung nicht möglich", "550: the mail server's log has the reason"),
+        (550, "Weiterleitung nicht möglich", "550: `watchword mail test` to this address shows its words"),
         (451, "4.7.1 unknown user, try again", "451 4.7.1"),
     ],
 )
@@ -96,3 +96,10 @@ def test_a_server_that_takes_the_password_and_then_no_mail() -> None:
 def test_an_unknown_sender_is_no_unknown_recipient(text: str) -> None:
     refusal = judged(550, text, "it@x.test")
     assert (refusal.final, refusal.why) == (False, "550 5.1.1: it refuses the sender")
+
+
+def test_the_words_of_a_server_lack_addresses_and_secrets() -> None:
+    assert (
+        without_private("5.7.1 <anna@x.test>: Weiterleitung\nverboten, id=AB12CD34")
+        == "5.7.1 … Weiterleitung verboten, …"
+    )

@@ -213,6 +213,7 @@ def test_the_commands_of_the_manual_and_a_mail_that_failed(
     assert pin_in(postfix.arrived("you")[0]) == "274915"
     refused = typed("mail test nobody@example.org --config mail.toml", code=1)
     assert refused == "the mail server did not accept it: 550 5.1.1\n"
+    assert ("the server says: 5.1.1 … Recipient address" in typed.notes, "nobody" in typed.notes) == (True, False)
 
     add(cluster, "carl", mail="carll@example.org")
     connector(directory / "mail.toml").says("mail_failed")
@@ -233,7 +234,7 @@ async def test_each_kind_of_connection_and_its_errors(postfix: Postfix) -> None:
         assert [await deliver(server, name) for name in ("you", "later", "policy", "nobody")] == [
             Delivery(Fate.ACCEPTED),
             Delivery(Fate.LATER, "450 4.2.1"),
-            Delivery(Fate.LATER, "554 5.7.1: the mail server's log has the reason"),
+            Delivery(Fate.LATER, "554 5.7.1: `watchword mail test` to this address shows its words"),
             Delivery(Fate.NEVER, "550 5.1.1"),
         ]
     for server, complaint in (

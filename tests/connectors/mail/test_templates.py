@@ -151,7 +151,7 @@ def test_what_no_mail_uses_is_named(tmp_path: Path) -> None:
         "dk is not used: the code of this language is da; rename the folder",
         "fr is not used: it is empty",
         "new-user.txt is not used: put it into a folder with the code of its language, such as de",
-        "notes.doc is not used: texts are called new-user, enrolment, updated-user, initial-pin, choose-pin",
+        f"notes.doc is not used: texts are called {', '.join(KINDS)}, and their frame layout.html",
     ]
     assert [doubt.partition("enrolment")[2] for doubt in templates.doubts] == [
         ".txt does not show the link: write {{ url }} at its place",
@@ -234,6 +234,9 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
             for field in ("«Vorname»", "*|FNAME|*", "[First Name]", "%ORT%")
         ),
         ("\n{{ pin }}: auf «Weiter» klicken [1], 50% oder 60%", ""),
+        ("\n${{ pin }}", "before the value"),
+        ("\n{{ pin }} {{ url }}?lang=de", "does not work"),
+        ("\n{{ pin }}: {{ url }}. Or {{ url }}&lang=de, or {{ url }}?", ""),
         ("Hallo, {{ pin }}", "put an empty line"),
         ("\n{{ pin }}: IT <it@x.test>, <https://x.test/?a=1&b=2>", ""),
     ],
@@ -268,3 +271,11 @@ def test_a_template_that_drops_the_zeros_of_a_pin_is_refused(tmp_path: Path) -> 
 def test_another_tag_for_the_same_language(tmp_path: Path, folder: str, language: str) -> None:
     write(tmp_path, f"{folder}/new-user.txt", "Subject: own\n\n{{ pin }}")
     assert Templates.load(tmp_path, "en", KNOWN).fill("new-user", language, NEW).subject == "own"
+
+
+@pytest.mark.parametrize(
+    ("folder", "word", "is_named"), [("uk", "Hi", True), ("uk", "Код", False), ("ch", "Hoi", True)]
+)
+def test_the_folder_of_a_country_is_named(tmp_path: Path, folder: str, word: str, is_named: bool) -> None:
+    path = write(tmp_path, f"{folder}/new-user.txt", f"Subject: {word}\n\n{{{{ pin }}}}")
+    assert len(template_notices(tmp_path, {path}, "en")) == is_named
