@@ -56,13 +56,13 @@ def accept(
     client = attempt.client
     upstream = tuple(attributes_of(progress.attributes))
     groups = _of_groups(client, progress.group)
-    attributes = (
-        with_upstream(merged(groups[0] if len(groups) == 1 else added_up(groups), client.attributes), upstream)
-        + further
-    )
+    ours = merged(groups[0] if len(groups) == 1 else added_up(groups), client.attributes)
+    attributes = with_upstream(ours, upstream)
+    unclear = disputed(groups) | disputed([ours, attributes[len(ours) :]])
+    attributes += further
     if len(attribute_bytes(attributes)) > attempt.request.answer_bytes_max:
         return Rejected("too_many_attributes")
-    return Accepted(attributes, because, replaced(upstream, attributes), disputed(groups))
+    return Accepted(attributes, because, replaced(upstream, attributes), unclear)
 
 
 def _of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:

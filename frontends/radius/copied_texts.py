@@ -11,6 +11,7 @@ from frontends.radius.configuration import Configuration
 _LABEL: Final = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
 # A comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
 _BESIDE: Final = re.compile(rb"\s[#;]|\S{16}\s|\s\S{16}")
+_STORED: Final = re.compile(rb"\$[0-9]\$|-AQ==|%\^%#")  # as Juniper, Palo Alto and Huawei keep one
 _BRACKETS: Final = (b"<>", b"[]", b"()", b"{}")
 _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
@@ -19,6 +20,7 @@ _TEXTS: Final = {
         "the secret of {client} has a space, quotation mark or bracket at its edge, a label or a comment; "
         "remove that, unless the gateway has the same"
     ),
+    "secret_looks_encrypted": "the secret of {client} looks like a gateway's encrypted copy; write it as it was typed",
     "secret_is_not_ascii": (
         "the secret of {client} has an umlaut, a word processor's sign or an invisible character; "
         "if the gateway gets no answer, type it again at both ends"
@@ -47,6 +49,8 @@ def doubts_about(configuration: Configuration) -> Iterator[Doubt]:
         secret, options = gateway.secret, gateway.options
         if _has_more(secret):
             yield Doubt("secret_has_spaces", client=options.name)
+        if _STORED.match(secret):
+            yield Doubt("secret_looks_encrypted", client=options.name)
         if not (secret.isascii() and secret.decode().isprintable()):
             yield Doubt("secret_is_not_ascii", client=options.name)
         for attributes in (options.attributes, *options.groups.values()):

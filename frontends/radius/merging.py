@@ -26,6 +26,7 @@ PAIRS = {
 TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
 # Such as Service-Type (6), Framed-IP-Address (8), Port-Limit (62) and Framed-Pool (88).
 ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88, 96, 100})
+MOSTLY_ONCE = frozenset({11, 25, Type.VENDOR_SPECIFIC})  # Filter-Id, Class
 ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
 VLAN = 81  # Tunnel-Private-Group-Id, of which each tunnel has one
 TAG_MAX = 0x1F  # RFC 2868, section 3.6: a greater first byte belongs to the value
@@ -43,7 +44,7 @@ def setting_of(attribute: Attribute) -> bytes:
     if kind != Type.VENDOR_SPECIFIC or PAIRS.get(int.from_bytes(value[:4], "big")) != int.from_bytes(value[4:5], "big"):
         return name
     pair = re.match(rb"[^=*]*#.*|ip(?:v6)?:route\b.*|[^=*]*", value[6:], re.DOTALL)
-    return name + (pair[0].strip().lower() if pair else b"")
+    return name + (pair[0].strip().lower().replace(b"shell:priv-lvl", b"priv-lvl") if pair else b"")
 
 
 def merged(*sources: Iterable[Attribute]) -> tuple[Attribute, ...]:
@@ -69,10 +70,10 @@ def replaced(given: Iterable[Attribute], sent: Iterable[Attribute]) -> frozenset
 
 
 def disputed(groups: Sequence[Iterable[Attribute]]) -> frozenset[str]:
-    """The labels of vendors' attributes that several groups set differently. A gateway may take only one of them."""
+    """The labels of attributes that several groups set differently, although a gateway may take only one value."""
     values: defaultdict[str, set[frozenset[Attribute]]] = defaultdict(set)
-    for group in groups if len(groups) > 1 else ():
-        own = {part for part in _parts(group) if part[0] == Type.VENDOR_SPECIFIC and not _single_setting(part)}
+    for group in groups if sum(map(bool, groups)) > 1 else ():
+        own = {part for part in _parts(group) if part[0] in MOSTLY_ONCE and not _single_setting(part)}
         for label in {*map(_label, own)}:
             values[label].add(frozenset(part for part in own if _label(part) == label))
     return frozenset(label for label, each in values.items() if len(each) > 1 and not label.endswith(":route"))

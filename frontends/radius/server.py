@@ -132,7 +132,7 @@ class Server:
             for attribute in self._not_named(client, "replaced", answer.replaced):
                 log.warning("upstream_attribute_replaced", attribute=attribute)
             for attribute in self._not_named(client, "disputed", answer.disputed):
-                log.warning("groups_disagree", attribute=attribute)
+                log.warning("attributes_disagree", attribute=attribute)
         return packed(request, answer, self._encryptions)
 
     def _not_named(self, client: RadiusClient, why: str, attributes: frozenset[str]) -> list[str]:

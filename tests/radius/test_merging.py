@@ -40,9 +40,9 @@ def test_several_attributes_of_a_vendor_in_one() -> None:
 
 def test_routes_add_up_and_what_is_replaced_is_named() -> None:
     ours = ((22, b"10.6.0.0/16"), (92, b"permit"), (11, b"same"), pair(b"shell:priv-lvl=15"))
-    theirs = ((22, b"10.5.0.0/16"), (92, b"deny"), (11, b"same"), pair(b"shell:priv-lvl=1"))
+    theirs = ((22, b"10.5.0.0/16"), (92, b"deny"), (11, b"same"), pair(b"priv-lvl=1"))
     sent = with_upstream(ours, theirs)
-    assert (sent, replaced(theirs, sent)) == ((*ours, theirs[0]), {"92", "26.9.1 shell:priv-lvl"})
+    assert (sent, replaced(theirs, sent)) == ((*ours, theirs[0]), {"92", "26.9.1 priv-lvl"})
     assert merged(ours, theirs) == ours, "a group's routes replace those for all"
 
 
@@ -57,5 +57,5 @@ def test_what_groups_set_differently_is_named() -> None:
         pairs = (b"ip:inacl#1=", b"ip:route=", b"shell:priv-lvl=", b"ip:inacl#" + value + b"=")
         return [(25, value), (26, b"\0\0\x39\xe7\x02\x03" + value), *(pair(name + value) for name in pairs)]
 
-    assert disputed([group(b"2"), group(b"3")]) == {"26.14823.2", "26.9.1 ip:inacl#1"}
+    assert disputed([group(b"2"), group(b"3")]) == {"25", "26.14823.2", "26.9.1 ip:inacl#1"}
     assert not disputed([[*group(b"2"), *group(b"3")], []])

@@ -48,6 +48,8 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     for secret in ("key 0 {}", "-n {}", "{}  # vpn"):
         (tmp_path / "secret").write_text(secret.format("0123456789abcdef"))
         assert (check(""), "a label or a comment" in capsys.readouterr().err) == (0, True)
+    (tmp_path / "secret").write_text("$9$0123456789abcdef")
+    assert (check(""), "encrypted copy" in capsys.readouterr().err) == (0, True)
     (tmp_path / "secret").write_text("a phrase of several words\r\n\x1a")
     assert (check(""), capsys.readouterr().err) == (0, "")
     (tmp_path / "secret").write_text("“0123456789abcdef0123456789abcdef”")
