@@ -30,7 +30,7 @@ _INVISIBLE: Final = re.compile(r"[\0\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u206
 # As East Asian keyboards write them. Other forms of digits, such as those of footnotes, are none.
 _WIDE: Final = str.maketrans({"\u30fc": "-", **{chr(0xFEE0 + code): chr(code) for code in b"()+-./0123456789"}})
 _LABEL: Final = re.compile(
-    r"(?:tel|telefon|telephone|phone|mob|mobil|mobile|mobiltelefon|handy|cell?|gsm|tlf|tél|callto"
+    r"(?:tel|telefon|telephone|phone|mob|mobil|mobile|mobiltelefon|handy|cell?|gsm|tlf|tél|callto|m(?=:)|t(?=:)"
     r"|móvil|celular|cellulare|portable|mobiel|tel[eé]fono|téléphone|telefoon)\b[\s.:]*",
     re.IGNORECASE,
 )

@@ -22,9 +22,8 @@ def in_configuration(text: str) -> str:
     """Advice on a command's options, as advice on the options in the connector's configuration."""
     # These options are for a person who has looked at one file.
     text = text.replace("say --disable-leavers for all, or --disable-lines for some", "write no in a column enabled")
-    text = text.replace("say --disable-lines", "write no in a column enabled").replace(
-        "say --skip-lines", "delete them"
-    )
+    text = re.sub("say --disable-lines(?: with all their lines)?", "write no in a column enabled", text)
+    text = text.replace("leave them out with --skip-lines", "delete them")
     text = text.replace("--value enabled:=no", '"" = "no" under [values.enabled] in the configuration')
     text = re.sub(r"--value (\w+):WORD=(\w+)", r'WORD = "\2" under [values.\1] in the configuration', text)
     text = re.sub(r"--column (\w+)=HEADING", r'--column \1="HEADING"', text)

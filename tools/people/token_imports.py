@@ -272,7 +272,7 @@ async def _add(
         session.output.note(f"{unassigned:,} tokens have no user yet{listed}")
     document = outcome_document(outcome, notes.problems) | {
         "file": found.description,
-        "doubts": found.doubts + assigned.findings(file.name) + questions,
+        "doubts": [*found.doubts, *assigned.doubts, *assigned.findings(file.name), *questions],
     }
     return outcome, document | ({"tokens": rows.documents} if dry_run else {})
 

@@ -367,7 +367,9 @@ async def list_(
     ] = "",
     all_: Annotated[bool, typer.Option("--all", help="Show all pages.")] = False,
 ) -> ExitCode:
-    """List users by name, one page at a time; with --wide, also their phone numbers and mail addresses.
+    """List users by name, one page at a time.
+
+    --wide also shows their phone numbers and mail addresses.
 
     With --json: {"users": [USER], "next_page": PAGE or null}; docs/command-line.md describes USER
     """

@@ -65,6 +65,8 @@ class OddCells:
             yield "mail: a label such as mailto seems to have become a part of the address; is it right?"
         if _ODD_APOSTROPHE.search(f"{user} {mail}"):
             yield "the name or the address has two apostrophes, or a sign like one; is it right?"
+        if "/" in mail:
+            yield "mail: there is a slash in the address; does it stand for two?"
         if "#ext#@" in mail.lower():
             yield "mail: this is the name of a guest in Entra ID, and gets no mail; write the guest's own address"
         if _is_rounded(user) and not isinstance(row.cells["user"], MarkedText):

@@ -98,6 +98,7 @@ _SIGNS: Final = re.compile(
     "[¡¢£¤¥¦§¨©¬®¯±²³´¶¸¹¼½¾¿×÷†‡ˆ‰˜][^\\W\\d_]|[^\\W\\d_](?:[¡¢¥¦§¨¬¯±³´¶¸¹¼½¾¿×÷†‡ˆ‰˜]|[“”„‟«»‹›][^\\W\\d_])"
 )
 _AS_APOSTROPHE: Final = re.compile(r"(?<=\b[dlo])´", re.IGNORECASE)  # d´arc, O´Brien
+_AS_HYPHEN: Final = re.compile("(?<=[A-Za-z0-9])[ーｰ](?=[A-Za-z0-9])")  # what that key types in Japanese
 _HEX: Final = re.compile("X'((?:[0-9a-f]{2})+)'", re.IGNORECASE)  # csvde's form of names with umlauts
 
 # Excel's and SharePoint's: _x000D_ is the end of a line.
@@ -173,7 +174,9 @@ def plain_text(text: str) -> str:
 
 def plain_name(name: str) -> str:
     """A user's name as it is typed: with simple hyphens, apostrophes and letters. So every file has the same name."""
-    return plain_text(name if name.isascii() or isinstance(name, MarkedText) else name.translate(_TYPED))
+    if name.isascii() or isinstance(name, MarkedText):
+        return plain_text(name)
+    return plain_text(_AS_HYPHEN.sub("-", name.translate(_TYPED)))
 
 
 def unformatted(text: str) -> str:

@@ -129,7 +129,7 @@ class ColumnSummary:
             if cell := row.all_cells[column.place].strip():
                 column.add(row.line, cell)
 
-    def text(self, but: Collection[int] = ()) -> str:
+    def text(self, but: Collection[int] = (), how: str = "used") -> str:
         """The headings, and the values of those columns that have few. "" if all columns are used, or in `but`."""
         unused = [column for column in self._columns if column.place not in but]
         columns = sorted(unused, key=lambda column: column.rank)
@@ -137,4 +137,4 @@ class ColumnSummary:
         first = [column for column in columns if column.place in values][:COLUMNS_MAX]
         others = [column.heading[1:-1] for column in unused if column not in first]
         found = [f"{column.heading} ({values[column.place]})" for column in first] + others
-        return f"columns that are not used: {', '.join(found)}" if found else ""
+        return f"columns that are not {how}: {', '.join(found)}" if found else ""

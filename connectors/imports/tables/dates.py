@@ -5,6 +5,7 @@ from datetime import UTC, date, datetime, timedelta
 from functools import lru_cache
 from typing import Final
 
+NO_DATE: Final = "0000-00-00"  # MySQL's
 _ISO: Final = re.compile(r"(\d{4})[-./] ?(\d\d?)(?:[-./] ?(\d\d?)\.?)?(?:[ T].*)?")
 _LOCAL: Final = re.compile(r"(\d\d?)([-./]) ?(\d\d?)\2 ?(\d{4}|\d\d)\.?(?:[ T].*)?")
 _MONTH: Final = re.compile(r"(\d\d?)[-./](\d{4})")

@@ -2,9 +2,12 @@
 
 import re
 from collections.abc import Collection, Iterator
+from datetime import date
+from itertools import pairwise
 from typing import Final
 
 from connectors.imports.errors import FileRefused
+from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.headings import folded, quoted
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.column_choice import HEADINGS, VALUES, counter_in, places_for
@@ -77,6 +80,28 @@ def _has_drift(table: Table) -> bool:
     return "last_step" not in table.columns and any(
         row.all_cells[place].strip("0.,- ") for row in table.first_rows() for place in places
     )
+
+
+def later_dates(table: Table, today: date) -> list[str]:
+    """The headings of unused columns whose dates are all past, and after those of a column to their left.
+
+    They may be the days when tokens came back, in any language.
+    """
+    rows = table.first_rows()
+    columns = {
+        place: [dates_in(row.all_cells[place].strip()) for row in rows]
+        for place, heading in enumerate(table.headings)
+        if heading and not table.columns[place]
+    }
+    columns = {place: dates for place, dates in columns.items() if dates and all(dates)}
+    return [
+        table.headings[second]
+        for first, second in pairwise(columns)
+        if all(
+            min(one) < max(other) and min(other) <= today
+            for one, other in zip(columns[first], columns[second], strict=True)
+        )
+    ]
 
 
 def further_counters(table: Table) -> list[int]:

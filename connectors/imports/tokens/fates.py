@@ -57,7 +57,7 @@ varastettu elveszett ellopták pierdut furat izgubljen[oa]? kayıp çalındı bo
 _RETURNED: Final = """
 returned handed.(?:back|in) checked.in zurück zurückgegeben(?:e|er)? rückgabe rendue?s? restituée?s? ritirat[oaie]
 restituit[oaie] devuelt[oa]s? devolvid[oa]s? ingeleverd zwrócon[yoae] vrácen[oaýé]? återlämnade? возвращ[её]н
-iade.edildi zwrot
+iade.edildi zwrot afleveret tilbageleveret returneret returnert innlevert inlämnad palautettu visszaadva vrátené vraćeno
 """
 _PATTERNS: Final = {
     fate: re.compile(rf"(?<![^\W_])(?:{'|'.join(words.split())})(?![^\W_]|['’]\w)|{without_spaces}", re.IGNORECASE)

@@ -7,6 +7,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
 from connectors.imports.errors import Problem
@@ -14,17 +15,18 @@ from connectors.imports.people.values import FLAGS
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, LINES_MAX, LineList, lines_in_words
 from connectors.imports.tables.cells import STRUCK_OUT
 from connectors.imports.tables.column_summary import ColumnSummary, may_be_shown, without_private
-from connectors.imports.tables.dates import dates_in
+from connectors.imports.tables.dates import NO_DATE, dates_in
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.heading_words import CHANGE_HEADING, JOB_HEADING, REMARK_HEADING, STATE_HEADING
 from connectors.imports.tables.headings import quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tables.workbooks import STRUCK
-from connectors.imports.tokens.column_doubts import further_users
-from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_mentioned
+from connectors.imports.tokens.column_doubts import further_users, later_dates
+from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_in_heading, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
 from connectors.imports.tokens.hints import contradictions, known_by_columns, of_itself, said_in, says_only_codes
+from connectors.imports.tokens.unused_columns import is_for_enabled
 
 STATES: Final = re.compile(
     rf"{STATE_HEADING.pattern}|[ée]tat\b|situa|condi[tc]|tila\b|állapot|stan\b|κατάσταση|состояние|状态|状態|狀態|상태",
@@ -118,6 +120,7 @@ class TokenRemarks:
         self._kinds = [place for place, (_, name) in named if name in ("type", "algorithm")]  # as in "TOTP, 60 s"
         self._headings = table.headings
         self._further = [] if are_ignored else further_users(table)
+        self._later = [] if are_ignored or "user" not in table.columns else _last_days(table)
         self._taken: dict[str, None] = {}
         self._known = known_by_columns(table)
         self._models = [place for place in self._beside if _describes_codes(table, place)]
@@ -169,10 +172,10 @@ class TokenRemarks:
     def notes(self) -> list[str]:
         """The columns that aren't used, with what is in them."""
         if not self._taken:
-            return [*filter(None, [self._summary.text()])]
+            return [*filter(None, [self._summary.text(how="imported")])]
         where = f"the column {quoted(self._headings[self._models[0]])}" if len(self._models) == 1 else ""
         taken = f"{', '.join(self._taken)}: as {where or 'a title, model or remark'} says for each token; {_OTHERWISE}"
-        return [taken, *filter(None, [self._summary.text(but=self._models if where else ())])]
+        return [taken, *filter(None, [self._summary.text(but=self._models if where else (), how="imported")])]
 
     def questions(self) -> list[str]:
         """What a person should look at before the import, with its lines."""
@@ -180,7 +183,15 @@ class TokenRemarks:
         users = [
             f"{quoted(heading)} is not used, and has other people than are taken; {how}" for heading in self._further
         ]
-        return [self._special[key].question(key[1]) for key in sorted(self._special)] + users + self._lines.texts()
+        dates = [f"{quoted(each)} has past dates; if tokens came back then, call it Returned" for each in self._later]
+        special = [self._special[key].question(key[1]) for key in sorted(self._special)]
+        return special + users + dates + self._lines.texts()
+
+
+def _last_days(table: Table) -> list[str]:
+    """The headings of dates that may end the use of all tokens, and aren't understood."""
+    later = later_dates(table, datetime.now(UTC).date())
+    return [each for each in later if not (_HARMLESS_DATES.search(each) or fate_in_heading(each))]
 
 
 def _describes_codes(table: Table, place: int) -> bool:
@@ -197,6 +208,8 @@ def _with_heading(heading: str, cell: str) -> str:
 
 
 def _is_special(cell: str, usual: str | None) -> bool:
+    if cell == NO_DATE:
+        return False
     if usual is None:
         return fate_mentioned(cell) is not None or says_left(cell)
     return (cell != usual and cell.lower() not in _NORMAL) or fate_mentioned(cell) is not None
@@ -216,6 +229,8 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
         is_harmless = is_harmless and not CHANGE_HEADING.search(heading)
         # What all tokens with a user have, such as the day when they were handed out, says nothing special.
         of_users = [is_filled for is_filled, has in zip(are_filled, have_users, strict=True) if has] or are_filled
+        if is_for_enabled(heading) and all(cell.lower() in FLAGS for cell in cells):
+            continue  # understood
         if STATES.search(heading) or REMARKS.search(heading) or (value.lower() in IN_USE and not is_harmless):
             yield _Column(place, quoted(heading), value if 2 * count >= len(cells) else "", is_open=True)
         elif CHANGE_HEADING.search(heading):

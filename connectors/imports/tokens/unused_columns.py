@@ -7,7 +7,7 @@ from typing import Final
 from connectors.imports.people.columns import BESIDE
 from connectors.imports.people.columns import COLUMNS as PEOPLE
 from connectors.imports.people.values import FLAGS
-from connectors.imports.tables.dates import dates_in
+from connectors.imports.tables.dates import NO_DATE, dates_in
 from connectors.imports.tables.headings import folded, quoted
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.fates import EMPTY_CELLS, Fate, Verdict, fate_in_cell, fate_in_heading, fate_in_name
@@ -23,8 +23,11 @@ _EXPIRY: Final = re.compile(
 )
 _PLANNED: Final = re.compile("due|by$|expect|plan|soll|bis$|prévu|previst")  # a token that is to be returned then
 _NOT_YET: Final = re.compile(r"(?:not?|never|still|outstanding|pending|open|noch|nicht|offen|pas|non|nog|niet)\b")
-_NO_DATE: Final = "0000-00-00"  # MySQL's
 _YEAR: Final = re.compile(r"(20\d\d)|[-/. ](\d\d)(?:$|T)")  # dates are written in many ways, but their year is certain
+
+
+def is_for_enabled(heading: str) -> bool:
+    return folded(heading).removeprefix("is") in _ENABLED
 
 
 class UnusedTokenColumns:
@@ -83,7 +86,7 @@ class UnusedTokenColumns:
         if place in self._enabled and cell in _NO:
             return Fate.OUT_OF_USE
         marked = self._marked.get(place)
-        is_denied = cell in _UNMARKED or cell.startswith(_NO_DATE) or (marked is Fate.RETURNED and _NOT_YET.match(cell))
+        is_denied = cell in _UNMARKED or cell.startswith(NO_DATE) or (marked is Fate.RETURNED and _NOT_YET.match(cell))
         return fate_in_cell(cell) or (None if is_denied else marked)
 
     def last_year(self, cells: Sequence[str]) -> int:

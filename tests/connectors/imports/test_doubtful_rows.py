@@ -173,6 +173,7 @@ def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
         *((user, "", "come along") for user in ("b'anna'", "_anna_", "1.anna", "annaÂ", "NA")),
         *((user, "x@firma.de", "come along") for user in ("nan.nan", "anna.None", "David. Costa")),
         ("wakat", "", "one person"),
+        ("x1", "ed/eva@firma.de", "a slash"),
         ("EOF", "eof@firma.de", "one person"),
         ("neil", "o''neil@firma.de", "two apostrophes"),
         ("ak", "ak_mail.test#EXT#@firma.de", "a guest in Entra ID"),
@@ -213,6 +214,7 @@ def test_a_garbled_mark_is_no_part_of_a_heading(mark: str) -> None:
     ("cell", "name"),
     [
         ("le\u00adgrand", "legrand"),
+        ("satoーk", "sato-k"),
         ("o′brien", "o'brien"),
         ("d´arc", "d'arc"),
         ('"1,00,045"', ""),

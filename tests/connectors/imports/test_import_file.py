@@ -11,6 +11,7 @@ from connectors.errors import ConfigurationError
 from connectors.imports.configuration import load_configuration
 from connectors.imports.import_file import import_file, in_configuration
 from connectors.imports.people.fields import advice_on_words
+from connectors.imports.people.findings import FOR_LEAVERS, FOR_OTHERS
 from tests.connectors.imports.test_people import only
 from tests.connectors.imports.test_tokens import BASE32, SECRET, Cluster, container
 from watchword.v1.people_pb2 import HeldLease, Person
@@ -53,6 +54,11 @@ def test_a_report_advises_what_the_configuration_has() -> None:
     assert in_configuration('say --column mail="A" --column phone="B"') == (
         'say mail = "A" and phone = "B" under [columns] in the configuration'
     )
+
+
+@pytest.mark.parametrize("advice", [FOR_LEAVERS, FOR_OTHERS])
+def test_a_report_names_no_option_that_only_the_command_has(advice: str) -> None:
+    assert ("--" in advice, "option" in in_configuration(advice)) == (True, False)
 
 
 def test_an_invalid_key_is_not_quoted(tmp_path: Path) -> None:

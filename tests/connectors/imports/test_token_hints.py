@@ -313,3 +313,12 @@ def test_a_single_uri_that_may_be_cut_is_named(tmp_path: Path) -> None:
 def test_a_name_behind_the_issuer_of_a_uri(tmp_path: Path, issuer: str, is_read: bool) -> None:
     uri = f"otpauth://totp/Corp:anna?secret=Z5JWX4YBZ66OW3AATCZZH25BYGGK3AAA&issuer={issuer}\n"
     assert isinstance(read(tmp_path / "uri", uri).found[0], FoundToken) is is_read
+
+
+@pytest.mark.parametrize(
+    ("headings", "last", "is_asked"),
+    [("Från;Till", "2025-03-09", True), ("Från;Till", "2099-03-09", False), ("Issued;Last used", "2025-03-09", False)],
+)
+def test_a_second_date_for_all_tokens_is_asked_about(tmp_path: Path, headings: str, last: str, is_asked: bool) -> None:
+    who = assigned(tmp_path, [f"Serial;User;{headings}", *(f"700{n};u{n};2024-01-0{n};{last}" for n in (1, 2, 3))])
+    assert ["came back" in each for each in who.questions] == [True] * is_asked

@@ -362,7 +362,7 @@ def test_two_users_with_one_secret_are_a_doubt(tmp_path: Path) -> None:
         ("anna,26009\nberta,26010\n", "anna", ""),
         ("Name;Token\nanna;26009\nberta;26010\n", "anna", ""),
         ("serial,holder\n26009,anna\n26010,berta\n", "anna", ""),
-        ("Name;Login;Seriennummer\nAnna B;anna;26009\nBerta T;berta;26010\n", "anna", "not used: Name"),
+        ("Name;Login;Seriennummer\nAnna B;anna;26009\nBerta T;berta;26010\n", "anna", "not imported: Name"),
         (
             "serial,user,issued,returned\n26009,carl,1.2.2026,3.2.2026\n26009,anna,4.2.2026,\n26010,berta,,\n",
             "anna",
