@@ -138,8 +138,8 @@ class DirectoryPerson:
 class DesiredPeople:
     """The people that the items select, by their entries' ids, and the problems with entries.
 
-    `unidentified`: the user names of entries without an id. Whether they are the cluster's users of these names is
-    unknown, so these users stay as they are.
+    `unidentified`: the user names of enabled entries without an id. Whether they are the cluster's users of these
+    names is unknown, so these users stay as they are. A disabled entry keeps no user: that one has left.
     """
 
     people: Mapping[str, DirectoryPerson]
@@ -165,14 +165,14 @@ def desired_people(
     names: set[str] = set()
     problems: list[Problem] = []
     seen: set[str] = set()
-    unidentified: set[str] = set()
+    unidentified: dict[str, bool] = {}  # whether an entry of this name is enabled
     for item, entry, name in named:
         if not entry.id:
             # Without an id, a person with a new name would be another one, and somebody else could get the tokens.
             who = name or entry.name
             if who not in unidentified:
                 problems.append(Problem(who, Trouble.NO_ID))
-            unidentified.add(who)
+            unidentified[who] = unidentified.get(who, False) or entry.enabled
             continue
         if entry.id in seen:
             continue
@@ -186,7 +186,7 @@ def desired_people(
             names.add(user_id)
             person = _person(entry, user_id, item, attributes, problems)
             people[entry.id] = DirectoryPerson(entry.id, user_id, person, item.mail, entry.enabled)
-    return DesiredPeople(people, tuple(problems), frozenset(unidentified - names))
+    return DesiredPeople(people, tuple(problems), frozenset({*filter(unidentified.get, unidentified)} - names))
 
 
 def with_further_groups(desired: DesiredPeople, found: Iterable[tuple[ItemOptions, Iterable[Entry]]]) -> DesiredPeople:

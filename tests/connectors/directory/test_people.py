@@ -154,6 +154,7 @@ def test_an_entry_without_an_id_is_left_out_and_named(values: dict[str, tuple[by
         (who, Trouble.NO_ID) for who in ("CN=Anna", "berta", "carl")
     ]
     assert found.unidentified == {"CN=Anna", "berta"}
+    assert not desired(Entry("", {"samaccountname": ("dora",)}, enabled=False)).unidentified, "or she could sign in"
 
 
 def test_a_person_has_the_groups_of_all_items() -> None:
