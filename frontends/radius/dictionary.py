@@ -4,7 +4,7 @@ The standard attributes are here. Vendors' attributes come from dictionary files
 option `dictionaries` names.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from io import StringIO
 from pathlib import Path
 from typing import Any
@@ -15,11 +15,12 @@ from pyrad.packet import AuthPacket
 from frontends.errors import ConfigurationError
 from frontends.radius.attribute_encryption import Encryption
 from frontends.radius.dictionary_lines import lines_of
+from frontends.radius.merging import FILTER_RULE
 from frontends.radius.options import Values
 from frontends.radius.packets import HEADER_BYTES, Attribute, Type, attributes_of
 
-# Attributes that an Access-Accept may have (RFC 2865, section 5.44; RFC 2548; RFC 2868; RFC 2869; RFC 3162; RFC 4675),
-# with FreeRADIUS's names.
+# Attributes that an Access-Accept may have (RFC 2865, section 5.44; RFC 2548; RFC 2868; RFC 2869; RFC 3162; RFC 4675;
+# RFC 4849), with FreeRADIUS's names.
 STANDARD = """
 ATTRIBUTE Service-Type 6 integer
 ATTRIBUTE Framed-Protocol 7 integer
@@ -43,6 +44,7 @@ ATTRIBUTE Tunnel-Medium-Type 65 integer has_tag
 ATTRIBUTE Tunnel-Private-Group-Id 81 string has_tag
 ATTRIBUTE Acct-Interim-Interval 85 integer
 ATTRIBUTE Framed-Pool 88 string
+ATTRIBUTE NAS-Filter-Rule 92 string
 ATTRIBUTE Framed-Interface-Id 96 ifid
 ATTRIBUTE Framed-IPv6-Prefix 97 ipv6prefix
 ATTRIBUTE Framed-IPv6-Route 99 string
@@ -105,7 +107,7 @@ def encoded(dictionary: Any, attributes: Mapping[str, Values]) -> tuple[Attribut
         if known.encrypt or (not known.vendor and known.code in NOT_CONFIGURABLE):
             raise ConfigurationError(f"{name}: this attribute can't be configured; remove it")
         try:
-            packet.AddAttribute(name, [_octets(value) if known.type == "octets" else value for value in listed(values)])
+            packet.AddAttribute(name, _as_sent(known, listed(values)))
         except (TypeError, ValueError) as error:
             raise ConfigurationError(
                 f"{name}: this is not of the type {known.type}, or is longer than 253 bytes; correct it"
@@ -117,6 +119,14 @@ def encoded(dictionary: Any, attributes: Mapping[str, Values]) -> tuple[Attribut
     if len(data) > ATTRIBUTES_BYTES_MAX:
         raise ConfigurationError(f"attributes: more than {ATTRIBUTES_BYTES_MAX} bytes in all; leave some out")
     return tuple(attributes_of(data))
+
+
+def _as_sent(known: Any, values: Sequence[str | int]) -> Sequence[str | int | bytes]:
+    if known.type == "octets":
+        return [*map(_octets, values)]
+    if not known.vendor and known.code == FILTER_RULE:  # a gateway joins them, and splits at NULs (RFC 4849, section 2)
+        return [*(f"{rule}".removesuffix("\0") + "\0" for rule in values[:-1]), *values[-1:]]
+    return values
 
 
 def name_in_packets(dictionary: Any, name: str) -> bytes:

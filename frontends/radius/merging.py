@@ -26,7 +26,8 @@ PAIRS = {
 TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
 # Such as Service-Type (6), Framed-IP-Address (8), Port-Limit (62) and Framed-Pool (88).
 ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88, 96, 100})
-MOSTLY_ONCE = frozenset({11, 25, Type.VENDOR_SPECIFIC})  # Filter-Id, Class
+FILTER_RULE = 92  # NAS-Filter-Rule. The order of the rules decides what they allow, so lists don't add up
+MOSTLY_ONCE = frozenset({11, 25, FILTER_RULE, Type.VENDOR_SPECIFIC})  # Filter-Id, Class
 ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
 VLAN = 81  # Tunnel-Private-Group-Id, of which each tunnel has one
 TAG_MAX = 0x1F  # RFC 2868, section 3.6: a greater first byte belongs to the value
@@ -93,9 +94,10 @@ def _label(attribute: Attribute) -> str:
     return f"{kind}.{vendor}.{own} {pair[0].decode().lower() if pair else ''}".rstrip()
 
 
-def added_up(groups: Iterable[Iterable[Attribute]]) -> tuple[Attribute, ...]:
+def added_up(groups: Sequence[Sequence[Attribute]]) -> tuple[Attribute, ...]:
     """The attributes of all groups, each once. Of what a person can have only one, the first; of timeouts the least."""
-    found = dict.fromkeys(each for group in groups for each in group)
+    found = dict.fromkeys(each for group in groups for each in group if each[0] != FILTER_RULE)
+    rules = next(filter(None, ([each for each in group if each[0] == FILTER_RULE] for group in groups)), [])
     only: dict[bytes, bytes] = {}
     for kind, value in found:
         if kind in TIMEOUTS:
@@ -103,7 +105,7 @@ def added_up(groups: Iterable[Iterable[Attribute]]) -> tuple[Attribute, ...]:
             only[key] = min(before, value, key=lambda seconds: (not any(seconds), seconds))  # 0: none
         elif key := _single_setting((kind, value)):
             only.setdefault(key, value)
-    return tuple(each for each in found if only.get(_single_setting(each), each[1]) == each[1])
+    return (*(each for each in found if only.get(_single_setting(each), each[1]) == each[1]), *rules)
 
 
 def _single_setting(attribute: Attribute) -> bytes:

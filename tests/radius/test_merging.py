@@ -1,6 +1,6 @@
 """The attributes of groups, of a client and of an upstream server in one acceptance."""
 
-from frontends.radius import packets
+from frontends.radius import dictionary, packets
 from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
 
 
@@ -59,3 +59,9 @@ def test_what_groups_set_differently_is_named() -> None:
 
     assert disputed([group(b"2"), group(b"3")]) == {"25", "26.14823.2", "26.9.1 ip:inacl#1"}
     assert not disputed([[*group(b"2"), *group(b"3")], []])
+
+
+def test_filter_rules_are_separated_and_stay_one_list() -> None:
+    first, second = (dictionary.encoded(dictionary.load([]), {"NAS-Filter-Rule": (rule, "deny")}) for rule in "ab")
+    assert b"".join(value for _, value in added_up([(), first, second])) == b"a\0deny"
+    assert disputed([first, second]) == {"92"}

@@ -125,7 +125,7 @@ OF_CONNECTORS: Final = {
 OF_RADIUS_SERVERS: Final = {
     "answered": "A request was answered.",
     "certificate_ends": "The server's certificate ends soon: `watchword client renew`.",
-    "attributes_disagree": "Two groups, or we and an upstream server, set an attribute differently; both were sent.",
+    "attributes_disagree": "Two groups, or we and an upstream server, set an attribute differently.",
     "upstream_attribute_replaced": "An upstream server's attribute was not sent, since ours sets the same.",
     "secret_looks_encrypted": "The client's secret begins like the encrypted one in a gateway's configuration.",
     "secret_has_spaces": "The client's secret has a space, quote or bracket at its edge, or a label; it counts.",

@@ -59,7 +59,7 @@ LanguageOption = Annotated[
 ]
 GroupOption = Annotated[
     str | None,
-    typer.Option("--group", help="A group, which front ends get with each accepted sign-in.", metavar="NAME"),
+    typer.Option("--group", help="For front ends, with each accepted sign-in. Several: 'Staff; VPN'.", metavar="NAME"),
 ]
 MethodOption = Annotated[
     Method | None,
