@@ -250,7 +250,7 @@ _PART_CHARACTERS_MIN: Final = 8  # longer words are found within others, as in W
 _INITIALS_MAX: Final = 3
 # Many of these are last names, too. At the beginning of a full name they hardly are.
 _BEGINNING: Final = """
-kokku eof end ende
+samtals string varchar nvarchar integer kokku eof end ende
 sales sala salle guardia guest company kita werk hr front rear main upper lower central oben unten links rechts hinten
 vorne bar car driver post royal water plant pool fleet bank zoll auto casa chor new old red blue neu neue neuer neues
 alte alter nouveau nuovo nuevo novo nowy nový novi yeni x it edv sap vip tba tbc tbd pending

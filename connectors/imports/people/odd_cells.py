@@ -22,12 +22,14 @@ LOST_ZEROS: Final = "user: a program took the names for numbers; have these shor
 LIKENESS_MIN: Final = 0.85
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
 _ODD_APOSTROPHE: Final = re.compile(r"\w(?:''|`)\w")  # SQL and Entra ID double it
+_MEASURE: Final = re.compile(r"\d{3}\.0(?![\d.])")  # as in E100047.0, where a prefix was joined with it
 _LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNORECASE)
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
 # A space beside a dot, and an empty cell that a program has joined with another one.
 _ODD_NAME: Final = re.compile(
     r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$"
-    r"|^\w{3,}\. \w+$| \.|(?i:[._ ](?:none|null|undefined)(?:@|$)|^(?:none|null|undefined|nan(?=.nan\b))[._ ])"
+    r"|--| - |(?i:^(?:eof|trl|trailer)\d*$)|^\w{3,}\. \w+$| \."
+    r"|(?i:[._ ](?:none|null|undefined)(?:@|$)|^(?:none|null|undefined|nan(?=.nan\b))[._ ])"
 )
 
 
@@ -57,6 +59,8 @@ class OddCells:
             shorter, longer = sorted((_local(user), _local(mail)), key=len)
             if shorter != longer and shorter in longer:
                 yield LIKE_NAME
+        if _MEASURE.search(f"{user} {mail}"):
+            yield "a program seems to have written .0 behind a number in the name or the address; if so, remove it"
         if len(user) < self._digits_max and WITH_DECIMALS.fullmatch(row.cells["user"]):
             yield LOST_ZEROS
         if "İ" in user:

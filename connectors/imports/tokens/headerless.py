@@ -77,7 +77,7 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
         raise no_oath_keys()
     if not filled:
         return ()
-    if all(re.fullmatch(_SLOT_USE[1], cells[0]) for cells in filled) and any(map(_starts_log, rows)):
+    if any(map(_starts_log, rows)) and all(re.fullmatch(_SLOT_USE[1], "".join(cells[:1])) for cells in filled):
         raise FileRefused(
             "this is a log of Yubico's program, but its rows have other cells than that writes",
             advice="take the file as it was written",
@@ -91,7 +91,7 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
 
 
 def _starts_log(row: Sequence[str]) -> bool:
-    return row[0].startswith(LOG_START)
+    return "".join(row[:1]).startswith(LOG_START)
 
 
 def _reordered(rows: Sequence[list[str]]) -> Sequence[str]:

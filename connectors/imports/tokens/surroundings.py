@@ -11,6 +11,7 @@ from typing import Final
 
 from connectors.imports.problem_list import LINES_MAX, LineList
 from connectors.imports.tables.cells import is_total
+from connectors.imports.tables.column_summary import without_private
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.rows import Row
@@ -23,6 +24,8 @@ from connectors.imports.tokens.remarks import ADVICE, without_secrets
 
 TITLES_MAX: Final = 1_000  # that are kept
 SERIAL_CHARACTERS_MIN: Final = 4  # shorter numbers may be anything
+_OF_PROGRAMS: Final = re.compile(rf"{LOG_START}|#\s*(?:version:|TYPE )|\W*$")
+_IF_OF_CODES: Final = "if that is about the codes, say --digits, --interval, --type or --algorithm"
 _SERIAL: Final = re.compile(r"[A-Za-z0-9][\w-]{0,63}")
 
 
@@ -51,6 +54,7 @@ class Surroundings:
         self._doubtful: list[str] = []
         self._of_all: Verdict | None = None
         self._of_section: Verdict | None = None
+        self._unread: list[_Title] = []  # above the list
         self._above: set[str] = set()
         for where, text in titles_of(table, name):
             self._above.add(where)
@@ -64,6 +68,8 @@ class Surroundings:
             self._of_all = Verdict(fate, where)
         elif fate_mentioned(text) or says_left(text):
             self._doubtful.append(f"{where} speaks of what is lost, returned or the like; is it about these tokens?")
+        elif where.startswith("line") and not (said_in(text) or _OF_PROGRAMS.match(text)):
+            self._unread.append(_Title(int(where.removeprefix("line")), " ".join(without_private(text).split())))
         if where.startswith("line"):
             self._named |= dict.fromkeys(_serials_in([text]), f"{where} names these tokens; {ADVICE}")
 
@@ -120,7 +126,8 @@ class Surroundings:
     def notes(self) -> list[str]:
         """The lines that are left out, and ask no question."""
         titles = [title for title in self._titles if not _is_open(title)]
-        return [f"left out, since they have no token: {_shown(titles)}"] if titles else []
+        found = [f"left out, since they have no token: {_shown(titles)}"] if titles else []
+        return found + ([f"not understood: {_shown(self._unread)}; {_IF_OF_CODES}"] if self._unread else [])
 
     def questions(self) -> list[str]:
         named: defaultdict[str, list[int]] = defaultdict(list)

@@ -173,6 +173,8 @@ def test_a_file_that_was_cut_and_got_a_line_end_later() -> None:
         *((user, "", "come along") for user in ("b'anna'", "_anna_", "1.anna", "annaÂ", "NA")),
         *((user, "x@firma.de", "come along") for user in ("nan.nan", "anna.None", "David. Costa")),
         ("wakat", "", "one person"),
+        *((user, "x@firma.de", "written .0") for user in ("E100047.0", "100045.0@firma.de")),
+        *((user, "x@firma.de", "come along") for user in ("jean--luc", "EOF0002")),
         ("x1", "ed/eva@firma.de", "a slash"),
         ("EOF", "eof@firma.de", "one person"),
         ("neil", "o''neil@firma.de", "two apostrophes"),

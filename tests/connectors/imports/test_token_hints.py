@@ -322,3 +322,10 @@ def test_a_name_behind_the_issuer_of_a_uri(tmp_path: Path, issuer: str, is_read:
 def test_a_second_date_for_all_tokens_is_asked_about(tmp_path: Path, headings: str, last: str, is_asked: bool) -> None:
     who = assigned(tmp_path, [f"Serial;User;{headings}", *(f"700{n};u{n};2024-01-0{n};{last}" for n in (1, 2, 3))])
     assert ["came back" in each for each in who.questions] == [True] * is_asked
+
+
+@pytest.mark.parametrize("header", ["", "serial;secret;interval\n"])
+def test_a_title_that_is_not_understood_is_quoted(tmp_path: Path, header: str) -> None:
+    rows = "".join(f"100{number};{seed};30\n" for number, seed in enumerate(SEEDS))
+    found = read(tmp_path / "list", f"# Pituus: 8 numeroa\n{header}{rows}")
+    assert 'line 1 ("# Pituus: 8 numeroa"); if that is about the codes' in found.doubts[-1]
