@@ -15,10 +15,11 @@ _DASHES: Final = "[-\u2010-\u2015\ufffd]{2,8}"
 _LABEL: Final = r"[A-Z0-9\s]{0,40}(?:CERTIFICATE|KEY|REQUEST|PARAMETERS|CRL)"
 _ARMOUR: Final = re.compile(rf"{_DASHES}(BEGIN|END)[\s\ufffd]({_LABEL}){_DASHES}")
 _PEM_LINE: Final = re.compile(".{1,64}")
-_BETWEEN_LINES: Final = re.compile(r"<br ?/?>|[\s>]", re.IGNORECASE)  # a mail program quotes with >
+_BETWEEN_LINES: Final = re.compile(r"<br ?/?>|\\[rn]|[\s>]", re.IGNORECASE)  # a mail program quotes with >
 _DER: Final = b"\x30\x82"  # how a certificate in DER begins: a sequence with a length of two bytes
 _BUNDLE: Final = bytes.fromhex("06092a864886f70d010702")  # what follows in PKCS #7: the identifier of signed data
 _BUNDLE_IN_PEM: Final = re.compile(rb"-----BEGIN PKCS7|-----\s+MII...YJKoZIhvcNAQcC")  # Windows calls it CERTIFICATE
+_PEM_IN_BASE64: Final = b"LS0tLS1CRUdJT"
 _CUT_OFF: Final = ("a certificate or key in it is cut off", "copy the whole file again")
 
 
@@ -34,6 +35,8 @@ def pem_of(data: bytes) -> bytes:
         raise UnusableFile(
             "it is a bundle in PKCS #7 (.p7b)", "export each certificate as Base-64 encoded X.509 (.cer)"
         )
+    if data.startswith(_PEM_IN_BASE64):
+        raise UnusableFile("it is PEM that was encoded again, as in Kubernetes", "decode it: base64 -d FILE")
     if data.startswith(_DER):
         return b"-----BEGIN CERTIFICATE-----\n%s-----END CERTIFICATE-----\n" % encodebytes(data)
     data = unmixed(data)

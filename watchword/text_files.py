@@ -30,6 +30,12 @@ _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
 # The kind of an object, a password that is encrypted for one Windows account, and what echo says without a text.
 _NO_SECRET: Final = re.compile(r"System\.(?:\w+\[\]|[A-Z][a-z]+(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\.")
+_LABEL: Final = re.compile(
+    rb" = |: |^[\w.-]{0,40}(?:secret|key|pass(?:w(?:or)?d)?|psk)(?:_\w{1,9})?[=:]", re.IGNORECASE
+)
+# A comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
+_BESIDE: Final = re.compile(rb"\s[#;]|\S{16}\s|\s\S{16}")
+_BRACKETS: Final = (b"<>", b"[]", b"()", b"{}")
 _WINDOWS_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254")
 _CONSOLE_PAGES: Final = ("cp850", "cp437", "cp852")  # in all of them, ü becomes ├╝
 _CHANCE_MAX: Final = 2
@@ -187,3 +193,9 @@ def secret_of(data: bytes) -> bytes:
     Windows' `copy` may have put Ctrl-Z below it.
     """
     return b"\n".join(line.rstrip(b"\r") for line in data.replace(b"\n\x1a", b"\n").split(b"\n") if line.strip())
+
+
+def has_more(secret: bytes) -> bool:
+    """Whether something seems to have been copied along with a secret."""
+    has_edges = secret != secret.strip(b" \t\"'`") or secret[:1] + secret[-1:] in _BRACKETS
+    return has_edges or bool(_LABEL.search(secret) or _BESIDE.search(secret))

@@ -15,9 +15,11 @@ from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
 from connectors.mail.template_doubts import lacks_letter
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLES, Templates, Text
+from watchword.text_files import has_more
 
 MANUAL = "docs/mail.md"
 OWN_TEXTS = f"{MANUAL} says how to add your own"
+COPIED_ALONG = "server.password: its file has a label, or a space or quotation mark at its edge, which counts"
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -64,10 +66,13 @@ def load_configuration(path: Path) -> Configuration:
         notices = (*template_notices(own, templates.files, language), *templates.doubts) if own else _unused(base)
         if not templates.has_texts_in(language):
             notices = (f"language: there are no texts in {language}, so mail is in English; {OWN_TEXTS}", *notices)
+        server = _server(options.server, base)
+        if has_more(server.password.encode()):
+            notices = (COPIED_ALONG, *notices)
         return Configuration(
             options,
             base / options.profile,
-            _server(options.server, base),
+            server,
             Letterhead(_address("sender", options.sender), _reply_to(options)),
             templates,
             _enrolment_url(options.enrolment),

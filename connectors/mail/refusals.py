@@ -127,6 +127,8 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
     if _enhanced(text) in _ONLY_TOKENS or takes_no_passwords(text):
         return NO_PASSWORDS
+    if "unrecognized authentication type" in text.lower():
+        return "let the server take passwords (Exchange: Basic authentication), or remove server.user"
     if _BARRED.search(text):
         return "the server has locked or disabled the account of server.user: ask its administrator"
     return (

@@ -7,12 +7,9 @@ from typing import Any, Final
 from msgspec import to_builtins
 
 from frontends.radius.configuration import Configuration
+from watchword.text_files import has_more
 
-_LABEL: Final = re.compile(rb" = |: |^\w*(?:secret|key|password|psk)[=:]", re.IGNORECASE)
-# A comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
-_BESIDE: Final = re.compile(rb"\s[#;]|\S{16}\s|\s\S{16}")
-_STORED: Final = re.compile(rb"\$[0-9]\$|-AQ==|%\^%#")  # as Juniper, Palo Alto and Huawei keep one
-_BRACKETS: Final = (b"<>", b"[]", b"()", b"{}")
+_STORED: Final = re.compile(rb"\$[0-9]\$|-AQ==|%\^%#|ENC |7 [0-9A-F]{16}")  # as gateways keep one
 _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
 _TEXTS: Final = {
@@ -47,10 +44,10 @@ class Doubt:
 def doubts_about(configuration: Configuration) -> Iterator[Doubt]:
     for gateway in configuration.clients:
         secret, options = gateway.secret, gateway.options
-        if _has_more(secret):
-            yield Doubt("secret_has_spaces", client=options.name)
         if _STORED.match(secret):
             yield Doubt("secret_looks_encrypted", client=options.name)
+        elif has_more(secret):
+            yield Doubt("secret_has_spaces", client=options.name)
         if not (secret.isascii() and secret.decode().isprintable()):
             yield Doubt("secret_is_not_ascii", client=options.name)
         for attributes in (options.attributes, *options.groups.values()):
@@ -60,12 +57,6 @@ def doubts_about(configuration: Configuration) -> Iterator[Doubt]:
     for option, value in to_builtins(configuration.options).items():
         if any(map(_LOST_LETTER.search, _texts_in(value))):
             yield Doubt("option_has_lost_letter", option=option)
-
-
-def _has_more(secret: bytes) -> bool:
-    """Whether something seems to have been copied along."""
-    has_edges = secret != secret.strip(b" \t\"'`") or secret[:1] + secret[-1:] in _BRACKETS
-    return has_edges or bool(_LABEL.search(secret) or _BESIDE.search(secret))
 
 
 def _texts_in(value: Any) -> Iterator[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ssl
+from base64 import b64encode
 from pathlib import Path
 
 import pytest
@@ -157,7 +158,7 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
     saved = [
         *(pem, b"\xef\xbb\xbf" + pem, pem.decode().encode("utf-16"), ssl.PEM_cert_to_DER_cert(pem.decode())),
         *(pem.rstrip(), pem.replace(b"\n", b"\r"), pem.replace(b"\n", b" \n  "), "# für alle\n".encode() + pem),
-        *(pem.replace(b"\n", line_end) for line_end in (b"\n\n", b" ", b"\n> ", b"<br>\n")),
+        *(pem.replace(b"\n", line_end) for line_end in (b"\n\n", b" ", b"\n> ", b"<br>\n", b"\\n")),
         *(pem.decode().replace("-----", "—–").replace(" ", "\u00a0").encode(each) for each in ("utf-8", "utf-16")),
         b"subject=CN = BACK-END ISSUING CA-1\n" + pem + b"#----END OF FILE----",
         pem.decode().replace("-----", "——").encode("cp1252"),
@@ -173,6 +174,8 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
     for cut in (pem + pem[:-20], pem[20:] + pem):
         with pytest.raises(UnusableFile, match="is cut off"):
             pem_of(cut)
+    with pytest.raises(UnusableFile, match="encoded again"):
+        pem_of(b64encode(pem))
     with pytest.raises(UnusableFile, match="a part of it is UTF-16"):
         pem_of(pem + pem.decode().encode("utf-16-le"))
 

@@ -234,6 +234,7 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
             for field in ("«Vorname»", "*|FNAME|*", "[First Name]", "%ORT%")
         ),
         ("\n{{ pin }}: auf «Weiter» klicken [1], 50% oder 60%", ""),
+        *((f"\nHej {field},\n{{{{ pin }}}}", "sent as it is") for field in ("«Förnamn»", "<%= who %>", "{0}", "%s")),
         ("\n${{ pin }}", "before the value"),
         ("\n{{ pin }} {{ url }}?lang=de", "does not work"),
         ("\n{{ pin }}: {{ url }}. Or {{ url }}&lang=de, or {{ url }}?", ""),
@@ -279,3 +280,12 @@ def test_another_tag_for_the_same_language(tmp_path: Path, folder: str, language
 def test_the_folder_of_a_country_is_named(tmp_path: Path, folder: str, word: str, is_named: bool) -> None:
     path = write(tmp_path, f"{folder}/new-user.txt", f"Subject: {word}\n\n{{{{ pin }}}}")
     assert len(template_notices(tmp_path, {path}, "en")) == is_named
+
+
+@pytest.mark.parametrize(("password", "count"), [("SMTP_PASSWORD=abc", 1), ('"abc" ', 1), ("abcd efgh ijkl mnop", 0)])
+def test_what_came_along_with_the_password_is_named(tmp_path: Path, password: str, count: int) -> None:
+    write(tmp_path, "password", password).chmod(0o600)
+    options = (
+        'profile = "a"\nsender = "it@x.test"\n[server]\nhost = "x.test"\nuser = "it"\npassword = "file:password"\n'
+    )
+    assert len(load_configuration(write(tmp_path, "mail.toml", options)).notices) == count
