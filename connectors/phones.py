@@ -48,6 +48,7 @@ _EXTENSION: Final = re.compile(
 )
 _DIRECT: Final = re.compile(r"\d[\s,;/()-]*(?:durchwahl|dw)\b", re.IGNORECASE)  # dialled as a part of the number
 _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
+_DIGIT_ALONE: Final = re.compile(r"(?<=\d{4})\s\d$")  # perhaps a footnote
 _EXPONENT: Final = re.compile(r"[+-]?\d+(?:[.,]\d+)?\s*E\s*\+?\d+", re.IGNORECASE)
 _DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})|(\+?[1-9]\d{6,})[.,](0+)", re.DOTALL)
 _AMOUNT: Final = re.compile(r"[1-9]\d?\d?([.,' \u00a0\u202f])\d{3}(?:\1\d{3})+(?!\1)(?=[.,]0+$)")  # 1.701.234.567,00
@@ -81,7 +82,7 @@ def phone_number(text: str, country: str) -> str:
 
     `country`: the country (ISO 3166, such as "DE") of numbers without a country code; "" for none.
     """
-    if _USUAL.fullmatch(text):  # for speed
+    if _USUAL.fullmatch(text) and text[-2] != " ":  # for speed
         digits = text.replace(" ", "").replace("-", "")
         if len(digits) <= USUAL_CHARACTERS_MAX and _is_plainly_valid(digits):
             return digits
@@ -214,6 +215,8 @@ def _check_end(number: PhoneNumber, text: str, country: str) -> None:
     last = _LAST_DIGITS.search(text)
     if last and (is_long or last[1]) and _is_number(text[: last.start()], country):
         raise NoPhoneNumber("does it end with an extension? Then write x before that, and otherwise no space")
+    if (alone := _DIGIT_ALONE.search(text)) and _is_mobile(number) and _is_number(text[: alone.start()], country):
+        raise NoPhoneNumber("does the last digit belong to the number? Then remove the space, and otherwise the digit")
 
 
 def _may_be_local(number: PhoneNumber, digits: str, country: str) -> bool:

@@ -29,16 +29,20 @@ _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
 # The kind of an object, a password that is encrypted for one Windows account, and what echo says without a text.
-_NO_SECRET: Final = re.compile(r"System\.(?:\w+\[\]|[A-Z][a-z]+(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\.")
+_NO_SECRET: Final = re.compile(
+    r"System\.(?:\w+\[\]|(?:Security|Management|Collections|Net)(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\."
+)
 _LABEL: Final = re.compile(
     rb" = |: |^[\w.-]{0,40}(?:secret|key|pass(?:w(?:or)?d)?|psk)(?:_\w{1,9})?[=:]", re.IGNORECASE
 )
-# A comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
-_BESIDE: Final = re.compile(rb"\s[#;]|\S{16}\s|\s\S{16}")
+# The \n of echo, a comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
+_BESIDE: Final = re.compile(rb"\\n\Z|\s[#;]|\S{16}\s|\s\S{16}")
 _BRACKETS: Final = (b"<>", b"[]", b"()", b"{}")
 _WINDOWS_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254")
 _CONSOLE_PAGES: Final = ("cp850", "cp437", "cp852")  # in all of them, ü becomes ├╝
-_CHANCE_MAX: Final = 2
+_CHANCE_MAX: Final = 2  # different letters
+_BEHIND_CAPITALS: Final = re.compile(r"(?<=[A-Z]{2})[^\0-\x7f](?![a-z])")
+_BESIDE_SMALL_LETTER: Final = re.compile(r"[a-z][^\0-\x7f]|[^\0-\x7f][a-z]")
 _CONTROLS: Final = re.compile("([\x80-\x9f])")
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
@@ -174,17 +178,25 @@ def ungarbled(text: str) -> str:
             # Windows makes control characters of the bytes that a code page lacks.
             parts = enumerate(_CONTROLS.split(text))
             meant = b"".join(part.encode("latin-1" if place % 2 else page) for place, part in parts).decode("utf-8-sig")
-            if _is_no_chance(meant):
+            if _is_no_chance(meant, page):
                 return meant
     return text
 
 
-def _is_no_chance(text: str) -> bool:
-    """Whether a text has many letters beyond ASCII, or only common ones. PÅ… would be PŅ."""
-    signs = [each for each in text if not each.isascii()]
-    return len(signs) > _CHANCE_MAX or all(
-        any(each.encode(page, "ignore") for page in _WINDOWS_PAGES) for each in signs
-    )
+def _is_no_chance(meant: str, page: str) -> bool:
+    """Right texts can look garbled, too, mostly in capitals: PÅ… would be PŅ, and SPÓŁKA would be SPӣKA."""
+    signs = "".join({each for each in meant if not each.isascii()})
+    if len(signs) <= _CHANCE_MAX and any(map(str.islower, _BEHIND_CAPITALS.findall(meant))):
+        return False
+    if _is_in(signs, page):
+        return True
+    # Windows in Western Europe, or a console, has garbled the letters of another country.
+    is_foreign = page in (_WINDOWS_PAGES[0], *_CONSOLE_PAGES) and any(_is_in(signs, each) for each in _WINDOWS_PAGES)
+    return is_foreign and (len(signs) > _CHANCE_MAX or bool(_BESIDE_SMALL_LETTER.search(meant)))
+
+
+def _is_in(signs: str, page: str) -> bool:
+    return len(signs.encode(page, "ignore")) == len(signs)
 
 
 def secret_of(data: bytes) -> bytes:

@@ -30,7 +30,10 @@ _MACHINE: Final = re.compile(
     re.IGNORECASE,
 )
 _SERVERS: Final = (
-    ("it does not relay for this connector", re.compile(r"\brelay|rcpthosts|accepted domain", re.IGNORECASE)),
+    (
+        "it does not relay for this connector",
+        re.compile(r"\brela[yi]|weiterleit|rcpthosts|accepted domain", re.IGNORECASE),
+    ),
     ("it wants a login", re.compile(r"authenticat|\blog[ -]?in\b|logged in", re.IGNORECASE)),
     (
         "it refuses the sender",

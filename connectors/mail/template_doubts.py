@@ -12,9 +12,9 @@ _PLACEHOLDER: Final = re.compile(
 # The same with other names. In brackets and quotation marks, only a few words are no ordinary text.
 _OTHER_PLACEHOLDER: Final = re.compile(
     r"\*\|\w+\|\*|(?<!\w)%[^\W\d]\w{2,}%(?![\\/])|\$\{\w+\}|<<\w+>>|##\w+##|(?<!\{)\{[\w.]+\}"
-    r"|<%[^<>\n]{1,60}%>|\[\[[^\[\]\n]{1,60}\]\]|(?<!\S)(?:%[sd]|\$[A-Za-z]\w+|__\w+__|@\w+@)(?!\w)|«\w+»(?=[,!]?$)"
+    r"|<%[^<>\n]{1,60}%>|\[\[[^\[\]\n]{1,60}\]\]|(?<!\S)(?:%[sd]|\$[A-Za-z]\w+|__\w+__|@\w+@)(?!\w)|«\w+»(?=,$)"
     r"|\[(?:\w{0,12}[ _]?(?:name|naam|namn|navn)|(?:pré)?nom|(?:cog)?nome|nombre|anrede|firma|company|link)\]"
-    r"|«(?:(?:vor|nach|first.?|last.?)?name|prénom|anrede|firma|company)»",
+    r"|«(?:(?:vor|nach|first.?|last.?)?name|(?:för|efter|for|etter|voor|achter)na(?:mn|vn|am)|prénom|anrede|firma|company)»",
     re.IGNORECASE | re.MULTILINE,
 )
 _TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces

@@ -194,7 +194,7 @@ class Directory:
         """Raises LDAPError if the password must be changed. OpenLDAP accepts such a bind, and refuses what follows."""
         try:
             await connection.search(name, BASE, "(objectClass=*)", ["1.1"], timeout=self._options.timeout_s)
-        except bonsai.LDAPError as error:
+        except (bonsai.InsufficientAccess, bonsai.NoSuchObjectError, bonsai.InvalidDN) as error:
             if refusal_of(error.code, str(error)) == "password_must_be_changed":  # not all may read their own entry
                 raise
 

@@ -80,7 +80,7 @@ def _of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:
 
     if (whole := of(names)) is not None:
         return [whole]
-    return [of(name.strip()) or () for name in names.split(GROUP_SEPARATOR)]
+    return [*filter(None, (of(name.strip()) for name in names.split(GROUP_SEPARATOR)))]
 
 
 def ask(prompt: str, state: bytes, because: str, *, is_secret: bool) -> Challenged:

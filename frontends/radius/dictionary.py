@@ -4,8 +4,10 @@ The standard attributes are here. Vendors' attributes come from dictionary files
 option `dictionaries` names.
 """
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from io import StringIO
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -68,6 +70,7 @@ CODE_MAX = 255  # FreeRADIUS uses greater ones within itself
 ATTRIBUTES_BYTES_MAX = 1500  # a group's, a client's and an upstream server's attributes fit into one packet
 # These hold for one hop, authenticate a packet, or are set by this server itself.
 NOT_CONFIGURABLE = frozenset({Type.STATE, Type.PROXY_STATE, Type.MESSAGE_AUTHENTICATOR})
+_RULE = re.compile(r"(?:permit|deny)\b")
 _NO_DICTIONARY = "this is not a dictionary in FreeRADIUS's format"
 
 
@@ -125,7 +128,8 @@ def _as_sent(known: Any, values: Sequence[str | int]) -> Sequence[str | int | by
     if known.type == "octets":
         return [*map(_octets, values)]
     if not known.vendor and known.code == FILTER_RULE:  # a gateway joins them, and splits at NULs (RFC 4849, section 2)
-        return [*(f"{rule}".removesuffix("\0") + "\0" for rule in values[:-1]), *values[-1:]]
+        pairs = pairwise(map(str, (*values, "")))  # a long rule may have several parts
+        return [f"{part}\0" if _RULE.match(following) and "\0" not in part else part for part, following in pairs]
     return values
 
 

@@ -26,10 +26,10 @@ PAIRS = {
 TIMEOUTS = frozenset({27, 28})  # Session-Timeout, Idle-Timeout
 # Such as Service-Type (6), Framed-IP-Address (8), Port-Limit (62) and Framed-Pool (88).
 ONLY_ONCE = frozenset({1, 6, 7, 8, 9, 10, 12, 15, 16, 19, 20, 23, 29, 62, 85, 88, 96, 100})
-FILTER_RULE = 92  # NAS-Filter-Rule. The order of the rules decides what they allow, so lists don't add up
-MOSTLY_ONCE = frozenset({11, 25, FILTER_RULE, Type.VENDOR_SPECIFIC})  # Filter-Id, Class
-ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
 VLAN = 81  # Tunnel-Private-Group-Id, of which each tunnel has one
+FILTER_RULE = 92  # NAS-Filter-Rule. The order of the rules decides what they allow, so lists don't add up
+MOSTLY_ONCE = frozenset({11, 25, VLAN, FILTER_RULE, Type.VENDOR_SPECIFIC})  # Filter-Id, Class
+ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
 TAG_MAX = 0x1F  # RFC 2868, section 3.6: a greater first byte belongs to the value
 _PAIR_NAME = re.compile(rb"[\w:#-]{1,64}(?= ?[=*])")
 _LEVEL = re.compile(rb"(?:shell:)?priv-lvl[=*]", re.IGNORECASE)
@@ -74,7 +74,7 @@ def disputed(groups: Sequence[Iterable[Attribute]]) -> frozenset[str]:
     """The labels of attributes that several groups set differently, although a gateway may take only one value."""
     values: defaultdict[str, set[frozenset[Attribute]]] = defaultdict(set)
     for group in groups if sum(map(bool, groups)) > 1 else ():
-        own = {part for part in _parts(group) if part[0] in MOSTLY_ONCE and not _single_setting(part)}
+        own = {part for part in _parts(group) if part[0] in MOSTLY_ONCE}
         for label in {*map(_label, own)}:
             values[label].add(frozenset(part for part in own if _label(part) == label))
     return frozenset(label for label, each in values.items() if len(each) > 1 and not label.endswith(":route"))

@@ -103,7 +103,18 @@ def test_letters_that_powershell_has_garbled() -> None:
     ):
         assert toml_of(f'a = "{meant}"'.encode().decode(page).encode()) == {"a": meant}
     assert toml_of('a = "Gr├╝├ƒe"'.encode()) == {"a": "Grüße"}
-    for right in ("├─ ü", "ПІН", "„Ä“ âgé SÃO Åäö", "PÅ…", "”KYLLÄ”", "«AMANHÃ»"):
+    for right in (
+        "ZESPÓŁ IT, ZESPÓŁ HR, SPÓŁKA",
+        "TĚŠ VÝŠKA KNÍŽE",
+        "Ві",
+        "KYLLÄ…",
+        "├─ ü",
+        "ПІН",
+        "„Ä“ âgé SÃO Åäö",
+        "PÅ…",
+        "”KYLLÄ”",
+        "«AMANHÃ»",
+    ):
         assert toml_of(f'a = "{right}"'.encode()) == {"a": right}
 
 

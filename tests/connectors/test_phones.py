@@ -138,3 +138,9 @@ def test_a_number_that_lost_its_plus_is_never_another_one(
     except NoPhoneNumber:
         return
     assert found == number
+
+
+def test_a_digit_behind_a_whole_mobile_number_may_be_a_footnote() -> None:
+    for text in ("+49 171 1234567 2", "0171 1234567 2"):
+        assert e164(text, "DE") is None
+    assert [e164(text, "DE") for text in ("+49 30 123456 0", "0171 123456 7")] == ["+49301234560", "+491711234567"]

@@ -57,7 +57,7 @@ def test_what_groups_set_differently_is_named() -> None:
         pairs = (b"ip:inacl#1=", b"ip:route=", b"shell:priv-lvl=", b"ip:inacl#" + value + b"=")
         return [(25, value), (26, b"\0\0\x39\xe7\x02\x03" + value), *(pair(name + value) for name in pairs)]
 
-    assert disputed([group(b"2"), group(b"3")]) == {"25", "26.14823.2", "26.9.1 ip:inacl#1"}
+    assert disputed([group(b"2"), group(b"3")]) == {"25", "26.14823.2", "26.9.1 ip:inacl#1", "26.9.1 shell:priv-lvl"}
     assert not disputed([[*group(b"2"), *group(b"3")], []])
 
 
@@ -65,3 +65,5 @@ def test_filter_rules_are_separated_and_stay_one_list() -> None:
     first, second = (dictionary.encoded(dictionary.load([]), {"NAS-Filter-Rule": (rule, "deny")}) for rule in "ab")
     assert b"".join(value for _, value in added_up([(), first, second])) == b"a\0deny"
     assert disputed([first, second]) == {"92"}
+    parts = dictionary.encoded(dictionary.load([]), {"NAS-Filter-Rule": ("permit in ip ", "from any to any")})
+    assert b"".join(value for _, value in parts) == b"permit in ip from any to any"

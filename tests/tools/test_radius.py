@@ -45,7 +45,7 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert (check(""), "the secret of vpn has a space" in capsys.readouterr().err) == (0, True)
     assert run(["radius", "--config", str(config), "--check", "--json"]) == 0
     assert "secret_has_spaces" in capsys.readouterr().err
-    for secret in ("radius_secret_1={}", "key 0 {}", "-n {}", "{}  # vpn"):
+    for secret in ("{}\\n", "radius_secret_1={}", "key 0 {}", "-n {}", "{}  # vpn"):
         (tmp_path / "secret").write_text(secret.format("0123456789abcdef"))
         assert (check(""), "a label or a comment" in capsys.readouterr().err) == (0, True)
     (tmp_path / "secret").write_text("$9$0123456789abcdef")

@@ -33,7 +33,7 @@ _RECORD: Final = re.compile(r"(?:id|number|nr|nummer)$", re.IGNORECASE)
 _LOGIN: Final = re.compile(r"log.?[io]n|sign.?in|anmeld", re.IGNORECASE)
 # Headings that count if no other column is for users: beside one, they may have the numbers of records.
 _ONLY_LOGIN: Final = re.compile(
-    r"uid|(?:log.?[io]n|sign.?in|network|windows|ad)\W?(?:id|name|log.?[io]n|account|user(?:name)?)|user\W?log.?[io]n",
+    r"uid|(?:log.?[io]n|sign.?in)\W?(?:id|name|account)|(?:windows|ad|network|user)\W?(?:log.?[io]n|account|username)",
     re.IGNORECASE,
 )
 _MAIL: Final = re.compile(r"mail|courriel|correo|posta?\b", re.IGNORECASE)

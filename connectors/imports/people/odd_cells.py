@@ -28,7 +28,7 @@ _LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNOREC
 # A space beside a dot, and an empty cell that a program has joined with another one.
 _ODD_NAME: Final = re.compile(
     r"^\d{1,2}\.\D{3}|_$|'.*'$|[^\x00-\x40A-Z]Â$|\.\.|[\ufe0f。․]|^(?:NA|NaT)$"
-    r"|--| - |(?i:^(?:eof|trl|trailer)\d*$)|^\w{3,}\. \w+$| \."
+    r"|--| - |(?i:^(?:eof|trl|trailer)\d+$)|^\w{3,}\. \w+$| \."
     r"|(?i:[._ ](?:none|null|undefined)(?:@|$)|^(?:none|null|undefined|nan(?=.nan\b))[._ ])"
 )
 

@@ -2,7 +2,6 @@
 
 import re
 import unicodedata
-from collections.abc import Mapping
 from typing import Final
 
 from connectors.alphabets import MIXED_SCRIPTS
@@ -27,10 +26,9 @@ _CHANGED: Final = re.compile(
 _MARKED: Final = re.compile(rf"(?:{_CHANGED.pattern}|\d[\d\s()/+.-]*)", re.IGNORECASE | re.DOTALL)
 _SPACED: Final = re.compile(r"[^\s']{2,} ")  # a name of several words; in 't Hart, the apostrophe is a letter
 _SPACES: Final = re.compile(r"[ \u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]+")
-_TYPED: Final[Mapping[int, int | str]] = {  # hyphens, apostrophes, and letters of full width
+_TYPED: Final = {  # hyphens, apostrophes, and letters of full width
     **{ord(dash): ord("-") for dash in "‐‑‒–—―−﹣"},
     **{ord(apostrophe): ord("'") for apostrophe in "‘’‛ʼ′´"},
-    0xAD: "",  # where a word processor may break the line
     **{code: code - 0xFEE0 for code in range(0xFF01, 0xFF5F)},
 }
 # "#N/A" and the like, in Excel's and LibreOffice's languages; "####" is a column that was too narrow.
@@ -99,6 +97,7 @@ _SIGNS: Final = re.compile(
 )
 _AS_APOSTROPHE: Final = re.compile(r"(?<=\b[dlo])´", re.IGNORECASE)  # d´arc, O´Brien
 _AS_HYPHEN: Final = re.compile("(?<=[A-Za-z0-9])[ーｰ](?=[A-Za-z0-9])")  # what that key types in Japanese
+_SOFT_HYPHEN: Final = re.compile("\u00ad(?![A-Z])")  # where a line may break; before a capital, perhaps a real one
 _HEX: Final = re.compile("X'((?:[0-9a-f]{2})+)'", re.IGNORECASE)  # csvde's form of names with umlauts
 
 # Excel's and SharePoint's: _x000D_ is the end of a line.
@@ -176,7 +175,7 @@ def plain_name(name: str) -> str:
     """A user's name as it is typed: with simple hyphens, apostrophes and letters. So every file has the same name."""
     if name.isascii() or isinstance(name, MarkedText):
         return plain_text(name)
-    return plain_text(_AS_HYPHEN.sub("-", name.translate(_TYPED)))
+    return plain_text(_AS_HYPHEN.sub("-", _SOFT_HYPHEN.sub("", name).translate(_TYPED)))
 
 
 def unformatted(text: str) -> str:
@@ -277,6 +276,8 @@ def cell_error(cell: str) -> str:
     if cell == STRUCK_OUT:
         return "this is struck out; delete it, or remove the line through it"
     if cell.startswith(("#", "Err:")) and _ERROR.fullmatch(cell):
+        if not cell.strip("#"):
+            return "this is an error of the spreadsheet: its column was too narrow; widen it, and copy it again"
         return "this is an error of the spreadsheet; correct its formula there"
     if not cell.isascii() and _is_garbled(cell):
         return "its letters were garbled when a UTF-8 file was opened as another one; use the file from before"

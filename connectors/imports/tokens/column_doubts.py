@@ -28,9 +28,7 @@ _HOLDER: Final = re.compile(
     r"|e-?mail(?: address)?",
     re.IGNORECASE,
 )
-_ENCRYPTED: Final = re.compile(
-    r"(?<![^\W_])(?:encrypted|verschlüsselt|chiffré|cifra[dt]|aes|3des|cipher)", re.IGNORECASE
-)
+_ENCRYPTED: Final = re.compile(r"(?<![^\W_])(?:encrypted|verschlüsselt|chiffré|cifra[dt])", re.IGNORECASE)
 _DENIED: Final = re.compile(r"(?<![^\W_])(?:no[nt]?|nicht|ohne|sin|un|plain|klartext)(?![^\W_])", re.IGNORECASE)
 _IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGNORECASE)
 _OF_TIME: Final = re.compile("last|time|date|step|phone", re.IGNORECASE)

@@ -79,7 +79,7 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
         return ()
     if any(map(_starts_log, rows)) and all(re.fullmatch(_SLOT_USE[1], "".join(cells[:1])) for cells in filled):
         raise FileRefused(
-            "this is a log of Yubico's program, but its rows have other cells than that writes",
+            "this is a log of Yubico's program, but its rows have cells too many or too few",
             advice="take the file as it was written",
         )
     first = ["".join(cells[:1]) for cells in filled]

@@ -72,7 +72,16 @@ SHEET_ROWS_MAX: Final = 30  # of a sheet that describes the tokens
 @lru_cache(maxsize=1_000)
 def said_in(text: str) -> Mapping[str, str]:
     """Such as {"interval": "60"}. If a text names several values, it says none."""
-    text = of_itself(text)
+    return _said(of_itself(text))
+
+
+@lru_cache(maxsize=1_000)
+def says_of_another(text: str) -> bool:
+    """Whether `of_itself` leaves out something about codes, which may be about this token after all."""
+    return any(map(_said, _OF_ANOTHER.findall(text[:TEXT_CHARACTERS_MAX])))
+
+
+def _said(text: str) -> Mapping[str, str]:
     found = {name: [value for value, form in forms.items() if form.search(text)] for name, forms in _FORMS.items()}
     return {name: values[0] for name, values in found.items() if len(values) == 1}
 

@@ -25,7 +25,14 @@ from connectors.imports.tables.workbooks import STRUCK
 from connectors.imports.tokens.column_doubts import further_users, later_dates
 from connectors.imports.tokens.fates import EMPTY_CELLS, IN_STOCK, IN_USE, fate_in_cell, fate_in_heading, fate_mentioned
 from connectors.imports.tokens.found import FoundToken, settings_of
-from connectors.imports.tokens.hints import contradictions, known_by_columns, of_itself, said_in, says_only_codes
+from connectors.imports.tokens.hints import (
+    contradictions,
+    known_by_columns,
+    of_itself,
+    said_in,
+    says_of_another,
+    says_only_codes,
+)
 from connectors.imports.tokens.unused_columns import is_for_enabled
 
 STATES: Final = re.compile(
@@ -53,6 +60,7 @@ _DATE_CHARACTERS: Final = 10
 STATES_MAX: Final = 3  # different values of a column that may have states, whatever its heading
 TEXTS_MAX: Final = 100  # of a column
 ADVICE: Final = "if such a token is lost, returned or the like, remove all its rows"
+_OF_ANOTHER: Final = "what a remark says of codes is not taken, since it may be about a former token; is that right?"
 _OTHERWISE: Final = "if a remark means something else, say --ignore-remarks"
 _IN_CELL: Final = "if that matters, correct the row. A cell that only says lost or returned is understood"
 # Dates below other headings may end a token's use, whatever else the heading says.
@@ -61,6 +69,7 @@ _HARMLESS_DATES: Final = re.compile(
     r"|order|bestell|manufact|herstell|produ",
     re.IGNORECASE,
 )
+_FIRST_DAYS: Final = re.compile(r"handed.(?:over|out)|deliver|arriv|receiv|confirm|activat|enrol|erhalt|übergab", re.I)
 
 
 def refusal(line: int, where: str) -> Problem:
@@ -149,6 +158,8 @@ class TokenRemarks:
             cells[column.place].strip().lower() in IN_STOCK for column in self._columns if column.is_open
         ):
             self._lines.add(row.line, "these tokens get their users, although a column says that they are in stock")
+        if any(says_of_another(row.all_cells[place]) for place in self._beside):
+            self._lines.add(row.line, _OF_ANOTHER)
         if self._beside and STRUCK_OUT in cells:
             self._lines.add(row.line, STRUCK)
         if mark := self._marked.get(row.line):
@@ -191,7 +202,11 @@ class TokenRemarks:
 def _last_days(table: Table) -> list[str]:
     """The headings of dates that may end the use of all tokens, and aren't understood."""
     later = later_dates(table, datetime.now(UTC).date())
-    return [each for each in later if not (_HARMLESS_DATES.search(each) or fate_in_heading(each))]
+    return [
+        each
+        for each in later
+        if not (_HARMLESS_DATES.search(each) or _FIRST_DAYS.search(each) or fate_in_heading(each))
+    ]
 
 
 def _describes_codes(table: Table, place: int) -> bool:
@@ -261,6 +276,8 @@ def by_remarks(found: Iterable[FoundToken | Problem], lines: LineList) -> Iterat
             continue
         for what in contradictions(said_in(" ".join(remarks)), each) if isinstance(each, FoundToken) else ():
             lines.add(each.line, f"a remark or model {what}")
+        if any(map(says_of_another, remarks)):
+            lines.add(each.line, _OF_ANOTHER)
         if any(_is_special(remark, None) for remark in remarks):
             lines.add(each.line, "a remark speaks of what is lost, returned or the like; is it about this token?")
         yield each

@@ -9,9 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from connectors.imports.problem_list import LINES_MAX, LineList
+from connectors.imports.problem_list import LINES_MAX, LineList, lines_in_words
 from connectors.imports.tables.cells import is_total
-from connectors.imports.tables.column_summary import without_private
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.rows import Row
@@ -54,7 +53,7 @@ class Surroundings:
         self._doubtful: list[str] = []
         self._of_all: Verdict | None = None
         self._of_section: Verdict | None = None
-        self._unread: list[_Title] = []  # above the list
+        self._unread: list[int] = []  # lines above the list. They may have a password, and are not quoted
         self._above: set[str] = set()
         for where, text in titles_of(table, name):
             self._above.add(where)
@@ -69,7 +68,7 @@ class Surroundings:
         elif fate_mentioned(text) or says_left(text):
             self._doubtful.append(f"{where} speaks of what is lost, returned or the like; is it about these tokens?")
         elif where.startswith("line") and not (said_in(text) or _OF_PROGRAMS.match(text)):
-            self._unread.append(_Title(int(where.removeprefix("line")), " ".join(without_private(text).split())))
+            self._unread.append(int(where.removeprefix("line")))
         if where.startswith("line"):
             self._named |= dict.fromkeys(_serials_in([text]), f"{where} names these tokens; {ADVICE}")
 
@@ -127,7 +126,7 @@ class Surroundings:
         """The lines that are left out, and ask no question."""
         titles = [title for title in self._titles if not _is_open(title)]
         found = [f"left out, since they have no token: {_shown(titles)}"] if titles else []
-        return found + ([f"not understood: {_shown(self._unread)}; {_IF_OF_CODES}"] if self._unread else [])
+        return found + ([f"not understood: {lines_in_words(self._unread)}; {_IF_OF_CODES}"] if self._unread else [])
 
     def questions(self) -> list[str]:
         named: defaultdict[str, list[int]] = defaultdict(list)

@@ -127,7 +127,7 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
         )
     if any(map(_PARAMETER.search, (unquote(parts.path), *(said[name] for name in said.keys() - _OF_IMAGES)))):
         raise ValueError("one parameter stands within another; write a ? before the first, and an & before the others")
-    if re.search(rf"&issuer={re.escape(parts.path[1:].partition(':')[0])}[,;][\w.@-]*\w$", parts.query):
+    if re.search(rf"&issuer={re.escape(parts.path[1:].partition(':')[0])}[,;][a-z][\w.@-]*\w$", parts.query):
         raise ValueError(_BEHIND)
     # Some programs write counter=0 or counter=1 into each URI, and others both parameters.
     has_counter = said.get("counter", "0") not in ("0", "1")

@@ -64,7 +64,14 @@ def test_the_only_column_for_signing_in_is_taken(heading: str) -> None:
     assert ([name for name, _ in found], found[1:]) == (["rosa", "sven", "tina"], [("sven", False), ("tina", True)])
 
 
-@pytest.mark.parametrize("text", ["uid,mail\nu1001,r@x.test\nu1002,s@x.test\n", "uid,Login ID,mail\na,b,c@x.test\n"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Windows Name,mail\nPC-A,a@x.test\n",
+        "uid,mail\nu1001,r@x.test\nu1002,s@x.test\n",
+        "uid,Login ID,mail\na,b,c@x.test\n",
+    ],
+)
 def test_a_column_that_may_have_numbers_of_records_is_asked_about(text: str) -> None:
     with pytest.raises(ColumnsNeeded):
         read(text)

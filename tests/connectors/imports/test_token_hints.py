@@ -309,7 +309,7 @@ def test_a_single_uri_that_may_be_cut_is_named(tmp_path: Path) -> None:
     assert ["is a part missing" in doubt for doubt in read(tmp_path / "uri", uri[:-3]).doubts] == [True]
 
 
-@pytest.mark.parametrize(("issuer", "is_read"), [("Corp,berta", False), ("Corp%2CInc", True), ("Corp,Inc.", True)])
+@pytest.mark.parametrize(("issuer", "is_read"), [("Corp,berta", False), ("Corp%2CInc", True), ("Corp,Inc", True)])
 def test_a_name_behind_the_issuer_of_a_uri(tmp_path: Path, issuer: str, is_read: bool) -> None:
     uri = f"otpauth://totp/Corp:anna?secret=Z5JWX4YBZ66OW3AATCZZH25BYGGK3AAA&issuer={issuer}\n"
     assert isinstance(read(tmp_path / "uri", uri).found[0], FoundToken) is is_read
@@ -325,7 +325,13 @@ def test_a_second_date_for_all_tokens_is_asked_about(tmp_path: Path, headings: s
 
 
 @pytest.mark.parametrize("header", ["", "serial;secret;interval\n"])
-def test_a_title_that_is_not_understood_is_quoted(tmp_path: Path, header: str) -> None:
+def test_a_title_that_is_not_understood_is_named(tmp_path: Path, header: str) -> None:
     rows = "".join(f"100{number};{seed};30\n" for number, seed in enumerate(SEEDS))
     found = read(tmp_path / "list", f"# Pituus: 8 numeroa\n{header}{rows}")
-    assert 'line 1 ("# Pituus: 8 numeroa"); if that is about the codes' in found.doubts[-1]
+    assert found.doubts[-1].startswith("not understood: line 1; if that is about the codes")
+
+
+def test_a_remark_that_may_be_about_a_former_token_is_asked_about(tmp_path: Path) -> None:
+    rows = "".join(f"100{number},{seed},Ersatz für Anna 60 Sekunden\n" for number, seed in enumerate(SEEDS))
+    (question,) = read(tmp_path / "list", f"serial,secret,remark\n{rows}").questions
+    assert "may be about a former token" in question

@@ -222,7 +222,7 @@ def test_the_commands_of_the_manual_and_a_mail_that_failed(
     assert answer["mails"][0]["error"] == "550 5.1.1"
     typed("user set carl --mail carl@example.org")
     typed("mail retry")
-    assert pin_in(postfix.arrived("carl")[0])
+    wait_for(lambda: any("PIN: " in text_of(each) for each in postfix.box("carl")), "the mail with the PIN")
 
 
 async def test_each_kind_of_connection_and_its_errors(postfix: Postfix) -> None:
