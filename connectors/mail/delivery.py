@@ -138,7 +138,7 @@ async def _log_in(smtp: SMTP, server: Server, token: str, name: str) -> None:
     if not server.user:
         return
     if "xoauth2" in smtp.server_auth_methods and not (token or smtp.supported_auth_methods):
-        raise MailServerUnavailable(f"{name} takes no passwords", advice=NO_PASSWORDS)
+        raise MailServerUnavailable(f"{name} offers only XOAUTH2", advice=NO_PASSWORDS)
     if token:
         if "xoauth2" not in smtp.server_auth_methods:
             raise MailServerUnavailable(

@@ -8,6 +8,7 @@ A folder of a language has a `.txt` file for each kind of mail (`new-user`, `enr
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
@@ -43,13 +44,17 @@ SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
 KINDS: Final = tuple(SAMPLES)
 # Further examples: every branch of a template is tried before any mail is sent, and a PIN may begin with zeros.
 _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
-    "new-user": [{"pin": "", "url": "https://mfa.example.org/enrol"}, {"codes_alone": True, "pin": "005316"}],
+    "new-user": [
+        {"pin": pin, "url": url, "codes_alone": codes_alone}
+        for pin, url, codes_alone in product(("", "005316"), ("", "https://mfa.example.org/enrol"), (False, True))
+    ],
     "updated-user": [{"changed": ["pin"]}],
     "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": "005316"}],
 }
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
 _HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block\s+text|extends|include)\b")
-_BETWEEN: Final = re.compile(r"<[^>]*>|\s|-")  # what may stand between the digits of a PIN
+# What is hidden, and what may stand between the digits of a PIN.
+_BETWEEN: Final = re.compile(r"<[^<>]*display: ?none[^<>]*>[^<]*|<[^>]*>|\s|-")
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +100,8 @@ class Templates:
             raise ConfigurationError(
                 f"templates: there is no directory {own}", advice="create it, or correct the option"
             )
-        if own is not None and (layout := own / LAYOUT.name).is_file():
+        layout = own / LAYOUT.name if own is not None and (own / LAYOUT.name).is_file() else None
+        if layout:
             _check_layout(layout)
         files: set[Path] = set()
 
@@ -140,7 +146,7 @@ class Templates:
         templates = cls(found, language, known, files)
         templates.built_in = cls(ours, language, known, set())
         for (tag, kind), parts in found.items():
-            templates.check(tag, kind)
+            templates.check(tag, kind, layout if ours.get((tag, kind)) is parts else None)
             path = Path(parts.plain.filename or "")
             templates.doubts |= dict.fromkeys(f"{path} {doubt}" for doubt in doubts_about_source(_source(path)))
         for path in sorted(filter(Path.is_file, files)):
@@ -150,8 +156,11 @@ class Templates:
     def has_texts_in(self, language: str) -> bool:
         return not {tag for tag, _ in self._found}.isdisjoint(fallbacks(language))
 
-    def check(self, language: str, kind: str) -> None:
-        """Fill in a template with each of its examples, which must show the PIN. Raises ConfigurationError."""
+    def check(self, language: str, kind: str, layout: Path | None) -> None:
+        """Fill in a template with each of its examples, which must show the PIN. Raises ConfigurationError.
+
+        `layout`: the operator's, if the template is built in. Then doubts about its HTML are about that file.
+        """
         examples = [{"user": "anna", **SAMPLES[kind], **further} for further in ({}, *_FURTHER_SAMPLES.get(kind, ()))]
         texts = [self.fill(kind, language, values) for values in examples]
         parts = self._found[language, kind]
@@ -166,7 +175,7 @@ class Templates:
                 if SAMPLES[kind].get("url", "") not in shown:
                     self.doubts[f"{template.filename} does not show the link: write {{{{ url }}}} at its place"] = None
                 for doubt in doubts_about_text(f"{subject}\n{shown}", is_html=template is parts.html):
-                    self.doubts[f"{template.filename} {doubt}"] = None
+                    self.doubts[f"{layout if layout and template is parts.html else template.filename} {doubt}"] = None
 
     def fill(self, kind: str, language: str, values: Mapping[str, Any]) -> Text:
         """Fill in the template in the language, its parent ("pt" for "pt-BR"), the configured language, or English.

@@ -33,7 +33,8 @@ _TYPED: Final = {  # hyphens, apostrophes, and letters of full width
 }
 # "#N/A" and the like, in Excel's and LibreOffice's languages; "####" is a column that was too narrow.
 _ERROR: Final = re.compile(
-    r"#[¡¿]?(?:N/\w{1,4}|I/T|NV|YOK|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}", re.IGNORECASE
+    r"#[¡¿]?(?:[NН]/\w{1,4}|I/T|NV|YOK|NENÍ[\w_]+|[^\W\d_][\w./ ]*[!?]|\w+/0!?|GETTING_DATA|#+)!?|Err:\d{3}",
+    re.IGNORECASE,
 )
 WITH_DECIMALS: Final = re.compile(r"(\d+)[.,]00?")
 _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)

@@ -289,3 +289,19 @@ def test_what_came_along_with_the_password_is_named(tmp_path: Path, password: st
         'profile = "a"\nsender = "it@x.test"\n[server]\nhost = "x.test"\nuser = "it"\npassword = "file:password"\n'
     )
     assert len(load_configuration(write(tmp_path, "mail.toml", options)).notices) == count
+
+
+@pytest.mark.parametrize(
+    "html", ["{% if url %}{{ url }}{% else %}{{ pin }}{% endif %}", '<span style="display:none">{{ pin }}</span>']
+)
+def test_a_pin_that_some_people_would_not_see_is_refused(tmp_path: Path, html: str) -> None:
+    write(tmp_path, "de/new-user.txt", "Subject: x\n\n{{ pin }}")
+    write(tmp_path, "de/new-user.html", html)
+    with pytest.raises(ConfigurationError, match=r"new-user\.html: this text does not show the PIN"):
+        Templates.load(tmp_path, "en", KNOWN)
+
+
+def test_a_doubt_about_the_layout_names_the_layout_once(tmp_path: Path) -> None:
+    layout = write(tmp_path, "layout.html", '<img src="files/logo.png">{% block text %}{% endblock %}')
+    (doubt,) = Templates.load(tmp_path, "en", KNOWN).doubts
+    assert doubt.startswith(f"{layout} has a src")
