@@ -25,6 +25,7 @@ _MIXED: Final = "a part of it is UTF-16 and a part is not, as after PowerShell's
 # Words, or a last line with a space or an end of its own.
 _NOT_UTF16: Final = re.compile(rb"[A-Za-z -]{14}|\n\0(?=[!-~]{1,200}[ \r][^\0])[\t\r\n -~]{8,}\Z")
 _ADDED_ENDS: Final = re.compile(rb"(?<=\n\0)(?:\r\n)+\Z")  # by Add-Content, to a file in UTF-16
+_SWITCHED: Final = re.compile(rb"\x1b\$")  # to another script; such files have only bytes of ASCII
 _UTF16: Final = re.compile(rb"(?:[ -~]\0){4}")
 # Characters without a shape. Before or after a secret they were copied along by accident.
 _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u2060\ufeff"
@@ -162,6 +163,8 @@ def unmixed(data: bytes) -> bytes:
 def text_of(data: bytes) -> str:
     """The text, with a line feed at each line's end. Raises UnusableFile if it isn't UTF-8, or marked as UTF-16."""
     data = unmixed(data)
+    if _SWITCHED.search(data):
+        raise UnusableFile("it is in an encoding of mails, such as ISO-2022-JP", _SAVE_AS_UTF8)
     try:
         text = data.decode()
     except UnicodeDecodeError as error:

@@ -36,6 +36,7 @@ def test_a_file_means_the_same_however_it_was_saved(data: bytes) -> None:
         (TEXT.encode("cp1252"), "line 1 has a character that is not UTF-8", "save the file as UTF-8"),
         (TEXT.encode("utf-16-le"), "seems to be UTF-16", "save the file as UTF-8"),
         (f"# Łódź\n{TEXT}".encode("utf-16-le"), "seems to be UTF-16", "save the file as UTF-8"),
+        ('a = "番号"'.encode("iso-2022-jp"), "ISO-2022-JP", "save the file as UTF-8"),
         (b"\xff\xfea", "damaged UTF-16", "save the file as UTF-8"),
         ("\na = \u201cb\u201d".encode(), "at line 2", "quotation mark \u201c"),
         ("a =\u2003\u200b1".encode(), "at line 1", "invisible character (U+2003)"),

@@ -77,9 +77,9 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
         raise no_oath_keys()
     if not filled:
         return ()
-    if any(map(_starts_log, rows)) and all(re.fullmatch(_SLOT_USE[1], "".join(cells[:1])) for cells in filled):
+    if all(re.fullmatch(_SLOT_USE[1], "".join(cells[:1])) for cells in filled):
         raise FileRefused(
-            "this is a log of Yubico's program, but its rows have cells too many or too few",
+            "this is a log of Yubico's program, whose rows should have 18 cells",
             advice="take the file as it was written",
         )
     first = ["".join(cells[:1]) for cells in filled]
@@ -88,10 +88,6 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
     reordered = _reordered(filled)
     # Behind a known list, an address may be that of who ordered the tokens.
     return reordered if reordered and "user" not in reordered else _with_texts(filled) or reordered
-
-
-def _starts_log(row: Sequence[str]) -> bool:
-    return "".join(row[:1]).startswith(LOG_START)
 
 
 def _reordered(rows: Sequence[list[str]]) -> Sequence[str]:

@@ -335,3 +335,8 @@ def test_a_remark_that_may_be_about_a_former_token_is_asked_about(tmp_path: Path
     rows = "".join(f"100{number},{seed},Ersatz für Anna 60 Sekunden\n" for number, seed in enumerate(SEEDS))
     (question,) = read(tmp_path / "list", f"serial,secret,remark\n{rows}").questions
     assert "may be about a former token" in question
+
+
+def test_a_log_of_yubico_with_a_cell_too_many_is_named(tmp_path: Path) -> None:
+    with pytest.raises(FileRefused, match="log of Yubico's program"):
+        read(tmp_path / "log", f"OATH-HOTP,12.03.2026 10:11,1,ubhe01000028,,{SEEDS[0]},,,0,0,0,8{',0' * 7}\n")
