@@ -53,6 +53,7 @@ _WAITS: Final = (
         re.compile(r"mailbox (?:is )?full|over.?quota|quota exceeded|out of storage", re.IGNORECASE),
     ),
 )
+_BY_POLICY: Final = re.compile("did not meet the criteria|does not have access rights", re.IGNORECASE)
 _BARRED: Final = re.compile(
     r"\b(?:account|user|mailbox) (?:is |has been )?(?:locked|suspended|disabled|blocked)", re.IGNORECASE
 )
@@ -130,6 +131,8 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
     if _enhanced(text) in _ONLY_TOKENS or takes_no_passwords(text):
         return NO_PASSWORDS
+    if _BY_POLICY.search(text):
+        return "the provider forbids this login: allow SMTP for the account there, or set up server.oauth"
     if "unrecognized authentication type" in text.lower():
         return "let the server take passwords (Exchange: Basic authentication), or remove server.user"
     if _BARRED.search(text):

@@ -172,7 +172,8 @@ def test_the_fields_of_a_word_processor_are_named(tmp_path: Path, field: str) ->
     [
         *((f'<a href="{link}">x</a>', "leads nowhere") for link in ("%7b%7b%20url%20%7d%7d", "http://{{ url }}")),
         ('<img src="enrolment_files/image001.png">', "leads nowhere"),
-        *((text, "in place of a letter") for text in ("Gr\ufffd\ufffde", "f?r", "f=C3=BCr")),
+        *((text, "in place of a letter") for text in ("Gr\ufffd\ufffde", "f?r", "f=C3=BCr", "譬ｪ蠑丈ｼ夂､ｾ")),
+        ("株式会社のお知らせ、您的密码", ""),
         ('Fragen? <a href="mailto:it@x.test">IT</a>, <a href="https://x.test/?a">https://x.test/help?a</a>', ""),
     ],
 )
