@@ -54,7 +54,7 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
 _HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block\s+text|extends|include)\b")
 # What is hidden, and what may stand between the digits of a PIN.
-_BETWEEN: Final = re.compile(r"<[^<>]*display: ?none[^<>]*>[^<]*|<[^>]*>|\s|-")
+_BETWEEN: Final = re.compile(r"<(?:title|style|script|[^<>]*display: ?none)[^<>]*>[^<]*|<[^>]*>|\s|-", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
 _TEXTS: Final = {
     "secret_has_spaces": (
-        "the secret of {client} has a space, quotation mark or bracket at its edge, a label or a comment; "
+        "the secret of {client} has a space, quotation mark or bracket at its edge, \\n, a label or a comment; "
         "remove that, unless the gateway has the same"
     ),
     "secret_looks_encrypted": "the secret of {client} looks like a gateway's encrypted copy; write it as it was typed",

@@ -293,7 +293,12 @@ def test_what_came_along_with_the_password_is_named(tmp_path: Path, password: st
 
 
 @pytest.mark.parametrize(
-    "html", ["{% if url %}{{ url }}{% else %}{{ pin }}{% endif %}", '<span style="display:none">{{ pin }}</span>']
+    "html",
+    [
+        "<title>{{ pin }}</title>",
+        "{% if url %}{{ url }}{% else %}{{ pin }}{% endif %}",
+        '<span style="display:none">{{ pin }}</span>',
+    ],
 )
 def test_a_pin_that_some_people_would_not_see_is_refused(tmp_path: Path, html: str) -> None:
     write(tmp_path, "de/new-user.txt", "Subject: x\n\n{{ pin }}")
