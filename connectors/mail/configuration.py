@@ -1,5 +1,6 @@
 """Reads and checks the mail connector's configuration, with the password and templates in other files."""
 
+import re
 import ssl
 from dataclasses import dataclass, field
 from email.headerregistry import Address
@@ -20,6 +21,7 @@ from watchword.text_files import has_more
 MANUAL = "docs/mail.md"
 OWN_TEXTS = f"{MANUAL} says how to add your own"
 COPIED_ALONG = "server.password: its file has a label, or a space or quotation mark at its edge, which counts"
+_LIST = re.compile(r"@[\w.-]+ ?[;,]")
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -76,7 +78,7 @@ def load_configuration(path: Path) -> Configuration:
             Letterhead(_address("sender", options.sender), _reply_to(options)),
             templates,
             _enrolment_url(options.enrolment),
-            (*_lost_letters(options), *notices),
+            (*_lost_letters(options), *_second_addresses(options), *notices),
         )
     except ConfigurationError as error:
         error.message = f"{path}: {error.message}"
@@ -86,6 +88,11 @@ def load_configuration(path: Path) -> Configuration:
 def _lost_letters(options: Options) -> list[str]:
     texts = {"sender": options.sender, **known(options)}
     return [f"{name} has a sign in place of a letter: type it again" for name in texts if lacks_letter(texts[name])]
+
+
+def _second_addresses(options: Options) -> list[str]:
+    texts = {"sender": options.sender, "reply_to": options.reply_to or ""}
+    return [f"{name} has two addresses, and only the last counts" for name in texts if _LIST.search(texts[name])]
 
 
 def _unused(base: Path) -> tuple[str, ...]:

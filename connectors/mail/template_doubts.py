@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from html import unescape
 from typing import Final
 
@@ -26,6 +27,7 @@ _ADDRESS: Final = re.compile(r"https?://\S+|www\.\S+")
 _LOST_LETTER: Final = re.compile(r"\ufffd|(?<!\S)\?{3}|[^\W\d_]\?{1,3}[a-z]|=C[2-5]=[89AB][0-9A-F]|Ã[¤¶¼©¨Ÿ]")
 # UTF-8 that Windows has read in a Japanese or Chinese code page. Bytes get lost then, so it can't be undone.
 _GARBLED: Final = re.compile("[\u4e00-\u9fff][\uff61-\uff9f][\u4e00-\u9fff]|[縺繧繝锟鐨鍏鏄鎮銆锛]")
+_CHINESE: Final = re.compile("[\u4e00-\u9fff]{2}")
 _LINK: Final = re.compile(r"""\s(href|src)\s*=\s*["']?([^"'\s>]*)""", re.IGNORECASE)
 _USABLE: Final = re.compile(r"(?!.*%7b)(?:https?://(?!https?:)|mailto:|tel:|data:|#|$)", re.IGNORECASE)
 CHANGES: Final = ("phone", "mail", "pin", "device", "recovery_codes")
@@ -75,4 +77,13 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
 
 def lacks_letter(text: str) -> bool:
     """Whether an editor or a mail program has written something else for one."""
-    return bool(_LOST_LETTER.search(_ADDRESS.sub("", text)) or _GARBLED.search(text))
+    return bool(_LOST_LETTER.search(_ADDRESS.sub("", text)) or _GARBLED.search(text)) or _is_utf8_in_disguise(text)
+
+
+def _is_utf8_in_disguise(text: str) -> bool:
+    """Whether all of a text, saved in an East Asian code page, is other Chinese characters in UTF-8."""
+    for page in ("gbk", "cp932", "cp950", "cp949"):
+        with suppress(UnicodeError):
+            if _CHINESE.search(text.encode(page).decode()):
+                return True
+    return False

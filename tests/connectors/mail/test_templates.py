@@ -311,3 +311,13 @@ def test_a_doubt_about_the_layout_names_the_layout_once(tmp_path: Path) -> None:
     layout = write(tmp_path, "layout.html", '<img src="files/logo.png">{% block text %}{% endblock %}')
     (doubt,) = Templates.load(tmp_path, "en", KNOWN).doubts
     assert doubt.startswith(f"{layout} has a src")
+
+
+@pytest.mark.parametrize(
+    ("name", "what"),
+    [("淇℃伅", "in place of a letter"), ("a@x.test; IT", "two addresses"), ("信息技术部", ""), ("Berg, Anna", "")],
+)
+def test_a_doubtful_sender_is_named(tmp_path: Path, name: str, what: str) -> None:
+    options = f'profile = "a"\nsender = "{name} <it@x.test>"\n[server]\nhost = "x.test"\n'
+    notices = load_configuration(write(tmp_path, "mail.toml", options)).notices
+    assert [what in notice for notice in notices] == [True] * bool(what)
