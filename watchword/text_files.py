@@ -39,12 +39,6 @@ _LABEL: Final = re.compile(
 # The \n of echo, a comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
 _BESIDE: Final = re.compile(rb"\\n\Z|\s[#;]|\S{16}\s|\s\S{16}")
 _BRACKETS: Final = (b"<>", b"[]", b"()", b"{}")
-_WINDOWS_PAGES: Final = ("cp1252", "cp1250", "cp1251", "cp1253", "cp1254")
-_CONSOLE_PAGES: Final = ("cp850", "cp437", "cp852")  # in all of them, ü becomes ├╝
-_CHANCE_MAX: Final = 2  # different letters
-_BEHIND_CAPITALS: Final = re.compile(r"(?<=[A-Z]{2})[^\0-\x7f](?![a-z])")
-_BESIDE_SMALL_LETTER: Final = re.compile(r"[a-z][^\0-\x7f]|[^\0-\x7f][a-z]")
-_CONTROLS: Final = re.compile("([\x80-\x9f])")
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
 # Characters without a width, which come along when an id is copied from a web page. They mean nothing here.
@@ -171,35 +165,6 @@ def text_of(data: bytes) -> str:
         line = data.count(b"\n", 0, error.start) + 1
         raise UnusableFile(f"line {line} has a character that is not UTF-8", _SAVE_AS_UTF8) from error
     return text.replace("\r\n", "\n").replace("\r", "\n")
-
-
-def ungarbled(text: str) -> str:
-    """The text with ü in place of Ã¼, if all of it was UTF-8 that PowerShell has copied in Windows' code page."""
-    pages = _CONSOLE_PAGES if "├" in text else _WINDOWS_PAGES
-    for page in () if text.isascii() else pages:
-        with suppress(UnicodeError):
-            # Windows makes control characters of the bytes that a code page lacks.
-            parts = enumerate(_CONTROLS.split(text))
-            meant = b"".join(part.encode("latin-1" if place % 2 else page) for place, part in parts).decode("utf-8-sig")
-            if _is_no_chance(meant, page):
-                return meant
-    return text
-
-
-def _is_no_chance(meant: str, page: str) -> bool:
-    """Right texts can look garbled, too, mostly in capitals: PÅ… would be PŅ, and SPÓŁKA would be SPӣKA."""
-    signs = "".join({each for each in meant if not each.isascii()})
-    if len(signs) <= _CHANCE_MAX and any(map(str.islower, _BEHIND_CAPITALS.findall(meant))):
-        return False
-    if _is_in(signs, page):
-        return True
-    # Windows in Western Europe, or a console, has garbled the letters of another country.
-    is_foreign = page in (_WINDOWS_PAGES[0], *_CONSOLE_PAGES) and any(_is_in(signs, each) for each in _WINDOWS_PAGES)
-    return is_foreign and (len(signs) > _CHANCE_MAX or bool(_BESIDE_SMALL_LETTER.search(meant)))
-
-
-def _is_in(signs: str, page: str) -> bool:
-    return len(signs.encode(page, "ignore")) == len(signs)
 
 
 def secret_of(data: bytes) -> bytes:

@@ -6,7 +6,8 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
-from watchword.text_files import USE_SLASHES, ZERO_WIDTH, UnusableFile, plain, text_of, ungarbled
+from watchword.garbled_text import ungarbled
+from watchword.text_files import USE_SLASHES, ZERO_WIDTH, UnusableFile, plain, text_of
 
 _UNKNOWN_OPTION: Final = re.compile(r"unknown field `(.*)`")
 _PATTERN: Final = re.compile(r"expected `[^`]*` matching regex .*", re.DOTALL)

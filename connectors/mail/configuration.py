@@ -2,6 +2,7 @@
 
 import re
 import ssl
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from email.headerregistry import Address
 from ipaddress import ip_address
@@ -13,14 +14,12 @@ from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
 from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
-from connectors.mail.template_doubts import lacks_letter
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLES, Templates, Text
+from watchword.garbled_text import lacks_letter
 from watchword.text_files import has_more
 
 MANUAL = "docs/mail.md"
-OWN_TEXTS = f"{MANUAL} says how to add your own"
-COPIED_ALONG = "server.password: its file has a label, or a space or quotation mark at its edge, which counts"
 _LIST = re.compile(r"@[\w.-]+ ?[;,]")
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
@@ -62,15 +61,12 @@ def load_configuration(path: Path) -> Configuration:
     options = load_options(path, Options, MANUAL)
     base = path.absolute().parent
     own = base / options.templates if options.templates else None
-    language = options.language
     try:
-        templates = Templates.load(own, language, known(options))
-        notices = (*template_notices(own, templates.files, language), *templates.doubts) if own else _unused(base)
-        if not templates.has_texts_in(language):
-            notices = (f"language: there are no texts in {language}, so mail is in English; {OWN_TEXTS}", *notices)
+        templates = Templates.load(own, options.language, known(options))
         server = _server(options.server, base)
-        if has_more(server.password.encode()):
-            notices = (COPIED_ALONG, *notices)
+        notices = (
+            (*template_notices(own, templates.files, options.language), *templates.doubts) if own else _unused(base)
+        )
         return Configuration(
             options,
             base / options.profile,
@@ -78,21 +74,25 @@ def load_configuration(path: Path) -> Configuration:
             Letterhead(_address("sender", options.sender), _reply_to(options)),
             templates,
             _enrolment_url(options.enrolment),
-            (*_lost_letters(options), *_second_addresses(options), *notices),
+            (*_doubts(options, templates, server), *notices),
         )
     except ConfigurationError as error:
         error.message = f"{path}: {error.message}"
         raise
 
 
-def _lost_letters(options: Options) -> list[str]:
-    texts = {"sender": options.sender, **known(options)}
-    return [f"{name} has a sign in place of a letter: type it again" for name in texts if lacks_letter(texts[name])]
-
-
-def _second_addresses(options: Options) -> list[str]:
-    texts = {"sender": options.sender, "reply_to": options.reply_to or ""}
-    return [f"{name} has two addresses, and only the last counts" for name in texts if _LIST.search(texts[name])]
+def _doubts(options: Options, templates: Templates, server: Server) -> Iterator[str]:
+    """Options that can be used, but are probably not what the operator means."""
+    for name, text in {"sender": options.sender, **known(options)}.items():
+        if lacks_letter(text):
+            yield f"{name} has a sign in place of a letter: type it again"
+    for name, text in (("sender", options.sender), ("reply_to", options.reply_to or "")):
+        if _LIST.search(text):
+            yield f"{name} has two addresses, and only the last counts"
+    if has_more(server.password.encode()):
+        yield "server.password: its file has a label, or a space or quotation mark at its edge, which counts"
+    if not templates.has_texts_in(language := options.language):
+        yield f"language: there are no texts in {language}, so mail is in English; {MANUAL} says how to add your own"
 
 
 def _unused(base: Path) -> tuple[str, ...]:

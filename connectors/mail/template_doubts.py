@@ -2,9 +2,10 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from html import unescape
 from typing import Final
+
+from watchword.garbled_text import WEB_ADDRESS, lacks_letter
 
 # Placeholders of other programs, which this one would send as they are.
 _PLACEHOLDER: Final = re.compile(
@@ -23,11 +24,6 @@ _MARKUP: Final = re.compile(
     r"</(?:html|body|p|div|a|b|i|strong|h[1-6]|li|td)>|<(?:br|p) ?/?>|&(?:nbsp|amp|[aou]uml|szlig|eacute);",
     re.IGNORECASE,
 )
-_ADDRESS: Final = re.compile(r"https?://\S+|www\.\S+")
-_LOST_LETTER: Final = re.compile(r"\ufffd|(?<!\S)\?{3}|[^\W\d_]\?{1,3}[a-z]|=C[2-5]=[89AB][0-9A-F]|Ã[¤¶¼©¨Ÿ]")
-# UTF-8 that Windows has read in a Japanese or Chinese code page. Bytes get lost then, so it can't be undone.
-_GARBLED: Final = re.compile("[\u4e00-\u9fff][\uff61-\uff9f][\u4e00-\u9fff]|[縺繧繝锟鐨鍏鏄鎮銆锛]")
-_CHINESE: Final = re.compile("[\u4e00-\u9fff]{2}")
 _LINK: Final = re.compile(r"""\s(href|src)\s*=\s*["']?([^"'\s>]*)""", re.IGNORECASE)
 _USABLE: Final = re.compile(r"(?!.*%7b)(?:https?://(?!https?:)|mailto:|tel:|data:|#|$)", re.IGNORECASE)
 CHANGES: Final = ("phone", "mail", "pin", "device", "recovery_codes")
@@ -62,7 +58,9 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
     visible = unescape(_TAG.sub("", shown))
     for field, name in {found[0]: found[1].lower() for found in _PLACEHOLDER.finditer(f"{shown}\n{visible}")}.items():
         yield f"has {field}: write {{{{ {name} }}}} instead"
-    others = (each for each in _OTHER_PLACEHOLDER.findall(_ADDRESS.sub("", visible)) if not _PLACEHOLDER.search(each))
+    others = (
+        each for each in _OTHER_PLACEHOLDER.findall(WEB_ADDRESS.sub("", visible)) if not _PLACEHOLDER.search(each)
+    )
     if fields := ", ".join(dict.fromkeys(others)):
         yield f"has {fields}, which is sent as it is: write {{{{ user }}}} or another value that docs/mail.md lists"
     if not is_html and (found := _MARKUP.search(shown)):
@@ -73,17 +71,3 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
         if not _USABLE.match(address):
             how = "an address with https://" if name.lower() == "src" else '"{{ url }}", or an address with https://'
             yield f"has a {name} that leads nowhere in a mail: write {how}"
-
-
-def lacks_letter(text: str) -> bool:
-    """Whether an editor or a mail program has written something else for one."""
-    return bool(_LOST_LETTER.search(_ADDRESS.sub("", text)) or _GARBLED.search(text)) or _is_utf8_in_disguise(text)
-
-
-def _is_utf8_in_disguise(text: str) -> bool:
-    """Whether all of a text, saved in an East Asian code page, is other Chinese characters in UTF-8."""
-    for page in ("gbk", "cp932", "cp950", "cp949"):
-        with suppress(UnicodeError):
-            if _CHINESE.search(text.encode(page).decode()):
-                return True
-    return False

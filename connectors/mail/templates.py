@@ -25,7 +25,8 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES, built_in, fallbacks
 from connectors.mail.template_doubts import doubts_about_source, doubts_about_text, doubts_about_values
-from watchword.text_files import UnusableFile, text_of, ungarbled
+from watchword.garbled_text import ungarbled
+from watchword.text_files import UnusableFile, text_of
 
 FOLDER: Final = "mail"
 LAYOUT: Final = Path(__file__).parent / "layout.html"

@@ -75,7 +75,7 @@ WelcomeOption = Annotated[
     typer.Option("--welcome", help="Send new users their first mail, and a PIN to users who need one and have none."),
 ]
 LeaversOption = Annotated[
-    bool, typer.Option("--disable-leavers", help="Disable people whom a remark, date, section or sheet calls leavers.")
+    bool, typer.Option("--disable-leavers", help="Disable the people who seem to have left, as the notes say.")
 ]
 ValueOption = Annotated[
     list[str],

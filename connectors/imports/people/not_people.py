@@ -228,7 +228,7 @@ lojistik şantiye vinç kiralama emlak noter avukat kuaför havuz kreş ünivers
 sendika dernek vakıf elçilik mahkeme bakanlık personel kargo
 """
 # The accounts that systems make for themselves, and what forms have in the row that shows how to fill them in.
-# Posts that nobody has, in the languages above and some more.
+# What lists of staff write in place of a name if a job is vacant.
 _VACANCIES: Final = """
 vacancies unfilled vakanz vacature vacatures onbezet vaga vagas vakans ubesat ubesatt otillsatt avoin avoinna
 täyttämättä wakat wakaty wakujące nieobsadzone nieobsadzony neobsazeno neobsazené neobsadené betöltetlen üres neocupat

@@ -53,7 +53,7 @@ HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     "serial": re.compile(r"serial|s[ée]rie|matricola|token.?(?:id|no|nr|num)|\bs/?n\b|序列号|シリアル", re.IGNORECASE),
 }
 _COUNTER: Final = re.compile(r"([0-9]{1,10})(?:[.,]0)?")
-_FORMER: Final = re.compile(
+FORMER: Final = re.compile(
     r"\b(?:old|alte?r?|ex|oude?)(?![^\W_])|former|previous|prior|replaces|bisher|ehemal|vorbesitz|vorher|früher|ancien|précéd"
     r"|vecchio|precedente|anterior|antig[ou]|vorige|poprzedni|předchoz|tidigare|tidligere|forrige|edellinen|entinen|előző"
     r"|önceki|eski\b|предыдущ|прежн|前の|旧",
@@ -146,7 +146,7 @@ def places_for(name: str, table: Table) -> Iterator[int]:
         if not values or not all(map(VALUES[name].fullmatch, values)):
             continue
         is_repeated = 3 * len({*values}) < 2 * len(values)
-        if name in ("user", "serial") and (is_repeated or _FORMER.search(heading)):
+        if name in ("user", "serial") and (is_repeated or FORMER.search(heading)):
             continue
         if not (_OF_NO_USER.search(heading) if name == "user" else name == "serial" and any(map(dates_in, values))):
             yield place

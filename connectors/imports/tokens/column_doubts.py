@@ -10,7 +10,7 @@ from connectors.imports.errors import FileRefused
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.headings import folded, quoted
 from connectors.imports.tables.table import Table
-from connectors.imports.tokens.column_choice import HEADINGS, VALUES, counter_in, places_for
+from connectors.imports.tokens.column_choice import FORMER, HEADINGS, VALUES, counter_in, places_for
 from connectors.imports.tokens.doubts import OTHER_START
 from connectors.imports.tokens.fates import EMPTY_CELLS
 from connectors.imports.tokens.secrets import FORMS, SEED
@@ -36,7 +36,7 @@ _LONG_NUMBER: Final = re.compile(r"\d{6}")
 _TWELVE_DIGITS: Final = re.compile(r"\d{12}")
 _NO_COUNTER: Final = re.compile(r"account|country|conta[ckbt]|compte\b|fail|fehl|max|window|fenster", re.IGNORECASE)
 _OF_OFFICE: Final = re.compile(
-    r"mail|issued|creat|modif|approv|admin|manager|vorgesetz|previous|former|host|url|domain|realm", re.I
+    rf"{FORMER.pattern}|mail|issued|creat|modif|approv|admin|manager|vorgesetz|host|url|domain|realm", re.I
 )
 _DRIFT: Final = re.compile("drift|offset|skew|time.?shift", re.IGNORECASE)
 

@@ -9,6 +9,7 @@ import pytest
 from connectors.imports.errors import LeftOut
 from connectors.imports.people.duplicate_rows import SHARED, without_duplicates
 from connectors.imports.people.reading import PersonRow, Reading, headings_of, people_in
+from connectors.imports.tables.encodings import encoding_of
 from connectors.imports.tables.table import table_in_lines
 from tests.connectors.imports.test_people import read
 
@@ -235,3 +236,8 @@ def test_numbers_that_all_end_with_zeros_may_be_rounded() -> None:
 
 def test_a_name_with_a_fraction_has_lost_its_zeros_too() -> None:
     assert [isinstance(row, PersonRow) for row in read("user\n00123\n00124\n125.0\n")] == [True, True, False]
+
+
+def test_a_file_that_ends_within_a_letter_is_utf8() -> None:
+    data = "user\nanna\njö".encode()[:-1]
+    assert encoding_of(data, [data], "DE") == "utf-8"

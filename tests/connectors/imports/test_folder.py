@@ -17,6 +17,7 @@ from connectors.imports.errors import FolderUnavailable
 from connectors.imports.folder import Arrivals, DropFolder, State, state_of
 from connectors.imports.people.checkpoint import Checkpoint
 from connectors.imports.watching import import_from
+from tests.client.streaming import until
 from tests.connectors.imports.test_people_import import Cluster
 from watchword.v1.people_pb2 import HeldLease
 
@@ -161,9 +162,7 @@ async def test_the_log_warns_of_a_file_with_doubtful_rows(tmp_path: Path) -> Non
     folder, client = DropFolder(configuration.folder), cast("Any", Cluster())
     with structlog.testing.capture_logs() as logs:
         working = asyncio.ensure_future(import_from(folder, client, configuration, HeldLease(), structlog.get_logger()))
-        async with asyncio.timeout(30):
-            while sum(line["event"] == "file_imported" for line in logs) < 2 and not working.done():  # noqa: ASYNC110
-                await asyncio.sleep(0.01)
+        await until(lambda: sum(line["event"] == "file_imported" for line in logs) == 2)
         working.cancel()
         with pytest.raises(asyncio.CancelledError):
             await working

@@ -8,6 +8,7 @@ from pskc import PSKC
 
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.source import SourceFile
+from connectors.imports.tokens.assignments import Assignments
 from connectors.imports.tokens.files import Opening, TokenFile, read_tokens
 from connectors.imports.tokens.found import FoundToken, Given, settings_of
 from connectors.imports.tokens.hints import said_in
@@ -340,3 +341,8 @@ def test_a_remark_that_may_be_about_a_former_token_is_asked_about(tmp_path: Path
 def test_a_log_of_yubico_with_a_cell_too_many_is_named(tmp_path: Path) -> None:
     with pytest.raises(FileRefused, match="log of Yubico's program"):
         read(tmp_path / "log", f"OATH-HOTP,12.03.2026 10:11,1,ubhe01000028,,{SEEDS[0]},,,0,0,0,8{',0' * 7}\n")
+
+
+def test_a_row_that_is_commented_out_is_named() -> None:
+    found = checked(FoundToken(1, bytes(20), serial="#4711"), Assignments())
+    assert "if it is a comment" in (found.what if isinstance(found, Problem) else "")

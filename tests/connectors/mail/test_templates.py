@@ -321,3 +321,9 @@ def test_a_doubtful_sender_is_named(tmp_path: Path, name: str, what: str) -> Non
     options = f'profile = "a"\nsender = "{name} <it@x.test>"\n[server]\nhost = "x.test"\n'
     notices = load_configuration(write(tmp_path, "mail.toml", options)).notices
     assert [what in notice for notice in notices] == [True] * bool(what)
+
+
+def test_a_senders_domain_with_a_sharp_s_is_explained(tmp_path: Path) -> None:
+    options = 'profile = "a"\nsender = "it@straße.test"\n[server]\nhost = "x.test"\n'
+    with pytest.raises(ConfigurationError, match="xn--"):
+        load_configuration(write(tmp_path, "mail.toml", options))
