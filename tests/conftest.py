@@ -11,9 +11,14 @@ import os
 from collections.abc import Generator, Iterator
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 MACHINE = "machine:"
 SKIPS = "WATCHWORD_SKIPS"
+
+# Tests don't measure speed. Hypothesis would, outside CI, and fail on a busy machine or while it fills its caches.
+settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
 
 
 @pytest.fixture(autouse=True)
