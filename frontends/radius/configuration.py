@@ -64,7 +64,10 @@ class UpstreamServers:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """The options, with absolute paths and the secrets themselves. `encryptions`: of encrypted attributes."""
+    """The options, with absolute paths and the secrets themselves.
+
+    `encryptions`: of encrypted attributes. `attribute_names`: by their numbers, as the log writes these.
+    """
 
     options: Options
     listen: tuple[Address, ...]
@@ -72,6 +75,7 @@ class Configuration:
     state_key: bytes = field(repr=False)
     clients: tuple[RadiusClient, ...]
     encryptions: Mapping[bytes, Encryption] = field(default_factory=dict)
+    attribute_names: Mapping[str, str] = field(default_factory=dict, repr=False)
     ldap: LdapAccess | None = None
     upstream: UpstreamServers | None = None
 
@@ -122,6 +126,7 @@ def _resolved(options: Options, base: Path) -> Configuration:
         state_key=read_secret(options.state_key, base, "state_key"),
         clients=clients,
         encryptions=dictionary.encryptions_of(names),
+        attribute_names=dictionary.names_of(names),
         ldap=None if ldap is None else ldap_access(ldap, base),
         upstream=None if upstream is None else _upstream(upstream, names, base),
     )

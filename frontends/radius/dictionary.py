@@ -150,6 +150,18 @@ def encryptions_of(dictionary: Any) -> dict[bytes, Encryption]:
     }
 
 
+def names_of(dictionary: Any) -> dict[str, str]:
+    """The name of each attribute, by its number: `11`, or `26.9.1` with a vendor's number and type."""
+    vendors = {
+        name: f"{Type.VENDOR_SPECIFIC:d}.{number}." for name, number in dictionary.vendors.forward.items() if name
+    }
+    return {
+        f"{vendors.get(known.vendor, '')}{known.code}": name
+        for name, known in dictionary.attributes.items()
+        if not known.is_sub_attribute
+    }
+
+
 def _known(dictionary: Any, name: str) -> Any:
     known = dictionary.attributes.get(name.partition(":")[0])
     if known is None or known.is_sub_attribute:

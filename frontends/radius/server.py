@@ -60,8 +60,9 @@ class Server:
         self._log = log
         self._discards = DiscardLog(log)
         self._stopping = False
-        # By the packets' hashes:
+        self._names = configuration.attribute_names
         self._named: dict[tuple[str, str], set[str]] = {}
+        # By the packets' hashes:
         self._in_progress: dict[bytes, set[Sender]] = {}
         self._answered: OrderedDict[bytes, tuple[float, bytes]] = OrderedDict()
         self._tasks: set[asyncio.Task[None]] = set()
@@ -129,18 +130,18 @@ class Server:
         say = log.warning if answer.because in WITHOUT_CODE else log.info
         say("answered", answer=type(answer).__name__.lower(), because=answer.because, elapsed_ms=elapsed_ms)
         if isinstance(answer, Accepted):
-            for attribute in self._not_named(client, "replaced", answer.replaced):
-                log.warning("upstream_attribute_replaced", attribute=attribute)
-            for attribute in self._not_named(client, "disputed", answer.disputed):
-                log.warning("attributes_disagree", attribute=attribute)
+            for attribute, name in self._not_named(client, "replaced", answer.replaced):
+                log.warning("upstream_attribute_replaced", attribute=attribute, name=name)
+            for attribute, name in self._not_named(client, "disputed", answer.disputed):
+                log.warning("attributes_disagree", attribute=attribute, name=name)
         return packed(request, answer, self._encryptions)
 
-    def _not_named(self, client: RadiusClient, why: str, attributes: frozenset[str]) -> list[str]:
-        """Those that the log has not named for this reason yet. The configuration limits their number."""
+    def _not_named(self, client: RadiusClient, why: str, attributes: frozenset[str]) -> list[tuple[str, str]]:
+        """Those that the log has not named for this reason yet, each with its name. The configuration limits them."""
         named = self._named.setdefault((client.options.name, why), set())
         fresh = sorted(attributes - named)
         named.update(fresh)
-        return fresh
+        return [(each, self._names.get(each.partition(" ")[0], "")) for each in fresh]
 
     async def _decide(
         self, request: Request, client: RadiusClient, request_id: str, log: FilteringBoundLogger

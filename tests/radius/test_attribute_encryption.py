@@ -68,3 +68,8 @@ def test_encryption_reverses_decryption(attributes: list[Attribute]) -> None:
     there = tuple(encrypted(attributes, encryptions, Hop(b"secret", bytes(16))))
     assert there[-1] != attributes[-1]
     assert list(decrypted(there, encryptions, Hop(b"secret", bytes(16)))) == attributes
+
+
+def test_attributes_have_names_for_the_log() -> None:
+    names = dictionary.names_of(NAMES)
+    assert (names["69"], names["26.311.16"]) == ("Tunnel-Password", "MS-MPPE-Send-Key")

@@ -147,6 +147,7 @@ async def test_the_attributes_of_all_groups(tmp_path: Path) -> None:
             answer = await gateway.sign_in(running.port, "alice", CODE)
     assert (answer[CLASS], answer[FILTER_ID]) == ([b"staff", b"admins"], [b"a"])
     assert running.log.getvalue().count("attributes_disagree") == 1
+    assert '"name": "Class"' in running.log.getvalue()
 
 
 async def test_attributes_that_an_acceptance_may_have_once(tmp_path: Path) -> None:

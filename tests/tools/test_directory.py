@@ -1,7 +1,13 @@
-"""`watchword directory` where the LDAP library is not installed, as on an operator's machine."""
+"""`watchword directory`: its summary, and what works without the LDAP library, as on an operator's machine."""
 
 import subprocess
 import sys
+from types import SimpleNamespace
+
+from connectors.directory.people import Person
+from connectors.directory.plan import Action, Change
+from connectors.directory.run import Comparison
+from tools.people.directory_view import print_comparison
 
 PROGRAM = """
 import sys
@@ -16,3 +22,17 @@ def test_status_and_approve_work_without_the_ldap_library() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, timeout=60, check=False)
     told = "bonsai, the LDAP library, is not installed: in the directory of the release, run: sh packaging/install.sh"
     assert (done.returncode, done.stderr) == (2, f"watchword: {told} --connectors\n")
+
+
+def test_an_account_that_the_directory_has_disabled_is_counted_as_disabled() -> None:
+    changes = (
+        Change(Action.DISABLE, "1", "anna"),
+        Change(Action.CHANGE, "2", "ben", Person(enabled=False)),
+        Change(Action.CHANGE, "3", "carl", Person(enabled=True)),
+    )
+    answers = []
+    session = SimpleNamespace(output=SimpleNamespace(answer=lambda *answer: answers.extend(answer)))
+    print_comparison(session, Comparison(changes, (), 3, 10, full=True), done=True)
+    document, summary = answers
+    assert summary == "3 people compared: disable 2, change 1"
+    assert [each["action"] for each in document["changes"]] == ["disable", "change", "change"]

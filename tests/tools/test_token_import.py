@@ -64,6 +64,8 @@ def test_lines_of_users_without_a_token_are_named(watchword: Run, tmp_path: Path
     (tmp_path / "who.csv").write_text("serial,user\n1,anna\n2 (blue),ben\n")
     code, _, err = watchword(DOUBTFUL, "--users", str(tmp_path / "who.csv"))
     assert (code, "line 3: their serial numbers are not among the good tokens of list.csv" in err) == (0, True)
+    out = watchword(DOUBTFUL, "--users", str(tmp_path / "who.csv"), "--json")[1]
+    assert [doubt for doubt in json.loads(out)["doubts"] if "not among the good tokens" in doubt]
 
 
 def test_unclear_columns_are_asked_for_with_a_command_to_copy(watchword: Run, tmp_path: Path) -> None:

@@ -92,7 +92,7 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
         "run": waiting.run if waiting else None,
         "problems": problems_document(compared.problems),
     }
-    counts = Counter(each.action.value for each in compared.changes)
+    counts = Counter(map(_verb, compared.changes))
     summary = ", ".join(f"{action} {number}" for action, number in counts.items()) or "nothing to change"
     lines = [f"{compared.people} people {'compared' if compared.full else 'with changes'}: {summary}"]
     if not done or waiting:
@@ -116,12 +116,17 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
     return ExitCode.REJECTED if waiting else ExitCode.OK
 
 
+def _verb(change: "Change") -> str:
+    """For people, it is the same whether an account was disabled in the directory, or has left it."""
+    return "disable" if change.action.value == "change" and change.person.enabled is False else change.action.value
+
+
 def _change_line(change: "Change") -> str:
     names = (
         "disabled" if name == "enabled" and not value else name
         for name, value in person_document(change.person).items()
     )
-    return f"  {change.action.value}\t{change.user_id}\t{' '.join(sorted(names))}"
+    return f"  {_verb(change)}\t{change.user_id}\t{' '.join(sorted(names))}"
 
 
 def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str, Any]:

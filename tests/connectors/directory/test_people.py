@@ -193,3 +193,8 @@ def test_the_cluster_accepts_all_converted_values(values: dict[str, list[str]]) 
 def test_what_is_around_an_address_is_taken_off(values: list[str]) -> None:
     found = desired(Entry("1", {"samaccountname": ("anna",), "mail": (*values,), "preferredlanguage": ("Français",)}))
     assert (found.people["1"].person.mail, found.people["1"].person.language, found.problems) == ("a@x.test", "fr", ())
+
+
+def test_an_item_may_give_the_name_of_its_language() -> None:
+    found = [(ItemOptions("staff", language="Deutsch"), [Entry("1", {"samaccountname": ("anna",)})])]
+    assert desired_people(found, ATTRIBUTES, {}).people["1"].person.language == "de"
