@@ -33,12 +33,20 @@ _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u206
 _NO_SECRET: Final = re.compile(
     r"System\.(?:\w+\[\]|(?:Security|Management|Collections|Net)(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\."
 )
-_LABEL: Final = re.compile(
-    rb" = |: |^[\w.-]{0,40}(?:secret|key|pass(?:w(?:or)?d)?|psk)(?:_\w{1,9})?[=:]", re.IGNORECASE
+# What is copied along with secrets. The first one that fits is named.
+_SURPLUS: Final = tuple(
+    (re.compile(pattern, re.IGNORECASE | re.DOTALL), what)
+    for pattern, what in (
+        (rb" = |: |^[\w.-]{0,40}(?:secret|key|pass(?:w(?:or)?d)?|psk)(?:_\w{1,9})?[=:]", "a label before it"),
+        (rb"^[ \t]*[\"'`]|[\"'`][ \t]*\Z", "a quotation mark at its edge"),
+        (rb"^[ \t]", "a space before it"),
+        (rb"[ \t]\Z", "a space behind it"),
+        (rb"^(?:<.*>|\[.*\]|\(.*\)|\{.*\})\Z", "brackets around it"),
+        (rb"\\n\Z", "the two characters \\n behind it"),
+        (rb"\s[#;]", "a comment behind it"),
+        (rb"\S{16}\s|\s\S{16}", "words beside it"),  # unlike a phrase; as in `key 0 …` of a gateway
+    )
 )
-# The \n of echo, a comment, or words beside a secret that is no phrase, as in `key 0 …` of a gateway.
-_BESIDE: Final = re.compile(rb"\\n\Z|\s[#;]|\S{16}\s|\s\S{16}")
-_BRACKETS: Final = (b"<>", b"[]", b"()", b"{}")
 _SAVE_AS_UTF8: Final = "save the file as UTF-8 (in Notepad: Save as, Encoding)"
 _SAVE_AGAIN: Final = "put the parts together in an editor, and save the file as UTF-8"
 # Characters without a width, which come along when an id is copied from a web page. They mean nothing here.
@@ -175,7 +183,6 @@ def secret_of(data: bytes) -> bytes:
     return b"\n".join(line.rstrip(b"\r") for line in data.replace(b"\n\x1a", b"\n").split(b"\n") if line.strip())
 
 
-def has_more(secret: bytes) -> bool:
-    """Whether something seems to have been copied along with a secret."""
-    has_edges = secret != secret.strip(b" \t\"'`") or secret[:1] + secret[-1:] in _BRACKETS
-    return has_edges or bool(_LABEL.search(secret) or _BESIDE.search(secret))
+def surplus_in(secret: bytes) -> str:
+    """What seems to have been copied along with a secret, such as "a label before it"; or ""."""
+    return next((what for pattern, what in _SURPLUS if pattern.search(secret)), "")

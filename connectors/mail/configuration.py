@@ -12,15 +12,28 @@ from connectors.configuration import load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
 from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import Letterhead, parse_address
-from connectors.mail.oauth import access_tokens
+from connectors.mail.oauth import SECRET_BYTES_MAX, access_tokens
 from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLES, Templates, Text
 from watchword.garbled_text import lacks_letter
-from watchword.text_files import has_more
+from watchword.text_files import surplus_in
 
 MANUAL = "docs/mail.md"
 _LIST = re.compile(r"@[\w.-]+ ?[;,]")
+_NO_ADDRESS = tuple(
+    (re.compile(pattern, re.IGNORECASE), cause)
+    for pattern, cause in (
+        ("[\uff01-\uff5e]", "it has a wide form of a sign such as @ or <, as East Asian keyboards type them"),
+        (r"=\?", "its name is encoded, as in a mail's source; here it is plain text"),
+        ("mailto:|smtp:", "it has mailto: or SMTP: before the address"),
+        ("&lt;|&gt;", "it has HTML's codes for < and >"),
+        ("@.*@", "it has two addresses"),
+        (r"[;,.]\s*$", "it has a sign behind the address"),
+        (r"@.*[(\[]|[(\[].*@.*[)\]]", "it has brackets where only < and > may stand, around the address"),
+        (r"^[^<]*\s[^<]*@[^<]*$|<[^>]*$", "beside a name, the address needs < and > around it"),
+    )
+)
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -74,14 +87,14 @@ def load_configuration(path: Path) -> Configuration:
             Letterhead(_address("sender", options.sender), _reply_to(options)),
             templates,
             _enrolment_url(options.enrolment),
-            (*_doubts(options, templates, server), *notices),
+            (*_doubts(options, templates, base), *notices),
         )
     except ConfigurationError as error:
         error.message = f"{path}: {error.message}"
         raise
 
 
-def _doubts(options: Options, templates: Templates, server: Server) -> Iterator[str]:
+def _doubts(options: Options, templates: Templates, base: Path) -> Iterator[str]:
     """Options that can be used, but are probably not what the operator means."""
     for name, text in {"sender": options.sender, **known(options)}.items():
         if lacks_letter(text):
@@ -89,10 +102,21 @@ def _doubts(options: Options, templates: Templates, server: Server) -> Iterator[
     for name, text in (("sender", options.sender), ("reply_to", options.reply_to or "")):
         if _LIST.search(text):
             yield f"{name} has two addresses, and only the last counts"
-    if has_more(server.password.encode()):
-        yield "server.password: its file has a label, or a space or quotation mark at its edge, which counts"
+    for option, secret in _secrets(options.server, base):
+        if found := surplus_in(secret.encode()):
+            yield f"{option}: the secret has {found}, which counts; remove that, unless it belongs to the secret"
     if not templates.has_texts_in(language := options.language):
         yield f"language: there are no texts in {language}, so mail is in English; {MANUAL} says how to add your own"
+
+
+def _secrets(options: ServerOptions, base: Path) -> Iterator[tuple[str, str]]:
+    """The options that name a file with one line, and that line."""
+    named = {"password": options.password}
+    if oauth := options.oauth:
+        named |= {"oauth.client_secret": oauth.client_secret, "oauth.refresh_token": oauth.refresh_token}
+    for name, spec in named.items():
+        if spec:
+            yield f"server.{name}", read_secret(spec, base, f"server.{name}", SECRET_BYTES_MAX)
 
 
 def _unused(base: Path) -> tuple[str, ...]:
@@ -114,9 +138,8 @@ def _address(option: str, text: str) -> Address:
             f"{option}: programs make different domains of one with ß", advice="write it as DNS has it, with xn-- or ss"
         )
     if address is None:
-        raise ConfigurationError(
-            f"{option}: this is not a mail address", advice='write "Watchword <watchword@example.org>"'
-        )
+        cause = next((cause for mistake, cause in _NO_ADDRESS if mistake.search(text)), "this is not a mail address")
+        raise ConfigurationError(f"{option}: {cause}", advice='write "Watchword <watchword@example.org>"')
     if not {*"–—"}.isdisjoint(text.rpartition("@")[2]):
         raise ConfigurationError(f"{option}: its domain has a word processor's dash", advice="write a hyphen")
     if not address.username.isascii():

@@ -16,7 +16,15 @@ TEXT_CHARACTERS_MAX: Final = 300
 _ADDRESS: Final = re.compile(r"<[^>]*>|\S+@\S+")
 # Codes that say that this mailbox or its domain does not exist, or takes no mail. Others with the same subjects are
 # about the sender (5.1.7, 5.1.8) or a limit of the server's (5.1.90, 5.2.2).
-_NO_MAILBOX: Final = frozenset({"5.1.1", "5.1.2", "5.1.3", "5.1.4", "5.1.6", "5.1.10", "5.2.1"})
+_NO_MAILBOX: Final = {
+    "5.1.1": "there is no such mailbox",
+    "5.1.2": "there is no such domain",
+    "5.1.3": "the address has a wrong form",
+    "5.1.4": "the address fits several mailboxes",
+    "5.1.6": "the mailbox has moved",
+    "5.1.10": "there is no such mailbox, or its domain takes no mail",
+    "5.2.1": "the mailbox is disabled",
+}
 _NO_MAILBOX_TEXT: Final = re.compile(
     r"\b(?:unknown|invalid|no such|unrouteable|non-?existent|bad) (?:\w+ )?(?:user|recipient|mailbox|address|account)"
     r"|\b(?:user|recipient|mailbox|address|account)\b.{0,40}"
@@ -110,6 +118,13 @@ def judged(code: int, text: str, sender: str = "") -> Refusal:
     return _later(codes, _reason(_WAITS, words) or "`watchword mail test` to this address shows its words")
 
 
+def explained(why: str) -> str:
+    """The reason of a final refusal for people: in words, too, if it has only codes."""
+    enhanced = why.partition(" ")[2]
+    meaning = _NO_MAILBOX.get(enhanced) or ("the server knows no such recipient" if enhanced == "5.4.1" else "")
+    return f"{why}: {meaning}" if meaning else why
+
+
 def _reason(known: Sequence[tuple[str, re.Pattern[str]]], words: str) -> str:
     return next((reason for reason, pattern in known if pattern.search(words)), "")
 
@@ -129,6 +144,8 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "allow authenticated SMTP for this mailbox, as docs/mail.md says"
     if with_token:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
+    if "application-specific password" in text.lower():
+        return "this account's own password is not taken: use an app password of it, or set up server.oauth"
     if _enhanced(text) in _ONLY_TOKENS or takes_no_passwords(text):
         return NO_PASSWORDS
     if _BY_POLICY.search(text):

@@ -27,6 +27,8 @@ _COUNTRIES: Final = {
     "us": "en",
 }
 _CYRILLIC: Final = {"uk": "Ukrainian", "be": "Belarusian"}  # also codes of countries
+_ALSO_LANGUAGES: Final = frozenset({*_CYRILLIC, "se", "ch"})  # Northern Sami, Chamorro
+_SELDOM: Final = "is used only for people of another language"
 
 
 def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[str, ...]:
@@ -43,7 +45,7 @@ def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[
         else:
             advice = "" if path in read else _file_advice(path, own)
         if advice:
-            found.append(f"{path} is not used: {advice}")
+            found.append(f"{path} {_SELDOM if path.name.lower() in _ALSO_LANGUAGES else 'is not used'}: {advice}")
     more = [f"{len(found) - SHOWN_MAX} further templates are not used"] if len(found) > SHOWN_MAX else []
     return (*found[:SHOWN_MAX], *more)
 

@@ -7,16 +7,13 @@ from typing import Any, Final
 from msgspec import to_builtins
 
 from frontends.radius.configuration import Configuration
-from watchword.text_files import has_more
+from watchword.text_files import surplus_in
 
 _STORED: Final = re.compile(rb"\$[0-9]\$|-AQ==|%\^%#|ENC |7 [0-9A-F]{16}")  # as gateways keep one
 _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
 _TEXTS: Final = {
-    "secret_has_spaces": (
-        "the secret of {client} has a space, quotation mark or bracket at its edge, \\n, a label or a comment; "
-        "remove that, unless the gateway has the same"
-    ),
+    "secret_has_spaces": "the secret of {client} has {found}; remove that, unless the gateway has the same",
     "secret_looks_encrypted": "the secret of {client} looks like a gateway's encrypted copy; write it as it was typed",
     "secret_is_not_ascii": (
         "the secret of {client} has an umlaut, a word processor's sign or an invisible character; "
@@ -46,8 +43,8 @@ def doubts_about(configuration: Configuration) -> Iterator[Doubt]:
         secret, options = gateway.secret, gateway.options
         if _STORED.match(secret):
             yield Doubt("secret_looks_encrypted", client=options.name)
-        elif has_more(secret):
-            yield Doubt("secret_has_spaces", client=options.name)
+        elif found := surplus_in(secret):
+            yield Doubt("secret_has_spaces", client=options.name, found=found)
         if not (secret.isascii() and secret.decode().isprintable()):
             yield Doubt("secret_is_not_ascii", client=options.name)
         for attributes in (options.attributes, *options.groups.values()):

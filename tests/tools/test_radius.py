@@ -45,9 +45,18 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     assert (check(""), "the secret of vpn has a space" in capsys.readouterr().err) == (0, True)
     assert run(["radius", "--config", str(config), "--check", "--json"]) == 0
     assert "secret_has_spaces" in capsys.readouterr().err
-    for secret in ("{}\\n", "radius_secret_1={}", "key 0 {}", "-n {}", "{}  # vpn"):
+    for secret, found in (
+        ("{}\\n", "the two characters \\n behind it"),
+        ("radius_secret_1={}", "a label before it"),
+        ("key 0 {}", "words beside it"),
+        ("-n {}", "words beside it"),
+        ("{}  # vpn", "a comment behind it"),
+        ('"{}" ', "a quotation mark at its edge"),
+        ("<{}>", "brackets around it"),
+        ("\t{}", "a space before it"),
+    ):
         (tmp_path / "secret").write_text(secret.format("0123456789abcdef"))
-        assert (check(""), "a label or a comment" in capsys.readouterr().err) == (0, True)
+        assert (check(""), f"the secret of vpn has {found};" in capsys.readouterr().err) == (0, True)
     (tmp_path / "secret").write_text("$9$0123456789abcdef")
     assert (check(""), "encrypted copy" in capsys.readouterr().err) == (0, True)
     (tmp_path / "secret").write_text("a phrase of several words\r\n\x1a")

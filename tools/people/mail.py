@@ -115,12 +115,15 @@ async def send_test(
     configuration = load(session, config)
     if isinstance(configuration, ExitCode):
         return configuration
+    from connectors.mail.refusals import explained
     from connectors.mail.trial import send_sample
 
     show_notices(session, configuration)
     delivery = await send_sample(configuration, address, template.value, language, session.output.note)
     accepted = delivery.fate.value == "accepted"
-    line = "the mail server accepted it" if accepted else f"the mail server did not accept it: {delivery.why}"
+    line = (
+        "the mail server accepted it" if accepted else f"the mail server did not accept it: {explained(delivery.why)}"
+    )
     session.output.answer({"result": delivery.fate.value, "error": delivery.why or None}, line)
     return ExitCode.OK if accepted else ExitCode.REJECTED
 
@@ -172,10 +175,13 @@ async def retry(
     With --json: {"mail_id"}, which is null for all mail
     """
     async with session.client() as client:
-        failed = 1 if mail_id else (await client.list_mail(page_size=1, failed=True)).failed
+        listed = await client.list_mail(page_size=1, failed=True)
+        failed = 1 if mail_id else listed.failed
         for _ in range(0, failed, RETRIED_MAX):
             await client.retry_mail(mail_id)
     line = f"{mail_id} will be sent next" if mail_id else "all mail that has failed will be sent next"
+    if not failed:
+        line = f"no mail was given up; {listed.waiting} waiting. To try one of these now: watchword mail retry MAIL"
     session.output.answer({"mail_id": mail_id or None}, line)
     return ExitCode.OK
 
@@ -199,6 +205,8 @@ def mail_document(mail: "Mail") -> dict[str, Any]:
 
 
 def mail_row(mail: dict[str, Any]) -> tuple[str, ...]:
+    from connectors.mail.refusals import explained
+
     following = "never" if mail["failed"] else moment(mail["next_ms"] or 0) or "now"
     what = (mail["mail_id"], mail["kind"], mail["user_id"], mail["to"], moment(mail["created_ms"]))
-    return *what, str(mail["attempts"]), following, mail["error"] or ""
+    return *what, str(mail["attempts"]), following, explained(mail["error"] or "")

@@ -14,7 +14,7 @@ from urllib.parse import parse_qsl
 
 from tests.services.certificates import Authority
 
-Answer = Callable[[dict[str, str]], tuple[int, Mapping[str, Any]]]
+Answer = Callable[[dict[str, str]], tuple[int, Mapping[str, Any] | str]]
 
 
 class _Listening:
@@ -70,7 +70,7 @@ class TokenServer(_Listening):
         length = int(head.partition("content-length: ")[2].partition("\r\n")[0])
         self.asked.append(dict(parse_qsl((await reader.readexactly(length)).decode())))
         status, document = self.answer(self.asked[-1])
-        body = json.dumps(document).encode()
+        body = (document if isinstance(document, str) else json.dumps(document)).encode()
         writer.write(b"HTTP/1.1 %d x\r\nContent-Length: %d\r\nConnection: close\r\n\r\n" % (status, len(body)) + body)
         await writer.drain()
 

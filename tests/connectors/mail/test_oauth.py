@@ -133,6 +133,7 @@ async def test_google_by_refresh_token_and_by_service_account(place: Path) -> No
         ),
         ((400, {"error": "invalid_grant"}), "create the refresh token or the service account's key again"),
         ((200, {"access_token": "a\r\nb"}), r"gives no access token \(200\)"),
+        ((200, "<html>Sign in to the proxy, anna</html>"), "something else than a token, such as a web page"),
         ((502, {"access_token": ["x"]}), r"gives no access token \(502\): it is not ready"),
     ],
 )
@@ -230,3 +231,31 @@ def test_a_sender_that_servers_refuse_is_refused_at_the_start(place: Path) -> No
         with pytest.raises(ConfigurationError, match=f"{option}: before the @"):
             load_configuration(path)
         path.write_text(text)
+
+
+def test_what_was_copied_with_a_client_secret_is_named(place: Path) -> None:
+    private(place / "secret", "Value: abc8Q~0123456789\n")
+    (notice,) = load_configuration(written(place, MICROSOFT)).notices
+    assert notice.startswith("server.oauth.client_secret: the secret has a label before it")
+
+
+@pytest.mark.parametrize(
+    ("sender", "cause"),
+    [
+        ("IT ＜it＠example.org＞", "a wide form"),
+        ("=?UTF-8?Q?B=C3=BCro?= <it@example.org>", "its name is encoded"),
+        ("mailto:it@example.org", "mailto: or SMTP:"),
+        ("IT &lt;it@example.org&gt;", "HTML's codes"),
+        ("it@example.org; help@example.org", "two addresses"),
+        ("IT <it@example.org>;", "a sign behind the address"),
+        ("it@example.org (IT)", "brackets"),
+        ("IT [it@example.org]", "brackets"),
+        ("IT it@example.org", "needs < and >"),
+        ("IT", "not a mail address"),
+    ],
+)
+def test_the_refusal_of_a_sender_names_its_cause(place: Path, sender: str, cause: str) -> None:
+    path = written(place, MICROSOFT)
+    path.write_text(path.read_text().replace(f'sender = "{USER}"', f'sender = "{sender}"'))
+    with pytest.raises(ConfigurationError, match=f"sender: .*{cause}"):
+        load_configuration(path)

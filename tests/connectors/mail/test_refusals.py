@@ -79,7 +79,7 @@ def test_the_advice_after_a_refused_login() -> None:
     assert oauth in login_advice(
         "5.7.139 Authentication unsuccessful, basic authentication is disabled.", with_token=False
     )
-    assert oauth in login_advice("5.7.9 Application-specific password required.", with_token=False)
+    assert "an app password" in login_advice("5.7.9 Application-specific password required.", with_token=False)
     assert oauth in login_advice("5.7.139 User is locked by your security defaults policy.", with_token=False)
     assert "locked or disabled" in login_advice("5.7.8 Account suspended", with_token=False)
     assert "forbids" in login_advice("5.7.139 the request did not meet the criteria", with_token=False)

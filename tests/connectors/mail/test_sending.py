@@ -212,7 +212,7 @@ def test_the_commands_of_the_manual_and_a_mail_that_failed(
     typed(trial)
     assert pin_in(postfix.arrived("you")[0]) == "274915"
     refused = typed("mail test nobody@example.org --config mail.toml", code=1)
-    assert refused == "the mail server did not accept it: 550 5.1.1\n"
+    assert refused == "the mail server did not accept it: 550 5.1.1: there is no such mailbox\n"
     assert ("the server says: 5.1.1 … Recipient address" in typed.notes, "nobody" in typed.notes) == (True, False)
 
     add(cluster, "carl", mail="carll@example.org")
@@ -221,8 +221,10 @@ def test_the_commands_of_the_manual_and_a_mail_that_failed(
     assert (answer["waiting"], answer["failed"], answer["server_error"]) == (0, 1, None)
     assert answer["mails"][0]["error"] == "550 5.1.1"
     typed("user set carl --mail carl@example.org")
-    typed("mail retry")
+    assert "no such mailbox" in " ".join(typed(f"{status} --wide", code=1).split())
+    assert "will be sent next" in typed("mail retry")
     wait_for(lambda: any("PIN: " in text_of(each) for each in postfix.box("carl")), "the mail with the PIN")
+    assert typed("mail retry").startswith("no mail was given up")
 
 
 async def test_each_kind_of_connection_and_its_errors(postfix: Postfix) -> None:
