@@ -34,6 +34,13 @@ _ADVICE: Final = {
     "invalid_scope": "correct server.oauth.scope",
     "invalid_request": "correct server.oauth.tenant",
 }
+# Microsoft's numbers for the usual mistakes.
+_MICROSOFT_ADVICE: Final = {
+    "AADSTS7000215": "the client secret is wrong: write its Value into the file, not its Secret ID",
+    "AADSTS7000222": "the client secret has expired: create a new one",
+    "AADSTS700016": "correct server.oauth.client_id (the Application ID, not the Object ID), or server.oauth.tenant",
+    "AADSTS90002": "correct server.oauth.tenant",
+}
 
 Form = Mapping[str, str]
 
@@ -115,10 +122,10 @@ class AccessTokens:
         try:
             answer = msgspec.json.decode(data, type=_Answer, strict=False)
         except (msgspec.DecodeError, UnicodeDecodeError):
-            if response.is_success or response.is_redirect:
+            if not _is_busy(response.status_code):
                 raise MailServerUnavailable(
-                    f"{server} answers with something else than a token, such as a web page",
-                    advice="let this machine's proxy pass the request, or correct server.oauth.token_url",
+                    f"{server} answers with something else than a token, such as a web page ({response.status_code})",
+                    advice="let this machine's proxy or web filter pass the request, or correct server.oauth.token_url",
                 ) from None
             answer = _Answer()
         if response.is_success and _TOKEN.fullmatch(answer.access_token):
@@ -131,6 +138,10 @@ def _refused(server: str, status: int, answer: _Answer) -> MailServerUnavailable
     error = answer.error if _ERROR.fullmatch(answer.error) else ""
     number = _MICROSOFT_CODE.match(answer.error_description)
     what = ", ".join(filter(None, (str(status), error, number[0] if number else "")))
-    is_busy = status == httpx.codes.TOO_MANY_REQUESTS or httpx.codes.is_server_error(status)
-    otherwise = "it is not ready, and is asked again later" if is_busy else "correct server.oauth"
-    return MailServerUnavailable(f"{server} gives no access token ({what})", advice=_ADVICE.get(error, otherwise))
+    otherwise = "it is not ready, and is asked again later" if _is_busy(status) else "correct server.oauth"
+    advice = _MICROSOFT_ADVICE.get(number[0] if number else "") or _ADVICE.get(error, otherwise)
+    return MailServerUnavailable(f"{server} gives no access token ({what})", advice=advice)
+
+
+def _is_busy(status: int) -> bool:
+    return status == httpx.codes.TOO_MANY_REQUESTS or httpx.codes.is_server_error(status)

@@ -64,7 +64,7 @@ class Configuration:
     def sample(self, kind: str, language: str) -> Text:
         """A mail with example values."""
         values = {**SAMPLES[kind], "user": "anna"}
-        if kind == "enrolment" and self.enrolment_url:
+        if "url" in values and self.enrolment_url:
             values["url"] = self.enrolment_url
         return self.templates.fill(kind, language, values)
 
@@ -77,16 +77,18 @@ def load_configuration(path: Path) -> Configuration:
     try:
         templates = Templates.load(own, options.language, known(options))
         server = _server(options.server, base)
-        notices = (
-            (*template_notices(own, templates.files, options.language), *templates.doubts) if own else _unused(base)
-        )
+        url = _enrolment_url(options.enrolment)
+        notices = _unused(base)
+        if own:
+            gaps = templates.gaps(with_links=bool(url))
+            notices = (*template_notices(own, templates.files, options.language), *templates.doubts, *gaps)
         return Configuration(
             options,
             base / options.profile,
             server,
             Letterhead(_address("sender", options.sender), _reply_to(options)),
             templates,
-            _enrolment_url(options.enrolment),
+            url,
             (*_doubts(options, templates, base), *notices),
         )
     except ConfigurationError as error:

@@ -1,7 +1,7 @@
 """Finds what editors, word processors and mail programs have done to a template: it can be sent, but not as meant."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from html import unescape
 from typing import Final
 
@@ -28,7 +28,10 @@ _LINK: Final = re.compile(r"""\s(href|src)\s*=\s*["']?([^"'\s>]*)""", re.IGNOREC
 _USABLE: Final = re.compile(r"(?!.*%7b)(?:https?://(?!https?:)|mailto:|tel:|data:|#|$)", re.IGNORECASE)
 CHANGES: Final = ("phone", "mail", "pin", "device", "recovery_codes")
 _SIGN_BEFORE: Final = re.compile(r"[$%]\{\{")
-_BEHIND_LINK: Final = re.compile(r"\{\{ ?url ?\}\}(?:[?/][A-Za-z0-9]|/|[A-Za-z0-9])")
+EXAMPLE_LINK: Final = "https://mfa.example.org/enrol?t=EXAMPLE"
+_BEHIND_LINK: Final = re.compile(rf"{re.escape(EXAMPLE_LINK)}(?:[?/]?[\w-]|/)")
+_EXAMPLE_PIN: Final = "005316"
+_PYTHON: Final = re.compile(r"\['\w+'[\],]|<(?:built-in method|generator|bound method) ")
 _ASKED_CHANGE: Final = re.compile(r"""["']([^"'\n]{1,40})["']\s+(?:not\s+)?in\s+changed\b""")
 _HEADER: Final = re.compile(r"\n*.+\n+(?:from|to|cc|bcc|reply-to|content-type|mime-version):", re.IGNORECASE)
 _SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
@@ -46,8 +49,6 @@ def doubts_about_values(source: str) -> Iterator[str]:
     """Of any template. Each text goes behind the file's name."""
     if found := _SIGN_BEFORE.search(source):
         yield f"has {found[0]}, so that people see {found[0][0]} before the value: remove that sign"
-    if _BEHIND_LINK.search(source):
-        yield "has something right behind {{ url }}, which ends with a secret: remove it, or the link does not work"
     for word in _ASKED_CHANGE.findall(source):
         if word not in CHANGES:
             yield f'asks for "{word}", which is never in changed: write one of {", ".join(CHANGES)}'
@@ -63,6 +64,14 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
     )
     if fields := ", ".join(dict.fromkeys(others)):
         yield f"has {fields}, which is sent as it is: write {{{{ user }}}} or another value that docs/mail.md lists"
+    if _BEHIND_LINK.search(shown):
+        yield "has something right behind {{ url }}, which ends with a secret: remove it, or the link does not work"
+    if found := _PYTHON.search(unescape(shown)):
+        yield (
+            "shows a list as programs write it: write {{ changed|join(', ') }}, or {% if 'phone' in changed %}…"
+            if found[0].startswith("[")
+            else "shows a function in place of its result: write () behind its name"
+        )
     if not is_html and (found := _MARKUP.search(shown)):
         yield f"has {found[0]}, which people will see as it is: HTML belongs into a file that ends in .html"
     if lacks_letter(visible):
@@ -71,3 +80,21 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
         if not _USABLE.match(address):
             how = "an address with https://" if name.lower() == "src" else '"{{ url }}", or an address with https://'
             yield f"has a {name} that leads nowhere in a mail: write {how}"
+
+
+def gaps_in(filled: Callable[[str, str], str], *, with_links: bool) -> Iterator[str]:
+    """Of a first mail. `filled`: its body for a PIN and a link, of which each may be empty."""
+    pin, link = _EXAMPLE_PIN, EXAMPLE_LINK
+    if with_links and not all(link in filled(each, link) for each in ("", pin)):
+        yield "lacks the link, which people need if they can't be called: write {% if url %}{{ url }}{% endif %}"
+    if not _TAG.sub("", filled("", "")).strip():
+        yield "is empty for people who need no PIN and no link: write a text outside of {% if … %}"
+    if filled(pin, "").replace(pin, "") == filled("", "") and _before(pin, filled(pin, "")):
+        yield "speaks of a PIN to people who get none: put {% if pin %} and {% endif %} around that text"
+    if (whole := filled(pin, link)).replace(link, "") == filled(pin, "") and _before(link, whole):
+        yield "speaks of a link to people who get none: put {% if url %} and {% endif %} around that text"
+
+
+def _before(value: str, text: str) -> str:
+    """What stands before a value that the text has. Without anything there, nobody misses an empty value."""
+    return text[: max(text.find(value), 0)].strip()

@@ -11,7 +11,9 @@ SHOWN_MAX: Final = 10
 # Common languages without a code of two letters. Other folders of three letters are mistakes, such as deu or old.
 _THREE_LETTERS: Final = "ast|ceb|chr|ckb|dsb|fil|fur|gsw|haw|hsb|kab|kok|mai|nds|quz|sma|smj|smn|sms|yue"
 _LANGUAGE: Final = re.compile(rf"([a-z]{{2}}|{_THREE_LETTERS})(-[a-z]{{4}})?(-[a-z]{{2}}|-[0-9]{{3}})?")  # RFC 5646
-_BACKUP: Final = re.compile(r"(?:~|\.(?:bak|orig))$")  # of editors
+_LEFT_OVER: Final = re.compile(
+    r"(?:~|\.(?:bak|orig)|^thumbs\.db|^desktop\.ini)$", re.IGNORECASE
+)  # by editors, Explorer
 # Codes of countries that are no languages, and the language that is probably meant (ISO 639-1).
 _COUNTRIES: Final = {
     "at": "de",
@@ -28,7 +30,6 @@ _COUNTRIES: Final = {
 }
 _CYRILLIC: Final = {"uk": "Ukrainian", "be": "Belarusian"}  # also codes of countries
 _ALSO_LANGUAGES: Final = frozenset({*_CYRILLIC, "se", "ch"})  # Northern Sami, Chamorro
-_SELDOM: Final = "is used only for people of another language"
 
 
 def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[str, ...]:
@@ -38,16 +39,28 @@ def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[
     """
     found = []
     for path in sorted(own.rglob("*")):
-        if any(part.startswith(".") for part in path.relative_to(own).parts) or _BACKUP.search(path.name):
+        if any(part.startswith(".") for part in path.relative_to(own).parts) or _LEFT_OVER.search(path.name):
             continue
         if path.is_dir():
             advice = _folder_advice(path, language) if path.parent == own else ""
         else:
             advice = "" if path in read else _file_advice(path, own)
         if advice:
-            found.append(f"{path} {_SELDOM if path.name.lower() in _ALSO_LANGUAGES else 'is not used'}: {advice}")
+            found.append(f"{path} {_use_of(path)}: {advice}")
     more = [f"{len(found) - SHOWN_MAX} further templates are not used"] if len(found) > SHOWN_MAX else []
     return (*found[:SHOWN_MAX], *more)
+
+
+def _use_of(path: Path) -> str:
+    """Of a file or folder that is named."""
+    tag = path.name.lower().replace("_", "-")
+    if not path.is_dir() or not any(path.iterdir()):
+        return "is not used"
+    if tag in _ALSO_LANGUAGES:
+        return "is used only for people of another language"
+    return (
+        f"is used only for people with the language {tag}" if "-" in tag and _LANGUAGE.fullmatch(tag) else "is not used"
+    )
 
 
 def _folder_advice(path: Path, language: str) -> str:
@@ -62,7 +75,7 @@ def _folder_advice(path: Path, language: str) -> str:
         return f"{tag} is the code of {_CYRILLIC[tag]}; rename the folder to the code of its language"
     parent, _, region = tag.partition("-")
     if region and parent in (region, "en") and not path.with_name(parent).exists():
-        return f"at least not for people whose language is just {parent}; rename the folder to {parent}"
+        return f"for those with just {parent}, rename the folder to {parent}"
     if not _LANGUAGE.fullmatch(tag) and any(path.glob("*.txt")):
         return "rename the folder to the language's code, such as de or pt-BR"
     return ""

@@ -6,8 +6,9 @@ A folder of a language has a `.txt` file for each kind of mail (`new-user`, `enr
 """
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import product
 from pathlib import Path
 from typing import Any, Final
@@ -24,7 +25,14 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES, built_in, fallbacks
-from connectors.mail.template_doubts import doubts_about_source, doubts_about_text, doubts_about_values
+from connectors.mail.line_breaks import with_line_breaks
+from connectors.mail.template_doubts import (
+    EXAMPLE_LINK,
+    doubts_about_source,
+    doubts_about_text,
+    doubts_about_values,
+    gaps_in,
+)
 from watchword.garbled_text import ungarbled
 from watchword.text_files import UnusableFile, text_of
 
@@ -32,22 +40,22 @@ FOLDER: Final = "mail"
 LAYOUT: Final = Path(__file__).parent / "layout.html"
 DEFAULT_LANGUAGE: Final = "en"
 SUBJECT: Final = "Subject: "
-_SUBJECT: Final = re.compile(r"Subject:\s", re.IGNORECASE)  # word processors write a space that doesn't break
+_SUBJECT: Final = re.compile(r"Subject\s?:\s?", re.IGNORECASE)  # French has a space before the colon, too
 # The values for each kind of template, besides `user`, `organisation` and `contact`. These examples are for previews.
 SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
     "new-user": {"pin": "274915", "codes_alone": False, "url": ""},
-    "enrolment": {"url": "https://mfa.example.org/enrol"},
+    "enrolment": {"url": EXAMPLE_LINK},
     # Later releases know further changes. A template that does not is replaced by the built-in one then.
     "updated-user": {"changed": ["phone", "mail", "pin"]},
     "initial-pin": {"pin": "274915", "codes_alone": False},
-    "choose-pin": {"url": "https://mfa.example.org/enrol"},
+    "choose-pin": {"url": EXAMPLE_LINK},
 }
 KINDS: Final = tuple(SAMPLES)
 # Further examples: every branch of a template is tried before any mail is sent, and a PIN may begin with zeros.
 _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
     "new-user": [
         {"pin": pin, "url": url, "codes_alone": codes_alone}
-        for pin, url, codes_alone in product(("", "005316"), ("", "https://mfa.example.org/enrol"), (False, True))
+        for pin, url, codes_alone in product(("", "005316"), ("", EXAMPLE_LINK), (False, True))
     ],
     "updated-user": [{"changed": ["pin"]}],
     "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": "005316"}],
@@ -157,6 +165,18 @@ class Templates:
     def has_texts_in(self, language: str) -> bool:
         return not {tag for tag, _ in self._found}.isdisjoint(fallbacks(language))
 
+    def gaps(self, *, with_links: bool) -> Iterator[str]:
+        """What the operator's `new-user` gets wrong for some people. It is the only mail whose values are often empty.
+
+        `with_links`: people can enrol themselves.
+        """
+        for tag, kind in self._found:
+            if kind == "new-user":
+                parts = self._found[tag, kind]
+                for template in filter(None, (parts.plain, parts.html)):
+                    filled = partial(_first_mail, template, self._known)
+                    yield from (f"{template.filename} {gap}" for gap in gaps_in(filled, with_links=with_links))
+
     def check(self, language: str, kind: str, layout: Path | None) -> None:
         """Fill in a template with each of its examples, which must show the PIN. Raises ConfigurationError.
 
@@ -202,11 +222,11 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
     source = _source(path).lstrip("\n")
     try:
         first, line_end, text = source.partition("\n") if path.suffix == ".txt" else (SUBJECT, "", source)
-        if not _SUBJECT.match(first):
+        if not (label := _SUBJECT.match(first)):
             raise ConfigurationError(
                 f"{path}: the file does not begin with a subject", advice=f"begin it with {SUBJECT}…"
             )
-        parts = (first[len(SUBJECT) :], line_end + text)
+        parts = (first[label.end() :], line_end + text)
         codes = [environment.compile(part, path.name, str(path)) for part in parts]
     except TemplateSyntaxError as error:
         advice = "if { and # stand together, put a space between" if "comment" in str(error) else "correct that line"
@@ -220,13 +240,17 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
 
 def _source(path: Path) -> str:
     try:
-        return ungarbled(text_of(path.read_bytes())).replace("\v", "\n")  # Word's line break
+        return with_line_breaks(ungarbled(text_of(path.read_bytes())).replace("\v", "\n"))  # \v: Word's line break
     except OSError as error:
         raise ConfigurationError(
             f"{path}: can't be read ({error.strerror})", advice="correct its permissions"
         ) from error
     except UnusableFile as error:
         raise ConfigurationError(f"{path}: {error}", advice=error.advice) from error
+
+
+def _first_mail(template: Template, known: Mapping[str, str], pin: str, url: str) -> str:
+    return _fill(template, {**known, **SAMPLES["new-user"], "user": "anna", "pin": pin, "url": url})
 
 
 def _fill(template: Template, values: Mapping[str, Any]) -> str:

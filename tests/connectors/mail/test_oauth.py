@@ -134,6 +134,8 @@ async def test_google_by_refresh_token_and_by_service_account(place: Path) -> No
         ((400, {"error": "invalid_grant"}), "create the refresh token or the service account's key again"),
         ((200, {"access_token": "a\r\nb"}), r"gives no access token \(200\)"),
         ((200, "<html>Sign in to the proxy, anna</html>"), "something else than a token, such as a web page"),
+        ((403, "<html>Blocked for anna</html>"), r"a web page \(403\): .*web filter"),
+        ((401, {"error": "invalid_client", "error_description": "AADSTS7000215: anna"}), "not its Secret ID"),
         ((502, {"access_token": ["x"]}), r"gives no access token \(502\): it is not ready"),
     ],
 )

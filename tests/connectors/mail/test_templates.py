@@ -327,3 +327,53 @@ def test_a_senders_domain_with_a_sharp_s_is_explained(tmp_path: Path) -> None:
     options = 'profile = "a"\nsender = "it@straße.test"\n[server]\nhost = "x.test"\n'
     with pytest.raises(ConfigurationError, match="xn--"):
         load_configuration(write(tmp_path, "mail.toml", options))
+
+
+@pytest.mark.parametrize(
+    ("text", "plain"),
+    [
+        ("{% if pin %}PIN {{ pin }}{% endif %}\n24 hours", "PIN 274915\n24 hours"),
+        ("PIN {{ pin }} {# no more #}\n24 hours", "PIN 274915 \n24 hours"),
+        ("a\n  {% if pin %}{% if user %}\n{{ pin }}\n{% endif %}{% endif %}\nb", "a\n274915\nb"),
+        ("a\n{% set x = [\n1] %}\n{{ pin }}", "a\n274915"),
+        ("{% if pin %}{{ pin }} {% endif -%}\nb", "274915 b"),
+        ("{{ pin }} {% raw %}\n{{ a }}{% endraw %}\nb", "274915 \n{{ a }}\nb"),
+    ],
+)
+def test_a_line_with_text_keeps_its_end(tmp_path: Path, text: str, plain: str) -> None:
+    write(tmp_path, "de/new-user.txt", f"Subject\u00a0: x\n\n{text}")
+    filled = Templates.load(tmp_path, "en", KNOWN).fill("new-user", "de", NEW)
+    assert (filled.subject, filled.plain) == ("x", f"{plain}\n")
+
+
+@pytest.mark.parametrize(
+    ("text", "with_links", "gap"),
+    [
+        ("Hi {% if pin %}PIN {{ pin }}{% endif %}", True, "lacks the link"),
+        ("Hi {% if pin %}PIN {{ pin }}{% elif url %}{{ url }}{% endif %}", True, "lacks the link"),
+        ("Hi {% if pin %}PIN {{ pin }}{% endif %}", False, ""),
+        ("{% if pin %}PIN {{ pin }}{% endif %}", False, "is empty for"),
+        ("Your PIN: {{ pin }}", False, "speaks of a PIN"),
+        ("{% if pin %}PIN {{ pin }}{% endif %} Link: {{ url }}", True, "speaks of a link"),
+    ],
+)
+def test_a_first_mail_that_does_not_suit_everybody(tmp_path: Path, text: str, with_links: bool, gap: str) -> None:
+    write(tmp_path, "de/new-user.txt", f"Subject: x\n\n{text}")
+    found = Templates.load(tmp_path, "en", KNOWN).gaps(with_links=with_links)
+    assert [gap in each for each in found] == [True] * bool(gap)
+
+
+def test_the_template_of_the_manual_suits_everybody(tmp_path: Path) -> None:
+    manual = (LANGUAGES.parent / "docs/mail.md").read_text()
+    write(tmp_path, "own/en/new-user.txt", manual[manual.index("Subject: Welcome") :].partition("```")[0])
+    write(tmp_path, "own/en/Thumbs.db", "")
+    options = 'profile = "a"\nsender = "it@x.test"\ntemplates = "own"\n[server]\nhost = "x.test"\n'
+    configuration = load_configuration(write(tmp_path, "mail.toml", f'{options}[enrolment]\nurl = "https://x.test/e"'))
+    assert configuration.notices == ()
+    assert "https://x.test/e\nYour PIN" in configuration.sample("new-user", "").plain
+
+
+@pytest.mark.parametrize(("text", "what"), [("{{ changed }}", "shows a list"), ("{{ user.title }}", "a function")])
+def test_a_value_as_programs_write_it_is_named(tmp_path: Path, text: str, what: str) -> None:
+    write(tmp_path, "de/updated-user.txt", f"Subject: x\n\n{text}")
+    assert [what in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True]
