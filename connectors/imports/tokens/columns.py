@@ -68,6 +68,7 @@ _WORDS: Final[Mapping[str, tuple[str, ...]]] = {
         ),
         *("Intervalo de tempo", "Tijdsinterval", "Interwał", "Interwał czasowy", "Časový interval", "Időköz"),
         *("Tidsintervall", "Tidsinterval", "Aikaväli", "Интервал", "Інтервал", "时间间隔", "時間間隔", "시간 간격"),
+        "更新間隔",
     ),
     "user": (
         "owner",

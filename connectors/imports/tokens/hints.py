@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain, islice
 from typing import Final
+from unicodedata import normalize
 
 from connectors.imports.tables.headings import quoted
 from connectors.imports.tables.table import Table
@@ -22,6 +23,7 @@ _LENGTH: Final = r"(?:digits|(?:otp|code)[ _-]?(?:len(?:gth)?|size|länge)|stell
 _IS: Final = r"(?: ?\(\w+\))?[\s:=\"]+"
 _ALONE: Final = r"(?!\w|[.,/-]\d| (?:or|oder|ou|o|days?|tage|months?|monate)\b)"
 _APART: Final = r"(?<![\d.,:/])(?<!\b\d\d-)"
+_CHOICE: Final = re.compile(r"(?<!\d)([36]0(?: ?s\w*\.?)?) ?[/|,-] ?(?=[36]0(?!\d))", re.IGNORECASE)  # as in "30/60 s"
 # By column and value. Single words such as "event" may be the name of a department.
 _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {
     "type": {
@@ -82,6 +84,7 @@ def says_of_another(text: str) -> bool:
 
 
 def _said(text: str) -> Mapping[str, str]:
+    text = _CHOICE.sub(r"\1 or ", normalize("NFKC", text))
     found = {name: [value for value, form in forms.items() if form.search(text)] for name, forms in _FORMS.items()}
     return {name: values[0] for name, values in found.items() if len(values) == 1}
 

@@ -130,7 +130,7 @@ class TokenRemarks:
         self._headings = table.headings
         self._further = [] if are_ignored else further_users(table)
         self._later = [] if are_ignored or "user" not in table.columns else _last_days(table)
-        self._taken: dict[str, None] = {}
+        self._taken: defaultdict[str, set[str]] = defaultdict(set)
         self._known = known_by_columns(table)
         self._models = [place for place in self._beside if _describes_codes(table, place)]
         self._lines = LineList(DOUBTFUL_LINES_MAX)
@@ -178,14 +178,15 @@ class TokenRemarks:
                 has = understood[name] or "none"
                 self._lines.add(token.line, f"a title or remark says {name} {value}, but {has} is taken")
             elif name not in self._known:
-                self._taken[name] = None
+                self._taken[name].add(value)
 
     def notes(self) -> list[str]:
         """The columns that aren't used, with what is in them."""
         if not self._taken:
             return [*filter(None, [self._summary.text(how="imported")])]
         where = f"the column {quoted(self._headings[self._models[0]])}" if len(self._models) == 1 else ""
-        taken = f"{', '.join(self._taken)}: as {where or 'a title, model or remark'} says for each token; {_OTHERWISE}"
+        what = ", ".join(f"{name} {' or '.join(sorted(values))}" for name, values in self._taken.items())
+        taken = f"{what}: as {where or 'a title, model or remark'} says for each token; {_OTHERWISE}"
         return [taken, *filter(None, [self._summary.text(but=self._models if where else (), how="imported")])]
 
     def questions(self) -> list[str]:

@@ -34,7 +34,7 @@ _TRASHED: Final = re.compile(r'"trashed":\s*true')  # Ente Auth exports deleted 
 _NOTE: Final = re.compile(r'"note":\s*"([^"]*)"')
 _PARAMETER: Final = re.compile(rf"(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
 _WORD: Final = re.compile("[a-z_]{3,12}")
-_BEHIND: Final = "something stands behind the URI; write one URI a line, and nothing else"
+_BEHIND: Final = "something stands behind the URI; write one URI a line, and nothing else, and %20 for a space in it"
 _BREAKS: Final = re.compile(r"[\s\ufffd\"'<>]")
 
 
@@ -74,9 +74,16 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
 
 def token_in_uri(line: int, uri: str, given: Given, services: set[str]) -> FoundToken:
     """Of a single URI, such as a table has in a cell. Raises ValueError."""
-    if _BREAKS.search(uri.partition("?")[2]):
+    if _has_break(uri):
         raise ValueError("something stands behind the URI")
     return _single(line, uri.replace("&amp;", "&"), given, services)
+
+
+def _has_break(uri: str) -> bool:
+    """Whether the URI ends before the text does. The issuer may have spaces, if the label begins with the same name."""
+    label, _, query = uri.partition("?")
+    issuer = unquote(label.split("/", 3)[-1]).partition(":")[0]
+    return any(_BREAKS.search(part) and part != f"issuer={issuer}" for part in query.split("&"))
 
 
 def ends_in_secret(uri: str) -> bool:
@@ -87,7 +94,7 @@ def _tokens_of(
     line: int, uri: str, given: Given, exports: "Exports", services: set[str]
 ) -> Iterator[FoundToken | Problem]:
     """Raises ValueError."""
-    if _BREAKS.search(uri.partition("?")[2]):  # urlsplit would join what a tab separates
+    if _has_break(uri):  # urlsplit would join what a tab separates
         raise ValueError(_BEHIND)
     if uri.lower().startswith(f"{MIGRATION}:"):
         return exports.read(line, uri, services)

@@ -40,6 +40,8 @@ def intervals(found: TokenFile) -> list[int]:
         ('{"subType":"totp","digits":8,"period":60}', {"type": "totp", "digits": "8", "interval": "60"}),
         ("OTP size 8, wechselt jede Minute", {"digits": "8", "interval": "60"}),
         ("30 s or 60 s", {}),
+        *((text, {}) for text in ("H27 (30/60 s)", "30s/60s", "60/30 Sek.", "30-60 s", "30 sec./60 sec.", "30,60s")),
+        ("６０秒", {"interval": "60"}),
         ("ośmiocyfrowe, 60 sekund", {"digits": "8", "interval": "60"}),
         ("Lotto numero 4711, patro 8 místnost 12", {}),
         ("Ersatz für RSA: 60 Sekunden", {"interval": "60"}),
@@ -299,7 +301,10 @@ def test_a_column_that_says_the_intervals_is_not_called_unused(tmp_path: Path) -
     found = read(tmp_path / "list", f"serial,secret,remark\n{rows}")
     assert (intervals(found), found.questions) == ([30, 60, 60], [])
     assert found.doubts == [
-        'interval: as the column "remark" says for each token; if a remark means something else, say --ignore-remarks'
+        (
+            'interval 30 or 60: as the column "remark" says for each token; '
+            "if a remark means something else, say --ignore-remarks"
+        )
     ]
     assert read(tmp_path / "list", f"serial,secret,remark\n{rows}4,{SEEDS[3]},60 s weg\n").questions
 

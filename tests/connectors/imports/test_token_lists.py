@@ -166,6 +166,7 @@ def test_a_row_that_could_be_another_token_is_refused(tmp_path: Path, text: str,
     [
         ("otpauth://totp/anna?secret={}\tanna", "something stands behind the URI"),
         ("otpauth://totp/anna?secret={} anna", "something stands behind the URI"),
+        ("otpauth://totp/Acme:anna?secret={}&issuer=Acme ben", "%20 for a space"),
         ("otpauth://totp/anna?secret={},anna", "not valid base 32"),
         ("otpauth://totp/anna?secret=AB+{}", "not valid base 32"),
         ("otpauth://totp/anna?secret={}&secret={}", "a parameter twice"),
@@ -388,3 +389,9 @@ def test_advice_on_who_has_which_names_no_options_for_the_tokens(tmp_path: Path,
     with SourceFile(tmp_path / "who") as file, pytest.raises(FileRefused) as refused:
         assignments_in(file)
     assert refused.value.advice == 'save that table alone, with "serial" and "user" above its columns'
+
+
+def test_an_issuer_may_have_the_spaces_that_the_label_has(tmp_path: Path) -> None:
+    uri = f"otpauth://totp/Acme Corp:anna?secret={'A2' * 16}&issuer=Acme Corp&period=60\n"
+    (token,) = read(tmp_path / "list", uri).found
+    assert (token.user, token.period_s) == ("anna", 60)
