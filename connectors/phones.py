@@ -42,10 +42,12 @@ _BESIDE: Final = re.compile(
 )
 _EXTENSION: Final = re.compile(
     r"(.*\d[\s)]*?)[\s,;-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
-    r"|内線|分机)"
+    r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses, in the contacts of phones
     r"[\s:.]*(\d+)",
     re.IGNORECASE | re.DOTALL,
 )
+# Teams and Skype for Business repeat the last digits of a direct line, for calls within the firm.
+_REPEATED: Final = re.compile(r"(\d{3,6});ext=\1$", re.IGNORECASE)
 _DIRECT: Final = re.compile(r"\d[\s,;/()-]*(?:durchwahl|dw)\b", re.IGNORECASE)  # dialled as a part of the number
 _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
 _DIGIT_ALONE: Final = re.compile(r"(?<=\d{4})\s\d$")  # perhaps a footnote
@@ -99,7 +101,7 @@ def phone_number(text: str, country: str) -> str:
     if _DIRECT.search(text):
         raise NoPhoneNumber("a Durchwahl is a part of the number: write all digits as they are dialled from outside")
     extension = ""
-    if found := _EXTENSION.fullmatch(text):
+    if found := _EXTENSION.fullmatch(text := _REPEATED.sub(r"\1", text)):
         text, extension = found[1], _digits(found[2])
         if len(extension) > EXTENSION_DIGITS_MAX:
             raise NoPhoneNumber(f"the extension has more than {EXTENSION_DIGITS_MAX} digits")
@@ -109,7 +111,7 @@ def phone_number(text: str, country: str) -> str:
     if not _PUNCTUATED.fullmatch(text) or len(_digits(text)) < len("110"):
         raise NoPhoneNumber(f"this is no phone number; {_how(country)}")
     if any(_is_number(text[: found.start()], country) for found in _BETWEEN.finditer(text, DIGITS_BEFORE_MIN)):
-        raise NoPhoneNumber("are these two numbers? Write one, without / , ; or + within it")
+        raise NoPhoneNumber("are these two numbers? Write one, without / , ; or + within it, and x before an extension")
     number = _number(text, country)
     _check_end(number, text, country)
     written = _e164(number)

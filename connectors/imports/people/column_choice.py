@@ -33,7 +33,8 @@ def doubts_about_columns(table: Table, named: Collection[str], country: str) -> 
     if "user" in used and 2 * sum(" " in cell for cell in cells[used["user"]]) > len(rows):
         logins = [place for place in unused if _are_logins(table.headings[place], cells[place], len(rows))]
         found += _advice(table, "user", used["user"], logins, "full names", "what people may type to sign in")
-    if "phone" in used and cells[used["phone"]] and not are_mobile(cells[used["phone"]], country):
+    numbers = [cell for cell in cells[used["phone"]] if e164(cell, country)] if "phone" in used else []
+    if numbers and not are_mobile(numbers, country):
         mobile = [
             place
             for place in unused

@@ -29,7 +29,7 @@ LEFT_BY_NAME: Final = Leaver("something in the names seems to say that these peo
 AWAY_BY_NAME: Final = "something in the names seems to say that these people are away"
 LACKS_CELLS: Final = Rare("an address or other cells are empty here, unlike those of the others; is each a person?")
 OTHERS_MAIL: Final = "the address has nothing of the name, unlike most; is it a shared one, or that of another row?"
-NOT_REACHED: Final = "these rows have neither a number nor an address, unlike others; is each a person?"
+NOT_REACHED: Final = "these rows have neither a number nor an address, unlike others; is that right?"
 _USER_HEADINGS: Final = frozenset(map(folded, ("user", *COLUMNS["user"])))
 _MOST: Final = 4  # three of four
 # Of columns with last names or first ones only, which may have several words, too.
@@ -44,6 +44,7 @@ _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe",
 _OTHER_LETTERS: Final = str.maketrans("øłđðəı", "olddei")  # which have no accent that could be taken off
 _FILLED: Final = re.compile(r"[@1-9]")  # unlike a dash, and words for none
 _WORD: Final = re.compile(r"[^\W\d_]+")
+_DOTTED: Final = re.compile(r"[^\W\d_]+\.[^\W\d_][\w-]+(?:@.+)?")
 _DATE: Final = re.compile(r"\d{1,4}[-./]\d{1,2}[-./]\d{2,4}(?:[ T].*)?")
 _MADE_UP_NUMBER: Final = re.compile(r"(\d)\1{5}$")
 _MADE_UP_MAIL: Final = re.compile(
@@ -80,6 +81,7 @@ class DoubtfulRows:
         full = _full_names(names, table.headings, columns)
         self._forms = {place: _usual_form(columns[place]) for place in (user, *full)}
         self._has_words_as_names = 2 * sum(_is_word(row.cells["user"]) for row in rows) >= len(rows)
+        self._has_dotted_names = 2 * sum(bool(_DOTTED.fullmatch(row.cells["user"])) for row in rows) > len(rows)
         self._names = {user, *full, *(place for place in names if NAME_HEADING.search(table.headings[place]))}
         # The names of all rows: if the column of addresses was sorted alone, each address belongs to another row.
         names_of_all = {beginning for row in rows for beginning in _beginnings(row)}
@@ -109,7 +111,7 @@ class DoubtfulRows:
             yield AWAY_BY_NAME if any(says_only_away(cells[place]) for place in self._names) else LEFT_BY_NAME
         elif (
             2 * sum(not _WORD.search(cells[place]) for place in self._filled) >= len(self._filled) > 0
-            or (not _has_more(row) and (self._is_more_than_names or self._is_heading(row.cells["user"])))
+            or (not _has_more(row) and self._is_odd_alone(row.cells["user"]))
             or any(_form(cells[place]) != form for place, form in self._forms.items())
             or any(is_no_person(cells[place], is_whole=place in self._forms) for place in self._names)
         ):
@@ -138,6 +140,11 @@ class DoubtfulRows:
             yield "group: are these several groups? Each user has one"
         if not person.HasField("enabled") or person.enabled:
             yield from self._states.about(row)
+
+    def _is_odd_alone(self, name: str) -> bool:
+        """Whether a name without other cells is doubtful. `anna.berg` among names like it only lacks her number."""
+        is_like_others = self._has_dotted_names and self._are_reached and _DOTTED.fullmatch(name)
+        return (self._is_more_than_names and not is_like_others) or self._is_heading(name)
 
     def _is_heading(self, name: str) -> bool:
         """Whether a name that stands alone looks like a heading, a title or a word for the total, in any language."""

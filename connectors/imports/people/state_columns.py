@@ -81,7 +81,8 @@ class StateColumns:
         for place, heading in enumerate(table.headings):
             if not table.columns[place] and place not in left_out and not FEATURE_HEADING.search(heading):
                 cells = [value_in(row, place) for row in rows]
-                self._columns.append(_column(place, heading, cells, self._today, has_states=has_states))
+                if place or heading or not all(map(str.isdecimal, cells)):  # not the numbers of rows
+                    self._columns.append(_column(place, heading, cells, self._today, has_states=has_states))
 
     def about(self, row: Row) -> Iterator[str]:
         """What a person should look at."""

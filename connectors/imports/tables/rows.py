@@ -143,5 +143,7 @@ def unwrapped(cells: Cells, separator: str) -> Cells:
     """The cells of a row that a spreadsheet had in a single cell."""
     if len(cells) != 1 or not separator or separator not in cells[0]:
         return cells
+    if cells[0].endswith(".") and f"{separator} " in cells[0]:  # a sentence
+        return cells
     rows = list(csv.reader(cells[0].splitlines(keepends=True), delimiter=separator, skipinitialspace=True))
     return rows[0] if len(rows) == 1 else cells

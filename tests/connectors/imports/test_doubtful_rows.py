@@ -7,6 +7,7 @@ import io
 import pytest
 
 from connectors.imports.errors import LeftOut
+from connectors.imports.people.doubtful_rows import NO_PERSON, NOT_REACHED
 from connectors.imports.people.duplicate_rows import SHARED, without_duplicates
 from connectors.imports.people.reading import PersonRow, Reading, headings_of, people_in
 from connectors.imports.tables.encodings import encoding_of
@@ -241,3 +242,19 @@ def test_a_name_with_a_fraction_has_lost_its_zeros_too() -> None:
 def test_a_file_that_ends_within_a_letter_is_utf8() -> None:
     data = "user\nanna\njö".encode()[:-1]
     assert encoding_of(data, [data], "DE") == "utf-8"
+
+
+def test_a_person_without_a_number_is_not_taken_for_a_room() -> None:
+    text = "user,phone\nanna.berg,0171 2345678\ndora.jung,\nben.tal,0171 2345679\nmeeting.room,\n"
+    assert doubtful(text) == {3: NOT_REACHED, 5: NO_PERSON}
+
+
+def test_the_numbers_of_rows_say_nothing_of_people() -> None:
+    assert doubtful(",user,phone\n0,anna,0171 2345678\n1,ben,0171 2345679\n") == {}
+
+
+def test_the_footer_of_a_report_is_left_out() -> None:
+    footer = '"Active Users"\n"Copyright (c) 2026 Example, inc. All rights reserved."\n"Example Ltd"\n'
+    text = f'"Username","Email"\n"anna","anna@x.test"\n"ben","ben@x.test"\n\n{footer}'
+    table = table_in_lines(lambda: io.StringIO(text, newline=""), headings_of(Reading()))
+    assert [type(each) for each in people_in(table, Reading())] == [PersonRow] * 2 + [LeftOut] * 3
