@@ -34,6 +34,7 @@ _NO_ADDRESS = tuple(
         (r"^[^<]*\s[^<]*@[^<]*$|<[^>]*$", "beside a name, the address needs < and > around it"),
     )
 )
+PORTAL_PAGE = "/enrol"
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -104,6 +105,8 @@ def _doubts(options: Options, templates: Templates, base: Path) -> Iterator[str]
     for name, text in (("sender", options.sender), ("reply_to", options.reply_to or "")):
         if _LIST.search(text):
             yield f"{name} has two addresses, and only the last counts"
+    if (url := options.enrolment.url) and ("#" in url or not url.partition("?")[0].endswith(PORTAL_PAGE)):
+        yield f"enrolment.url does not end with {PORTAL_PAGE}, and the portal takes links only at that page"
     for option, secret in _secrets(options.server, base):
         if found := surplus_in(secret.encode()):
             yield f"{option}: the secret has {found}, which counts; remove that, unless it belongs to the secret"

@@ -1,7 +1,7 @@
 """Finds what editors, word processors and mail programs have done to a template: it can be sent, but not as meant."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from html import unescape
 from typing import Final
 
@@ -31,10 +31,14 @@ _SIGN_BEFORE: Final = re.compile(r"[$%]\{\{")
 EXAMPLE_LINK: Final = "https://mfa.example.org/enrol?t=EXAMPLE"
 _BEHIND_LINK: Final = re.compile(rf"{re.escape(EXAMPLE_LINK)}(?:[?/]?[\w-]|/)")
 _EXAMPLE_PIN: Final = "005316"
+_EXAMPLE_TEXT: Final = "0000000"
 _PYTHON: Final = re.compile(r"\['\w+'[\],]|<(?:built-in method|generator|bound method) ")
 _ASKED_CHANGE: Final = re.compile(r"""["']([^"'\n]{1,40})["']\s+(?:not\s+)?in\s+changed\b""")
+_COMPARED: Final = re.compile(r"""\bif changed ?[=!]= ?["']""")
 _HEADER: Final = re.compile(r"\n*.+\n+(?:from|to|cc|bcc|reply-to|content-type|mime-version):", re.IGNORECASE)
 _SECOND_LINE: Final = re.compile(r"\n*.+\n[^\S\n]*(?!\{[%#])\S")
+
+Filled = Callable[..., str]  # a template's text, with the values that are named in place of its examples
 
 
 def doubts_about_source(source: str) -> Iterator[str]:
@@ -49,6 +53,8 @@ def doubts_about_values(source: str) -> Iterator[str]:
     """Of any template. Each text goes behind the file's name."""
     if found := _SIGN_BEFORE.search(source):
         yield f"has {found[0]}, so that people see {found[0][0]} before the value: remove that sign"
+    if _COMPARED.search(source):
+        yield """compares changed, which is a list, with a word: write {% if "phone" in changed %}"""
     for word in _ASKED_CHANGE.findall(source):
         if word not in CHANGES:
             yield f'asks for "{word}", which is never in changed: write one of {", ".join(CHANGES)}'
@@ -82,19 +88,27 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
             yield f"has a {name} that leads nowhere in a mail: write {how}"
 
 
-def gaps_in(filled: Callable[[str, str], str], *, with_links: bool) -> Iterator[str]:
-    """Of a first mail. `filled`: its body for a PIN and a link, of which each may be empty."""
-    pin, link = _EXAMPLE_PIN, EXAMPLE_LINK
-    if with_links and not all(link in filled(each, link) for each in ("", pin)):
+def unset_options(filled: Filled, names: Iterable[str]) -> Iterator[str]:
+    """`names`: of options that have no value."""
+    for name in names:
+        if _needs(filled, name, _EXAMPLE_TEXT):
+            yield f"has {{{{ {name} }}}}, which is empty: set {name} at the top of the configuration"
+
+
+def gaps_in_first_mail(filled: Filled, *, with_links: bool) -> Iterator[str]:
+    """Of the body of `new-user`, whose PIN and link are often empty."""
+    if with_links and not all(EXAMPLE_LINK in filled(pin=pin, url=EXAMPLE_LINK) for pin in ("", _EXAMPLE_PIN)):
         yield "lacks the link, which people need if they can't be called: write {% if url %}{{ url }}{% endif %}"
-    if not _TAG.sub("", filled("", "")).strip():
+    if not _TAG.sub("", filled(pin="", url="")).strip():
         yield "is empty for people who need no PIN and no link: write a text outside of {% if … %}"
-    if filled(pin, "").replace(pin, "") == filled("", "") and _before(pin, filled(pin, "")):
-        yield "speaks of a PIN to people who get none: put {% if pin %} and {% endif %} around that text"
-    if (whole := filled(pin, link)).replace(link, "") == filled(pin, "") and _before(link, whole):
-        yield "speaks of a link to people who get none: put {% if url %} and {% endif %} around that text"
+    for name, what, example in (("pin", "a PIN", _EXAMPLE_PIN), ("url", "a link", EXAMPLE_LINK)):
+        if _needs(filled, name, example):
+            yield f"speaks of {what} to people who get none: put {{% if {name} %}} and {{% endif %}} around that text"
 
 
-def _before(value: str, text: str) -> str:
-    """What stands before a value that the text has. Without anything there, nobody misses an empty value."""
-    return text[: max(text.find(value), 0)].strip()
+def _needs(filled: Filled, name: str, example: str) -> bool:
+    """Whether a value has text before it in its paragraph, which is the same if the value is empty."""
+    whole = filled(**{name: example})
+    before = whole[: max(whole.find(example), 0)]
+    is_announced = before.rstrip().endswith(":") or any(map(str.isalnum, _TAG.sub("", before.rpartition("\n")[2])))
+    return is_announced and whole.replace(example, "") == filled(**{name: ""})

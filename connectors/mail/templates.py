@@ -31,7 +31,8 @@ from connectors.mail.template_doubts import (
     doubts_about_source,
     doubts_about_text,
     doubts_about_values,
-    gaps_in,
+    gaps_in_first_mail,
+    unset_options,
 )
 from watchword.garbled_text import ungarbled
 from watchword.text_files import UnusableFile, text_of
@@ -166,16 +167,14 @@ class Templates:
         return not {tag for tag, _ in self._found}.isdisjoint(fallbacks(language))
 
     def gaps(self, *, with_links: bool) -> Iterator[str]:
-        """What the operator's `new-user` gets wrong for some people. It is the only mail whose values are often empty.
-
-        `with_links`: people can enrol themselves.
-        """
-        for tag, kind in self._found:
-            if kind == "new-user":
-                parts = self._found[tag, kind]
-                for template in filter(None, (parts.plain, parts.html)):
-                    filled = partial(_first_mail, template, self._known)
-                    yield from (f"{template.filename} {gap}" for gap in gaps_in(filled, with_links=with_links))
+        """Where texts speak of a value that is empty, or lack one. `with_links`: people can enrol themselves."""
+        for (_, kind), parts in self._found.items():
+            for template in filter(None, (parts.subject, parts.plain, parts.html)):
+                filled = partial(_filled_with, template, {**self._known, **SAMPLES[kind], "user": "anna"})
+                found = [*unset_options(filled, [name for name, text in self._known.items() if not text])]
+                if kind == "new-user" and template is not parts.subject:
+                    found += gaps_in_first_mail(filled, with_links=with_links)
+                yield from (f"{template.filename} {gap}" for gap in found)
 
     def check(self, language: str, kind: str, layout: Path | None) -> None:
         """Fill in a template with each of its examples, which must show the PIN. Raises ConfigurationError.
@@ -249,8 +248,8 @@ def _source(path: Path) -> str:
         raise ConfigurationError(f"{path}: {error}", advice=error.advice) from error
 
 
-def _first_mail(template: Template, known: Mapping[str, str], pin: str, url: str) -> str:
-    return _fill(template, {**known, **SAMPLES["new-user"], "user": "anna", "pin": pin, "url": url})
+def _filled_with(template: Template, values: Mapping[str, Any], **others: str) -> str:
+    return _fill(template, {**values, **others})
 
 
 def _fill(template: Template, values: Mapping[str, Any]) -> str:

@@ -261,3 +261,11 @@ def test_the_refusal_of_a_sender_names_its_cause(place: Path, sender: str, cause
     path.write_text(path.read_text().replace(f'sender = "{USER}"', f'sender = "{sender}"'))
     with pytest.raises(ConfigurationError, match=f"sender: .*{cause}"):
         load_configuration(path)
+
+
+@pytest.mark.parametrize(
+    ("page", "count"), [("", 1), ("/enroll", 1), ("/enrol.", 1), ("/#/enrol", 1), ("/enrol?a=b", 0)]
+)
+def test_a_link_that_the_portal_would_not_take_is_named(place: Path, page: str, count: int) -> None:
+    path = written(place, f'{MICROSOFT}\n[enrolment]\nurl = "https://mfa.example.org{page}"')
+    assert ["end with /enrol" in notice for notice in load_configuration(path).notices] == [True] * count

@@ -353,6 +353,8 @@ def test_a_line_with_text_keeps_its_end(tmp_path: Path, text: str, plain: str) -
         ("Hi {% if pin %}PIN {{ pin }}{% elif url %}{{ url }}{% endif %}", True, "lacks the link"),
         ("Hi {% if pin %}PIN {{ pin }}{% endif %}", False, ""),
         ("{% if pin %}PIN {{ pin }}{% endif %}", False, "is empty for"),
+        ("{% if pin %}PIN {{ pin }}{% endif %} Ask {{ contact }}.", False, "set contact"),
+        ("{% if pin %}PIN {{ pin }}{% endif %} Ask {{ contact or 'us' }}.\n\n{{ organisation }}", False, ""),
         ("Your PIN: {{ pin }}", False, "speaks of a PIN"),
         ("{% if pin %}PIN {{ pin }}{% endif %} Link: {{ url }}", True, "speaks of a link"),
     ],
@@ -368,12 +370,21 @@ def test_the_template_of_the_manual_suits_everybody(tmp_path: Path) -> None:
     write(tmp_path, "own/en/new-user.txt", manual[manual.index("Subject: Welcome") :].partition("```")[0])
     write(tmp_path, "own/en/Thumbs.db", "")
     options = 'profile = "a"\nsender = "it@x.test"\ntemplates = "own"\n[server]\nhost = "x.test"\n'
-    configuration = load_configuration(write(tmp_path, "mail.toml", f'{options}[enrolment]\nurl = "https://x.test/e"'))
+    configuration = load_configuration(
+        write(tmp_path, "mail.toml", f'{options}[enrolment]\nurl = "https://x.test/enrol"')
+    )
     assert configuration.notices == ()
-    assert "https://x.test/e\nYour PIN" in configuration.sample("new-user", "").plain
+    assert "https://x.test/enrol\nYour PIN" in configuration.sample("new-user", "").plain
 
 
-@pytest.mark.parametrize(("text", "what"), [("{{ changed }}", "shows a list"), ("{{ user.title }}", "a function")])
+@pytest.mark.parametrize(
+    ("text", "what"),
+    [
+        ("{{ changed }}", "shows a list"),
+        ('{% if changed == "pin" %}x{% endif %}', "is a list"),
+        ("{{ user.title }}", "a function"),
+    ],
+)
 def test_a_value_as_programs_write_it_is_named(tmp_path: Path, text: str, what: str) -> None:
     write(tmp_path, "de/updated-user.txt", f"Subject: x\n\n{text}")
     assert [what in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True]
