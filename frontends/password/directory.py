@@ -2,7 +2,7 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from typing import Any, TypeVar
 from unicodedata import normalize
@@ -20,6 +20,7 @@ from watchword.names import normalised_name
 from watchword.pem_files import pem_file
 
 BASE, ONE_LEVEL, SUBTREE = 0, 1, 2  # scopes of a search
+NEEDS_TLS = frozenset({8, 13})  # strongerAuthRequired, as Active Directory says it; confidentialityRequired
 
 T = TypeVar("T")
 
@@ -36,23 +37,27 @@ class Directory:
         parts = re.findall(r"(?i)(?:^|,)\s*DC\s*=\s*([^,]+)", options.base)
         self._domain = ".".join(parts).casefold()
 
-    async def check(self, user: str, password: str) -> RightPassword | RefusedPassword:
-        """Raises NoDecision if no server answers."""
+    async def check(self, user: str, password: str, typed: str = "") -> RightPassword | RefusedPassword:
+        """`typed`: as for `name_of`. Raises NoDecision if no server answers."""
         # A directory takes an empty password for an anonymous bind, which succeeds (RFC 4513, section 5.1.2). For
         # libldap, a text ends at a NUL.
         if not password or "\0" in password or not user.isprintable():
             return RefusedPassword()
-        check = self._find_and_bind if self._options.bind_name else self._bind
-        return await self._ask(lambda server: check(server, user, password))
+        if self._options.bind_name:
+            return await self._ask(lambda server: self._find_and_bind(server, (typed, user), password))
+        return await self._ask(lambda server: self._bind(server, user, password))
 
-    async def name_of(self, user: str) -> str:
-        """The name in the cluster of the person who typed `user`; empty if there is none, or several.
+    async def name_of(self, user: str, typed: str = "") -> str:
+        """The name in the cluster of the person with the name `user`; empty if there is none, or several.
+
+        `typed`: that name before `[domains]` changed its domain. A person who has it comes first: one person's
+        thomas@corp.example without its domain may be another one's logon name.
 
         Raises NoDecision if no server answers.
         """
 
         async def find(server: str) -> str:
-            entry = await self._find(server, user)
+            entry = await self._find(server, (typed, user))
             return "" if entry is None else self._name_in(entry)
 
         return await self._ask(find) if user.isprintable() else ""
@@ -65,7 +70,7 @@ class Directory:
                 try:
                     answer = await self._twice(question, server)
                 except (bonsai.LDAPError, TimeoutError) as error:
-                    why = type(error).__name__
+                    why = "it demands TLS" if getattr(error, "code", 0) in NEEDS_TLS else type(error).__name__
                     continue
                 self._servers = [server, *(other for other in self._servers if other != server)]
                 return answer
@@ -93,9 +98,9 @@ class Directory:
         except bonsai.LDAPError as error:
             return _refused(error)
 
-    async def _find_and_bind(self, server: str, user: str, password: str) -> RightPassword | RefusedPassword:
+    async def _find_and_bind(self, server: str, names: Sequence[str], password: str) -> RightPassword | RefusedPassword:
         """Find the person's entry by what was typed, and bind as this entry."""
-        entry = await self._find(server, user)
+        entry = await self._find(server, names)
         if entry is None:
             return RefusedPassword("not_in_directory")
         try:
@@ -104,17 +109,23 @@ class Directory:
         except bonsai.LDAPError as error:
             return _refused(error)
 
-    async def _find(self, server: str, user: str) -> Any:
-        """The entry of the person who types `user`; None if there is none, or if it could be several people's."""
-        options = self._options
+    async def _find(self, server: str, names: Sequence[str]) -> Any:
+        """The entry for the first of these names that is one person's; None if there is none."""
         try:
-            async with self._connection(server, options.bind_name, self._access.password) as connection:
-                typed = [user, *await self._without_domain(connection, user)]
-                # Phones and Macs write another apostrophe, and accents as characters of their own.
-                typed += [plain for each in typed if (plain := normalize("NFC", each).replace("\u2019", "'")) != each]
-                entries = await self._search(connection, _any_of(self._attributes, typed))
+            async with self._connection(server, self._options.bind_name, self._access.password) as connection:
+                for name in dict.fromkeys(names):
+                    if name and name.isprintable() and (entry := await self._entry(connection, name)) is not None:
+                        return entry
         except bonsai.AuthenticationError as error:
             raise NoDecision("the directory refuses ldap.bind_name, or its password") from error
+        return None
+
+    async def _entry(self, connection: Any, user: str) -> Any:
+        """The entry of the person who types `user`; None if there is none, or if it could be several people's."""
+        typed = [user, *await self._without_domain(connection, user)]
+        # Phones and Macs write another apostrophe, and accents as characters of their own.
+        typed += [plain for each in typed if (plain := normalize("NFC", each).replace("\u2019", "'")) != each]
+        entries = await self._search(connection, _any_of(self._attributes, typed))
         if len(entries) <= 1:
             return entries[0] if entries else None
         # One person's mail address may be another one's logon name. The earlier attribute counts.

@@ -4,6 +4,7 @@ The standard attributes are here. Vendors' attributes come from dictionary files
 option `dictionaries` names.
 """
 
+import logging
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from io import StringIO
@@ -76,6 +77,8 @@ _NO_DICTIONARY = "this is not a dictionary in FreeRADIUS's format"
 
 def load(files: Iterable[Path]) -> Any:
     """The standard attributes, and those in the files. Raises ConfigurationError, which names the invalid file."""
+    # pyrad warns of what it skips. That matters only if the configuration uses it, and then it is refused by its name.
+    logging.getLogger("pyrad").setLevel(logging.ERROR)
     dictionary = Dictionary(StringIO(STANDARD))
     for file in files:
         lines = [*lines_of(file)]

@@ -4,8 +4,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
 from frontends.password.results import RightPassword
-from frontends.radius.packets import Attribute, Request
-from frontends.radius.typed import Typed
+from frontends.radius.packets import Attribute, Request, Type
+from frontends.radius.typed import Typed, name_of
 
 if TYPE_CHECKING:
     from frontends.password.directory import Directory  # needs the LDAP library
@@ -59,8 +59,8 @@ class FirstFactor(Protocol):
 class People(Protocol):
     """A directory that knows the name that somebody has in the cluster."""
 
-    async def name_of(self, user: str) -> str:
-        """The name in the cluster of the person who typed `user`; empty if there is none, or several.
+    async def name_of(self, user: str, typed: str) -> str:
+        """The name in the cluster; empty if there is no such person, or several. `typed`: `user` before `[domains]`.
 
         Raises NoDecision if no server answers.
         """
@@ -75,7 +75,8 @@ class DirectoryCheck:
         self.name_of = directory.name_of
 
     async def check(
-        self, user: str, password: Typed, _request: Request, _challenge: UpstreamChallenge | None = None
+        self, user: str, password: Typed, request: Request, _challenge: UpstreamChallenge | None = None
     ) -> Person | Refused:
-        found = await self._directory.check(user, password.text)
+        typed = name_of(request.value(Type.USER_NAME) or b"", password.encoding)
+        found = await self._directory.check(user, password.text, typed)
         return Person(found.name, others=found.others) if isinstance(found, RightPassword) else Refused(found.because)

@@ -137,7 +137,7 @@ class SignIn:
         """The attempt with the name that the person has in the cluster, if a directory knows it."""
         if self._people is None:
             return attempt
-        name = await self._await(attempt, self._people.name_of(attempt.user))
+        name = await self._await(attempt, self._people.name_of(attempt.user, attempt.name))
         return replace(attempt, user=name or attempt.user)
 
     async def _name_in_cluster(self, attempt: Attempt, person: Person) -> str:
@@ -151,7 +151,8 @@ class SignIn:
             return name
         if attempt.client.options.password == "ldap":  # noqa: S105  # the option's value
             return person.name
-        return await self._await(attempt, self._people.name_of(name or attempt.user)) or name
+        found = self._people.name_of(name or attempt.user, person.name or attempt.name)
+        return await self._await(attempt, found) or name
 
     def _first_progress(self, attempt: Attempt, attributes: bytes = b"") -> Progress:
         """The progress before the second factor. It has the name in the cluster, unless the typed name gives it."""

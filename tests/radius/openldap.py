@@ -93,6 +93,13 @@ cn: alice
 sn: alice
 userPassword: {PASSWORD}
 
+dn: uid=asmith,dc=example
+objectClass: inetOrgPerson
+cn: another
+sn: alice
+mail: alice@example.test
+userPassword: {UMLAUTS}
+
 dn: uid=2021_1234,dc=example
 objectClass: inetOrgPerson
 cn: number

@@ -87,6 +87,19 @@ async def test_one_person_by_all_names(tmp_path: Path, ldap: OpenLdap) -> None:
             assert {user for user, *_ in running.cluster.asked} == {"jörg.müller@example.test"}
 
 
+@pytest.mark.parametrize("domains", ['"example.test" = ""\n', '"" = "example.test"\n'])
+async def test_another_domain_makes_nobody_another_person(tmp_path: Path, ldap: OpenLdap, domains: str) -> None:
+    """alice@example.test is not the person with the logon name alice."""
+    for check in ("passcode", "ignored", "ldap"):
+        text = client(f'password = "{check}"') + finding(tmp_path, ldap) + domains
+        async with serving(tmp_path, text) as running:
+            for name, password, user in (("alice@example.test", UMLAUTS, "asmith"), ("alice", PASSWORD, "alice")):
+                running.cluster.codes.add(CODE)
+                typed = [CODE] if check == "passcode" else [password, CODE]
+                assert (await signed_in(running.port, name, *typed))[-1] == ACCEPT, (check, name)
+                assert running.cluster.asked[-1][0] == user
+
+
 async def test_someone_whom_the_directory_does_not_know(tmp_path: Path, ldap: OpenLdap) -> None:
     """Users whom only operators maintain sign in under their own names, if the directory does not check passwords."""
     async with serving(tmp_path, client() + finding(tmp_path, ldap), FakeCluster(codes={CODE})) as running:

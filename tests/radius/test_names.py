@@ -31,7 +31,7 @@ class Finding:
 
     name: str
 
-    async def name_of(self, _user: str) -> str:
+    async def name_of(self, _user: str, _typed: str) -> str:
         return self.name
 
 
