@@ -18,11 +18,21 @@ DISABLED = {
 EXPIRES = ("krbPrincipalExpiration", "pwdEndTime", "ds-pwp-account-expiration-time", "loginExpirationTime")
 # The server itself ignores these, so they may be left over from a service that is gone.
 SHADOW, SAMBA = "shadowExpire", "sambaAcctFlags"
-STATES = {"inetUserStatus": ("inactive", "deleted"), "zimbraAccountStatus": ("closed", "locked")}
-ATTRIBUTES = (*DISABLED, *EXPIRES, SHADOW, SAMBA, *STATES)
+CONTROL = "userAccountControl"  # in a copy of Active Directory
+STATES = {
+    "inetUserStatus": ("inactive", "deleted"),
+    "zimbraAccountStatus": ("closed", "locked"),
+    "accountStatus": ("disabled", "deleted", "inactive", "noaccess"),
+    "msDS-UserAccountDisabled": ("true",),
+    "ibm-pwdAccountLocked": ("true",),
+}
+# Ends as numbers, of which 0 means none: the seconds of one unit, and those from their beginning to 1970.
+ENDS = {SHADOW: (DAY_S, 0), "sambaKickoffTime": (1, 0), "accountExpires": (1e-7, 11_644_473_600)}
+ATTRIBUTES = (*DISABLED, *EXPIRES, *ENDS, SAMBA, CONTROL, *STATES)
 # RFC 4517, section 3.3.13: minutes and seconds may be missing, and the zone may be another one.
 _TIME = re.compile(r"([0-9]{10}(?:[0-9]{2}){0,2})(?:[.,][0-9]+)?(?:Z|([+-])([0-9]{2})([0-9]{2})?)")
-_DAYS_DIGITS_MAX = 9
+_DIGITS_MAX = 19
+_DISABLED_BIT = 2
 
 
 def is_enabled(entry: LdapEntry, now_s: float) -> bool:
@@ -41,10 +51,17 @@ def _is_past(text: str, now_s: float) -> bool:
 
 def marks_of_others(entry: LdapEntry, now_s: float) -> tuple[str, ...]:
     """The attributes by which Unix logins, Samba or other services would bar the account."""
-    days = entry.text(SHADOW)
-    is_expired = days.isdecimal() and len(days) <= _DAYS_DIGITS_MAX and 0 < int(days) * DAY_S <= now_s
+    ends = tuple(
+        name for name, (unit_s, before_s) in ENDS.items() if 0 < _number(entry, name) * unit_s <= now_s + before_s
+    )
     states = tuple(name for name, barred in STATES.items() if entry.text(name).lower() in barred)
-    return (SHADOW,) * is_expired + (SAMBA,) * ("D" in entry.text(SAMBA)) + states
+    flags = (SAMBA,) * ("D" in entry.text(SAMBA)) + (CONTROL,) * bool(_number(entry, CONTROL) & _DISABLED_BIT)
+    return ends + flags + states
+
+
+def _number(entry: LdapEntry, name: str) -> int:
+    text = entry.text(name)
+    return int(text) if text.isdecimal() and len(text) <= _DIGITS_MAX else 0
 
 
 def ldap_time(time_s: float) -> str:

@@ -13,6 +13,7 @@ GROUPS = (
 )
 BY_NAME = ("member", "uniqueMember")
 BY_UID = "memberUid"  # RFC 2307
+BY_NUMBER = "gidNumber"  # a person's primary group, which needn't list the person
 BY_SEARCH = "memberURL"  # the server may list what it finds as members
 NESTED_MAX = 10_000
 _UNIQUE = re.compile(r"#'[01]*'B$")  # what may follow a name in uniqueMember (RFC 4517, section 3.3.21)
@@ -20,14 +21,19 @@ _UNIQUE = re.compile(r"#'[01]*'B$")  # what may follow a name in uniqueMember (R
 
 @dataclass(frozen=True, slots=True)
 class Members:
-    """Members of groups, by canonical distinguished name or by uid. `unlisted`: dynamic groups without any."""
+    """Members of groups, by canonical name, uid or primary group. `unlisted`: dynamic groups without any."""
 
     names: frozenset[str]
     uids: frozenset[str]
     unlisted: tuple[str, ...] = ()
+    numbers: frozenset[str] = frozenset()
 
     def has(self, entry: LdapEntry) -> bool:
-        return canonical_name(entry.name) in self.names or (bool(self.uids) and entry.text("uid") in self.uids)
+        return (
+            canonical_name(entry.name) in self.names
+            or (bool(self.uids) and entry.text("uid") in self.uids)
+            or (bool(self.numbers) and entry.text(BY_NUMBER) in self.numbers)
+        )
 
 
 async def all_groups(connection: Connection, base: str) -> frozenset[str]:
@@ -43,6 +49,7 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
     """
     names: set[str] = set()
     uids: set[str] = set()
+    numbers: set[str] = set()
     unlisted = []
     waiting = list(groups)
     followed: set[str] = set()
@@ -55,11 +62,13 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
             raise DirectoryRefused(
                 f"there are more than {NESTED_MAX} nested groups", advice="name smaller groups in the items"
             )
-        group = await connection.read(name, [*BY_NAME, BY_UID, BY_SEARCH])
+        group = await connection.read(name, [*BY_NAME, BY_UID, BY_NUMBER, BY_SEARCH])
         if group is None:
             continue  # deleted since the search, with its members
         texts = group.texts()
         uids.update(texts.get(BY_UID.lower(), ()))
+        if canonical_name(name) in existing:  # an item may name a person by mistake, who has a number, too
+            numbers.update(texts.get(BY_NUMBER.lower(), ()))
         if group.value(BY_SEARCH) and not any(map(group.value, (*BY_NAME, BY_UID))):
             unlisted.append(name)
         for member in (_UNIQUE.sub("", each) for attribute in BY_NAME for each in texts.get(attribute.lower(), ())):
@@ -67,4 +76,4 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
             names.add(form)
             if form in existing:
                 waiting.append(member)
-    return Members(frozenset(names), frozenset(uids), tuple(unlisted))
+    return Members(frozenset(names), frozenset(uids), tuple(unlisted), frozenset(numbers))

@@ -15,7 +15,7 @@ from connectors.directory import account_marks, active_directory
 from connectors.directory.account_marks import is_enabled, ldap_time, marks_of_others
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, Scope, canonical_name, escaped
-from connectors.directory.groups import BY_UID, GROUPS, Members, all_groups, members_of
+from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, members_of
 from connectors.directory.options import ItemOptions, Options
 from connectors.directory.people import Entry, LdapEntry, Problem, Trouble
 from connectors.errors import DirectoryRefused
@@ -68,7 +68,7 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
     """The attributes to read: those in the configuration, and those that this kind of directory needs."""
     mapping = options.attributes
     is_domain = options.directory.kind == "active-directory"
-    own = active_directory.ATTRIBUTES if is_domain else (LDAP_ID, "uid", BY_UID, *account_marks.ATTRIBUTES)
+    own = active_directory.ATTRIBUTES if is_domain else (LDAP_ID, "uid", BY_UID, BY_NUMBER, *account_marks.ATTRIBUTES)
     names = [*own, *mapping.user_name, *mapping.phones, *mapping.mail, *mapping.language]
     return tuple(dict.fromkeys(names))
 

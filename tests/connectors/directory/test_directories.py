@@ -323,6 +323,14 @@ async def test_ldap_with_nested_groups(cluster: Cluster, slapd: openldap.Slapd, 
         gc.collect()
 
 
+async def test_the_primary_group_of_unix(cluster: Cluster, slapd: openldap.Slapd, tmp_path: Path) -> None:
+    account = {"objectClass": "posixAccount", "uidNumber": "1000", "homeDirectory": "/"}
+    slapd.change(entry("paula", **account, gidNumber="500") + entry("quinn", **account, gidNumber="501"))
+    slapd.change(ldif(f"cn=optics,{GROUPS}", "posixGroup", gidNumber="500"))
+    site = Site(cluster, tmp_path, "lab", openldap.READER_PASSWORD)
+    assert done(await site.sync(site.configured(grouped(ldap(slapd), "optics")))) == {"add": ["paula"]}
+
+
 def until_the_next_second() -> None:
     """Wait for the next second. OpenLDAP's times are whole seconds, so later changes then have a later time."""
     second = int(time.time())

@@ -67,6 +67,9 @@ def test_accounts_that_ldap_servers_have_disabled(attribute: str, value: str, en
     ("attribute", "value", "is_marked"),
     [
         *(("shadowExpire", days, days == "1") for days in ("1", "0", "-1", "99999", "9" * 5_000)),
+        *(("sambaKickoffTime", time, time == "900000000") for time in ("900000000", "0", "2147483647")),
+        *(("accountExpires", time, time[:2] == "12") for time in ("125000000000000000", "0", "9223372036854775807")),
+        *(("userAccountControl", "514", True), ("userAccountControl", "66048", False)),
         *(("inetUserStatus", "Inactive", True), ("zimbraAccountStatus", "active", False)),
         *(("sambaAcctFlags", "[DU         ]", True), ("sambaAcctFlags", "[UX         ]", False)),
     ],
