@@ -18,3 +18,8 @@ def test_it_is_taken_off_and_the_rest_stays(identifier: str, code: str, pin: str
 )
 def test_other_passcodes_stay_as_they_are(typed: str) -> None:
     assert without_identifier(typed) == typed
+
+
+def test_the_layout_of_another_script() -> None:
+    assert without_identifier("2468гиру09100164755224") == "2468755224"
+    assert without_identifier("ΘΒΗΕ09100164755224") == "755224"

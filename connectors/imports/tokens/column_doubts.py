@@ -168,6 +168,10 @@ def _possible_serials(table: Table) -> list[str]:
 
 def _has_numeric_identifiers(table: Table) -> bool:
     """Whether YubiKeys type something before their codes that can't be told from a PIN."""
+    for name, before in (("public_id", 0), ("slot_counter", 1)):  # in the lists of Yubico's program
+        if name in table.columns:
+            place = table.columns.index(name) - before
+            return any(_TWELVE_DIGITS.fullmatch(row.all_cells[place].strip()) for row in table.first_rows())
     return any(
         _IDENTIFIER.search(heading) and any(map(_TWELVE_DIGITS.fullmatch, cells)) for heading, cells in _unused(table)
     )

@@ -81,6 +81,9 @@ _FOUND: Final = re.compile(
 )
 _IN_NAME: Final = re.compile(r"^(lost|stolen|broken|returned|verloren|defekt)$|\(([^()]*)\)$", re.IGNORECASE)
 _WORD: Final = re.compile(r"[^\W\d_]+")
+_PLACEHOLDER: Final = re.compile(
+    r"(?:user(?:name)?|upn)@(?:your-?)?(?:domain|tenant)\.\w+"
+)  # in makers' lists for Entra ID
 _SEVERAL: Final = re.compile(r"tokens|fobs|keys|jetons|(?:ene|te) token|:\s*$", re.IGNORECASE)
 TITLE_WORDS_MAX: Final = 4
 CHARACTERS_MAX: Final = 500  # at the beginning of a text
@@ -121,6 +124,8 @@ def is_title(comment: str) -> bool:
 def is_nobody(user: str) -> bool:
     """Whether a cell says that a token has no user. Without brackets, most such words are names, too."""
     word = user.lower()
+    if _PLACEHOLDER.fullmatch(word):
+        return True
     return word in ("", "-", "spare", "unassigned") or (word[:1] == "(" and word.strip("()") in (*IN_STOCK, "spare"))
 
 

@@ -30,6 +30,7 @@ TITLES_MAX: Final = 5
 _GIVEN: Final = re.compile(r"[?&](\w+)=[^&]")
 _CUT: Final = "the last line has no end, and fewer parameters than others, so the file may be cut"
 SCANNED: Final = "QR-Code:"  # as zbarimg writes it before a URI
+_OF_SCANNER: Final = re.compile(r"scanned \d+ barcode symbols ")
 _TRASHED: Final = re.compile(r'"trashed":\s*true')  # Ente Auth exports deleted tokens, too
 _NOTE: Final = re.compile(r'"note":\s*"([^"]*)"')
 _PARAMETER: Final = re.compile(rf"(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
@@ -51,6 +52,8 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
     usual: dict[str, frozenset[str]] = {}  # the parameters that all URIs of a type have
     for number, line in enumerate(lines, 1):
         uri = line.strip("\ufeff\0 \t\r\n\"',;").removeprefix(SCANNED).replace("&amp;", "&")  # as in a web page
+        if _OF_SCANNER.match(uri):
+            continue
         if not uri or uri.startswith("#"):
             above = "" if SCHEME in uri else uri.lstrip("# ")
             titles += [above] if said_in(above) and not usual else []

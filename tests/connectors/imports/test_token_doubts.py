@@ -66,6 +66,9 @@ def test_a_secret_that_was_cut_to_another_usual_length_is_asked_about(tmp_path: 
 def test_yubikeys_with_identifiers_of_digits_alone_are_asked_about(tmp_path: Path) -> None:
     text = f"serial,token identifier,secret,type,counter\n16900001,{{}}16900001,{HEX[0]},hotp,0\n"
     assert "digits alone" in read(tmp_path / "list", text.format("0101")).questions[0]
+    for maker, count in (("0164", 1), ("ubhe", 0)):
+        log = f"9100163,{maker}09100163,0,{'c1' * 20},000000000000,2026-03-12T08:41:07,\n"
+        assert ["digits alone" in each for each in read(tmp_path / "list", log).questions] == [True] * count
     assert not read(tmp_path / "list", text.format("ubhe")).questions
 
 

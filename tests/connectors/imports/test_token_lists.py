@@ -395,3 +395,13 @@ def test_an_issuer_may_have_the_spaces_that_the_label_has(tmp_path: Path) -> Non
     uri = f"otpauth://totp/Acme Corp:anna?secret={'A2' * 16}&issuer=Acme Corp&period=60\n"
     (token,) = read(tmp_path / "list", uri).found
     assert (token.user, token.period_s) == ("anna", 60)
+
+
+def test_what_a_scanner_says_between_the_uris(tmp_path: Path) -> None:
+    text = f"QR-Code:otpauth://totp/anna?secret={'A2' * 16}\nscanned 1 barcode symbols from 1 images in 0.02 seconds\n"
+    assert [each.user for each in read(tmp_path / "list", text).found] == ["anna"]
+
+
+def test_a_makers_placeholder_is_no_user(tmp_path: Path) -> None:
+    text = f"upn,serial number,secret key,time interval\nuser@domain.com,2608310400186,{'A2' * 16},30\n"
+    assert [each.user for each in read(tmp_path / "list", text).found] == [""]
