@@ -71,6 +71,8 @@ class DoubtfulRows:
     def __init__(self, table: Table) -> None:
         first = table.first_rows()
         rows = [row for row in first if _has_more(row)]
+        if len(rows) > 1 and not any(" " in row.cells["user"] for row in rows):  # then such rows are remarks
+            first = [row for row in first if " " not in row.cells["user"]]
         self._is_more_than_names = 2 * len(rows) > len(first)
         rows = rows if self._is_more_than_names else first
         columns = [[value_in(row, place) for row in rows] for place in range(len(table.columns))]

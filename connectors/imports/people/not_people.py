@@ -284,7 +284,7 @@ def is_no_person(name: str, *, is_whole: bool) -> bool:
 
     `is_whole`: it is not only the last name or the first one.
     """
-    words = _WORD.findall(plain := _plain(name.partition("@")[0]))
+    words = _WORD.findall(plain := _plain(name.partition("@")[0].rpartition("\\")[2]))
     if name.endswith("$"):
         return True
     if len(words) == 1 and len(words[0]) <= _INITIALS_MAX:

@@ -19,7 +19,10 @@ LIKE_NAME: Final = "the name and the address are the same in most rows, and almo
 ODD_NAME: Final = "user: something seems to have come along with the name, or to stand for none; is it right?"
 SHORT_NUMBER: Final = "the file ends with a number that is shorter than all like it; is it complete?"
 LOST_ZEROS: Final = "user: a program took the names for numbers; have these shorter ones lost zeros at the beginning?"
+LONE_NUMBER: Final = "user: this is a number, unlike the other names; is it a count or the number of a page?"
+JOINED: Final = "user: the name ends with the heading; were two lists joined without a line break?"
 LIKENESS_MIN: Final = 0.85
+_COUNT_DIGITS_MAX: Final = 4
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
 _ODD_APOSTROPHE: Final = re.compile(r"\w(?:''|`)\w")  # SQL and Entra ID double it
 _MEASURE: Final = re.compile(r"\d{3}\.0(?![\d.])")  # as in E100047.0, where a prefix was joined with it
@@ -45,6 +48,8 @@ class OddCells:
         self._has_plain_names = 2 * sum(not _ODD_NAME.search(row.cells["user"]) for row in rows) >= len(rows) > 0
         numbers = [found[1] for row in rows if (found := WITH_DECIMALS.fullmatch(row.cells["user"]))]
         self._digits_max = max(map(len, numbers), default=0)
+        self._has_words = 2 * sum(not row.cells["user"].isdecimal() for row in rows) > len(rows)
+        self._heading = table.headings[0].casefold() if len(table.columns) == 1 else ""
         self._column = table.columns[-1] if table.columns[-1] in ("phone", "backup_phone") else ""
         self._numbers = {row.line: self._digits(row) for row in rows} if self._column else {}
 
@@ -59,6 +64,7 @@ class OddCells:
             shorter, longer = sorted((_local(user), _local(mail)), key=len)
             if shorter != longer and shorter in longer:
                 yield LIKE_NAME
+        yield from self._about_list(user)
         if _MEASURE.search(f"{user} {mail}"):
             yield "a program seems to have written .0 behind a number in the name or the address; if so, remove it"
         if len(user) < self._digits_max and WITH_DECIMALS.fullmatch(row.cells["user"]):
@@ -80,6 +86,13 @@ class OddCells:
             alike = [other for line, other in self._numbers.items() if line != row.line and other.startswith(start)]
             if alike and len(digits) < min(map(len, alike)):
                 yield SHORT_NUMBER
+
+    def _about_list(self, user: str) -> Iterator[str]:
+        """In a list of nothing but names, no empty cell shows that a row is no person."""
+        if self._heading and self._has_words and user.isdecimal() and len(user) <= _COUNT_DIGITS_MAX:
+            yield LONE_NUMBER
+        if self._heading and user.casefold().endswith(self._heading):
+            yield JOINED
 
     def _digits(self, row: Row) -> str:
         return "".join(filter(str.isdecimal, row.cells[self._column]))

@@ -28,6 +28,8 @@ EAST_ASIAN: Final = frozenset(("cp932", "gbk", "cp949", "big5"))  # Chinese name
 _MISREAD: Final = re.compile("[A-Za-z][^\\x00-\\x7f]{1,2}[A-Za-z]|[\uff61-\uff9f]")
 _PADDING: Final = re.compile(rb"(?:\0\0){4,}")  # room for a part that was never copied
 _CUT_LETTER: Final = re.compile(rb"[\0-\x7f]*[a-z][\xc3-\xc5]")  # the file ends with the first half of ö in UTF-8
+_FIRST_LINE: Final = re.compile(rb"[\t -~\x80-\xff]{4,}\r?\n")  # which is no UTF-16
+_APPENDED: Final = re.compile(rb"(?:[ -~]\0){3}\r\0\n\0")
 NAMES: Final = {"ansi": "cp1252", "windows": "cp1252", "excel": "cp1252", "dos": "cp850", "mac": "mac_roman"}
 CHAOS_MORE_MAX: Final = 0.05  # more disorder than in the most orderly reading, which makes another one unlikely
 
@@ -82,6 +84,11 @@ def encoding_of(head: bytes, pieces: Iterable[bytes], country: str = "") -> str 
     is_of_macintosh = b"\r" in head and b"\n" not in head  # only its programs end lines so
     sample = bytes(strange[:SAMPLE_BYTES_MAX])
     return _code_page(sample, country or country_in(sample, head), is_of_macintosh=is_of_macintosh)
+
+
+def is_mixed(head: bytes, end: bytes) -> bool:
+    """Whether a file that is no UTF-16 has lines that are, as PowerShell's >> adds them."""
+    return not head.startswith(codecs.BOM_UTF16_LE) and bool(_FIRST_LINE.match(head) and _APPENDED.search(head + end))
 
 
 def page_with_words(head: bytes, is_known: Callable[[str], bool], first: str) -> str:

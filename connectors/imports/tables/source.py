@@ -14,7 +14,14 @@ from typing import Any, BinaryIO, Final, Self, cast
 
 from connectors.imports.errors import EncodingUnclear, FileRefused
 from connectors.imports.tables.code_pages import USUAL_IN
-from connectors.imports.tables.encodings import HEAD_BYTES, MARKS, encoding_of, named_encoding, page_with_words
+from connectors.imports.tables.encodings import (
+    HEAD_BYTES,
+    MARKS,
+    encoding_of,
+    is_mixed,
+    named_encoding,
+    page_with_words,
+)
 from watchword.errors import InvalidArgument
 
 FILE_BYTES_MAX: Final = 4 << 30
@@ -149,6 +156,12 @@ class SourceFile:
             # A byte-order mark is certain, and Python's UTF-16 without an order needs one.
             marked = next((encoding for mark, encoding in MARKS if head.startswith(mark)), None)
             return marked or self._named_encoding
+        self._raw.seek(max(0, self.size_bytes - HEAD_BYTES))
+        if is_mixed(head, self._raw.read(HEAD_BYTES)):
+            raise FileRefused(
+                f"some lines of {self.path.name} are UTF-16 and others are not, as after PowerShell's >>",
+                advice="add those lines again with Add-Content or Export-Csv -Append",
+            )
         self._raw.seek(0)
         with open(os.dup(self._raw.fileno()), "rb") as again:
             found = encoding_of(head, iter(partial(_lines_of, again), b""), self._country)

@@ -9,6 +9,7 @@ import pytest
 from connectors.imports.errors import LeftOut
 from connectors.imports.people.doubtful_rows import NO_PERSON, NOT_REACHED
 from connectors.imports.people.duplicate_rows import SHARED, without_duplicates
+from connectors.imports.people.odd_cells import JOINED, LONE_NUMBER
 from connectors.imports.people.reading import PersonRow, Reading, headings_of, people_in
 from connectors.imports.tables.encodings import encoding_of
 from connectors.imports.tables.table import table_in_lines
@@ -258,3 +259,9 @@ def test_the_footer_of_a_report_is_left_out() -> None:
     text = f'"Username","Email"\n"anna","anna@x.test"\n"ben","ben@x.test"\n\n{footer}'
     table = table_in_lines(lambda: io.StringIO(text, newline=""), headings_of(Reading()))
     assert [type(each) for each in people_in(table, Reading())] == [PersonRow] * 2 + [LeftOut] * 3
+    assert doubtful(text) == {}
+
+
+def test_what_is_no_person_in_a_list_of_names() -> None:
+    assert doubtful("user\nanna.berg\nben.taluser\ncarl.lang\n3\n") == {3: JOINED, 5: LONE_NUMBER}
+    assert doubtful("user\n1\n2\n3\n") == doubtful("user\nCORP\\anna\nCORP\\ben\n") == {}

@@ -1,10 +1,14 @@
 """Lists of people as other programs export them."""
 
+from pathlib import Path
+
 import pytest
 
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.people import listing
-from connectors.imports.people.reading import PersonRow, Reading
+from connectors.imports.people.reading import PersonRow, Reading, headings_of
+from connectors.imports.tables.source import SourceFile
+from connectors.imports.tables.table import read_table
 from tests.connectors.imports.test_people import only, read
 from watchword.v1 import people_pb2 as people
 
@@ -113,3 +117,18 @@ def test_what_stands_in_angle_brackets_behind_an_address_is_not_its_domain() -> 
 def test_an_export_that_has_broken_off() -> None:
     _, last = read("user,mail\nanna,anna@x.test\nORA-03113: end-of-file on communication channel\n")
     assert "broken off" in last.what
+
+
+@pytest.mark.parametrize(
+    ("data", "cause"),
+    [
+        (b"user;phone\r\n" + b"anna;\r\n" * 1_000 + "ben;+491712345678\r\n".encode("utf-16-le"), "PowerShell's >>"),
+        (b"user;phone\r\n" + "ben;+491712345678\r\n".encode("utf-16-le"), "PowerShell's >>"),
+        (b'"ClassId2e4f51ef21dd47e99d3c952918aff9cd","pageHeaderEntry"\r\n"033ecb2bc07a4d43",\r\n', "Format-Table"),
+    ],
+    ids=["long", "short", "layout"],
+)
+def test_mistakes_with_powershell_are_named(tmp_path: Path, data: bytes, cause: str) -> None:
+    (path := tmp_path / "people.csv").write_bytes(data)
+    with SourceFile(path) as file, pytest.raises(FileRefused, match=cause):
+        read_table(file, headings_of(Reading()))
