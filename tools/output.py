@@ -184,9 +184,12 @@ def terminal_width(stream: TextIO) -> int:
         return 80
 
 
+_KEPT = frozenset("\t\u200c\u200d")  # the two joiners belong to the spelling of Persian and other languages
+
+
 def _harmless(line: str) -> str:
     """Without control characters: a file's name, for example, must not drive the terminal or fake a line."""
-    return "".join(character if character.isprintable() or character == "\t" else " " for character in line)
+    return "".join(character if character.isprintable() or character in _KEPT else " " for character in line)
 
 
 def json_text(document: Mapping[str, Any], stream: TextIO | None) -> str:

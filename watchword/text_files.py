@@ -33,6 +33,7 @@ _INVISIBLE: Final = "\u00a0\u200b\u200c\u200d\u200e\u200f\u2028\u2029\u202f\u206
 _NO_SECRET: Final = re.compile(
     r"System\.(?:\w+\[\]|(?:Security|Management|Collections|Net)(?:\.[A-Z]\w+)+)|01000000d08c9ddf\w+|ECHO [\w ()]+\."
 )
+_HIDDEN: Final = re.compile(r"[*•●]{3,}|\$ANSIBLE_VAULT;.*", re.DOTALL)
 # What is copied along with secrets. The first one that fits is named.
 _SURPLUS: Final = tuple(
     (re.compile(pattern, re.IGNORECASE | re.DOTALL), what)
@@ -116,6 +117,8 @@ def _check_secret(data: bytes) -> None:
         raise UnusableFile("there is an invisible character before or behind the text", "type it, or copy less")
     if _NO_SECRET.fullmatch(text.strip()):
         raise UnusableFile("PowerShell or cmd has written something else in place of the secret", "use an editor")
+    if _HIDDEN.fullmatch(text.strip()):
+        raise UnusableFile("it is a masked or encrypted form of the secret", "write the secret as it was typed")
 
 
 def renaming(path: Path) -> str:

@@ -180,6 +180,8 @@ def _connection_advice(error: SMTPResponseException) -> str:
         return NO_PASSWORDS
     if error.code == AUTHENTICATION_REQUIRED or "5.7.57" in error.message:
         return "set server.user, and server.password or server.oauth"
+    if "relay" in error.message.lower():
+        return "let the server relay for this machine and for sender, or set server.user"
     return "correct sender" if isinstance(error, SMTPSenderRefused) else "let the server accept this machine"
 
 

@@ -42,12 +42,13 @@ _SERVERS: Final = (
         "it does not relay for this connector",
         re.compile(r"\brela[yi]|weiterleit|rcpthosts|accepted domain", re.IGNORECASE),
     ),
+    ("the sender or this recipient is not verified there", re.compile("address is not verified", re.IGNORECASE)),
     ("it wants a login", re.compile(r"authenticat|\blog[ -]?in\b|logged in", re.IGNORECASE)),
     (
         "it refuses the sender",
         re.compile(
             r"\bsend ?as|\bsender|\bfrom address|mail from|return.path|\byour (?:account|address|mailbox)"
-            r"|address is not verified|absender|expéditeur|remitente|remetente|mittente|afzender",
+            r"|absender|expéditeur|remitente|remetente|mittente|afzender",
             re.IGNORECASE,
         ),
     ),
@@ -62,6 +63,7 @@ _WAITS: Final = (
     ),
 )
 _BY_POLICY: Final = re.compile("did not meet the criteria|does not have access rights", re.IGNORECASE)
+_APP_PASSWORD: Final = re.compile(r"\bapp(?:lication)?(?:[ -]specific)? password|authori[sz]ation code", re.IGNORECASE)
 _BARRED: Final = re.compile(
     r"\b(?:account|user|mailbox) (?:is |has been )?(?:locked|suspended|disabled|blocked)", re.IGNORECASE
 )
@@ -144,7 +146,7 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "allow authenticated SMTP for this mailbox, as docs/mail.md says"
     if with_token:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
-    if "application-specific password" in text.lower():
+    if _APP_PASSWORD.search(text):
         return "this account's own password is not taken: use an app password of it, or set up server.oauth"
     if _enhanced(text) in _ONLY_TOKENS or takes_no_passwords(text):
         return NO_PASSWORDS

@@ -9,7 +9,8 @@ from watchword.garbled_text import WEB_ADDRESS, lacks_letter
 
 # Placeholders of other programs, which this one would send as they are.
 _PLACEHOLDER: Final = re.compile(
-    r"(?:%|\$\{?|\{ ?|\[|«|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b[%}\]»]?", re.IGNORECASE
+    r"(?:%|\$\{?|\{ ?|\[|«|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b(?:\.[\w.]{1,40}\})?[%}\]»]?",
+    re.IGNORECASE,
 )
 # The same with other names. In brackets and quotation marks, only a few words are no ordinary text.
 _OTHER_PLACEHOLDER: Final = re.compile(

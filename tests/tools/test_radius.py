@@ -57,6 +57,9 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     ):
         (tmp_path / "secret").write_text(secret.format("0123456789abcdef"))
         assert (check(""), f"the secret of vpn has {found};" in capsys.readouterr().err) == (0, True)
+    for secret in ("*****", "$ANSIBLE_VAULT;1.1;AES256\n6231\n"):
+        (tmp_path / "secret").write_text(secret)
+        assert (check(""), "masked or encrypted" in capsys.readouterr().err) == (2, True)
     (tmp_path / "secret").write_text("$9$0123456789abcdef")
     assert (check(""), "encrypted copy" in capsys.readouterr().err) == (0, True)
     (tmp_path / "secret").write_text("a phrase of several words\r\n\x1a")

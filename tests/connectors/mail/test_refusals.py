@@ -56,6 +56,7 @@ def test_an_address_that_does_not_exist_is_final(code: int, text: str) -> None:
         (550, "Reverse DNS for your IP address not found", "550: it refuses this machine's name or address"),
         (550, "IP address not found in allowed list", "550: it refuses this machine's"),
         (550, "Invalid HELO address", "550: it refuses this machine's"),
+        (554, "Message rejected: Email address is not verified.", "554: the sender or this recipient"),
         (552, "5.2.2 Mailbox full", "552 5.2.2"),
         (550, "Requested action not taken: mailbox unavailable", "550"),
         (554, "Transaction failed", "554"),
@@ -82,6 +83,7 @@ def test_the_advice_after_a_refused_login() -> None:
     assert "an app password" in login_advice("5.7.9 Application-specific password required.", with_token=False)
     assert oauth in login_advice("5.7.139 User is locked by your security defaults policy.", with_token=False)
     assert "locked or disabled" in login_advice("5.7.8 Account suspended", with_token=False)
+    assert "an app password" in login_advice("Please enter your authorization code to login", with_token=False)
     assert "forbids" in login_advice("5.7.139 the request did not meet the criteria", with_token=False)
     disabled = "5.7.139 Authentication unsuccessful, SmtpClientAuthentication is disabled for the Tenant."
     assert "allow authenticated SMTP" in login_advice(disabled, with_token=True)
