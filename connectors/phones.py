@@ -48,6 +48,7 @@ _EXTENSION: Final = re.compile(
 )
 # Teams and Skype for Business repeat the last digits of a direct line, for calls within the firm.
 _REPEATED: Final = re.compile(r"(\d{3,6});ext=\1$", re.IGNORECASE)
+_LIST_OF_ONE: Final = re.compile(r"""\[["']([^"']+)["']\]""")  # as programs write businessPhones of Entra ID
 _DIRECT: Final = re.compile(r"\d[\s,;/()-]*(?:durchwahl|dw)\b", re.IGNORECASE)  # dialled as a part of the number
 _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
 _DIGIT_ALONE: Final = re.compile(r"(?<=\d{4})\s\d$")  # perhaps a footnote
@@ -91,6 +92,8 @@ def phone_number(text: str, country: str) -> str:
     if len(text) > CHARACTERS_MAX:
         raise NoPhoneNumber(f"this is no phone number; {_how(country)}")
     text = _INVISIBLE.sub("", text).translate(_WIDE).strip(" \t\n\r\"',;")
+    if listed := _LIST_OF_ONE.fullmatch(text):
+        text = listed[1]
     if text.endswith("+") and "+" not in text[:-1]:
         text = f"+{text[:-1]}"  # as it is shown among Arabic or Hebrew words
     if _EXPONENT.fullmatch(text := written_out(text)):
@@ -107,7 +110,10 @@ def phone_number(text: str, country: str) -> str:
             raise NoPhoneNumber(f"the extension has more than {EXTENSION_DIGITS_MAX} digits")
     text = _without_decimals(text, country)
     if _DIFFERENCE.fullmatch(text):
-        raise NoPhoneNumber("a spreadsheet took the number for a subtraction; type it again, with an apostrophe first")
+        raise NoPhoneNumber(
+            "is this only an extension, or did a spreadsheet take the number for a subtraction? "
+            "Type the whole number, with an apostrophe first"
+        )
     if not _PUNCTUATED.fullmatch(text) or len(_digits(text)) < len("110"):
         raise NoPhoneNumber(f"this is no phone number; {_how(country)}")
     if any(_is_number(text[: found.start()], country) for found in _BETWEEN.finditer(text, DIGITS_BEFORE_MIN)):

@@ -118,7 +118,7 @@ class DoubtfulRows:
             or any(is_no_person(cells[place], is_whole=place in self._forms) for place in self._names)
         ):
             yield NO_PERSON
-        elif self._has_named_mail and person.mail and not _is_named(person.mail, _beginnings(row)):
+        elif self._has_named_mail and person.mail and not _is_named(person.mail, _beginnings(row, change.user_id)):
             yield OTHERS_MAIL
         elif self._are_reached and not (person.phone or person.backup_phone or person.mail):
             yield NOT_REACHED
@@ -222,9 +222,9 @@ def _are_full_names(cells: Sequence[str]) -> bool:
     )
 
 
-def _beginnings(row: Row) -> set[str]:
+def _beginnings(row: Row, user: str = "") -> set[str]:
     """Of a person's names, and of the other words in the row; also their first letters."""
-    text = " ".join(cell for cell in row.all_cells if "@" not in cell).casefold()
+    text = " ".join(cell for cell in (user, *row.all_cells) if "@" not in cell).casefold()
     if not text.isascii():
         text = f"{text.translate(_UMLAUTS)} {normalize('NFKD', text.translate(_OTHER_LETTERS))}"
     words = _WORD.findall(text)

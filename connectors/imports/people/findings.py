@@ -10,6 +10,7 @@ from connectors.imports.people.decisions import word_of
 from connectors.imports.people.doubtful_rows import NO_PERSON, NOT_REACHED
 from connectors.imports.people.leaver_sheets import about_titles
 from connectors.imports.people.phone_columns import PhoneColumns
+from connectors.imports.people.places import note_on_places
 from connectors.imports.people.reading import PersonRow, Reading, signs_in_by_mail
 from connectors.imports.people.unused_phones import UnusedPhones
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, Leaver, LineList
@@ -35,6 +36,7 @@ class Findings:
         self._columns = doubts_about_columns(table, reading.columns, reading.country)
         self._titles = [*about_titles(table)]
         self._without_mail = _without_mail(table, reading)
+        self._abroad = note_on_places(table, reading.country)
         self._has_leavers = self._has_others = self._has_wrong_names = False
         self._disables = reading.disable_leavers
         self._decisions = reading.decisions
@@ -105,7 +107,7 @@ class Findings:
         is_in_blocks = others > 2 * self._with_group > 0 and not self._is_export
         group = f"group: {others:,} people have none; is it written only once for several?" if is_in_blocks else ""
         return [
-            *filter(None, [self._chosen, self._unused.text(), self._without_mail, group]),
+            *filter(None, [self._chosen, self._unused.text(), self._without_mail, self._abroad, group]),
             *self._sheets,
             *self._without_phone.texts(),
             *self._left_out.texts(),

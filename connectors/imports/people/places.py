@@ -97,6 +97,21 @@ class Places:
             yield "" if ending in COUNTRIES_OF_ALL else "GB" if ending == "UK" else ending, "the address"
 
 
+def note_on_places(table: Table, country: str) -> str:
+    """For people who work in several places, of which some aren't known here; "" if no number depends on that."""
+    if "phone" not in table.columns or "country_code" in table.columns or COUNTRY & {*map(folded, table.unused)}:
+        return ""
+    rows = [row for row in table.first_rows() if not _code_of(cell := row.cells["phone"]) and e164(cell, country)]
+    for place, heading in enumerate(table.headings):
+        if not table.columns[place] and _PLACE.search(heading) and not _ORIGIN.search(heading):
+            places = {row.all_cells[place].strip() for row in table.first_rows()} - {""}
+            unknown = (row.all_cells[place].strip() for row in rows)
+            if len(places) > 1 and any(each and not country_at(each, may_be_code=True) for each in unknown):
+                how = f"if {quoted(heading)} has places abroad, {_ASK}"
+                return f"phone: numbers without a + are taken as those of {country}; {how}"
+    return ""
+
+
 @lru_cache(maxsize=1_000)
 def country_at(place: str, *, may_be_code: bool = False) -> str:
     """The country of a place such as `Norge`, `Oslo office` or `Linz, Austria`; "" if it isn't known."""

@@ -10,6 +10,7 @@ from connectors.imports.errors import LeftOut
 from connectors.imports.people.doubtful_rows import NO_PERSON, NOT_REACHED
 from connectors.imports.people.duplicate_rows import SHARED, without_duplicates
 from connectors.imports.people.odd_cells import JOINED, LONE_NUMBER
+from connectors.imports.people.places import note_on_places
 from connectors.imports.people.reading import PersonRow, Reading, headings_of, people_in
 from connectors.imports.tables.encodings import encoding_of
 from connectors.imports.tables.table import table_in_lines
@@ -265,3 +266,12 @@ def test_the_footer_of_a_report_is_left_out() -> None:
 def test_what_is_no_person_in_a_list_of_names() -> None:
     assert doubtful("user\nanna.berg\nben.taluser\ncarl.lang\n3\n") == {3: JOINED, 5: LONE_NUMBER}
     assert doubtful("user\n1\n2\n3\n") == doubtful("user\nCORP\\anna\nCORP\\ben\n") == {}
+
+
+@pytest.mark.parametrize(
+    ("row", "is_noted"), [("8015551234,Mysuru", True), ("+918015551234,Mysuru", False), ("8015551234,Boston", False)]
+)
+def test_a_place_that_is_not_known_may_be_abroad(row: str, is_noted: bool) -> None:
+    text = f"user,mobile,location\nanna,415-555-2671,Austin\nben,{row}\n"
+    table = table_in_lines(text.splitlines, headings_of(Reading()))
+    assert ('if "location" has places abroad' in note_on_places(table, "US")) is is_noted
