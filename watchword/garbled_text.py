@@ -52,9 +52,10 @@ def lacks_letter(text: str) -> bool:
 
 
 def _is_utf8_in_disguise(text: str) -> bool:
-    """Whether all of a text, saved in an East Asian code page, is other Chinese characters in UTF-8."""
+    """Whether most of a text, saved in an East Asian code page, is other Chinese characters in UTF-8."""
     for page in ("gbk", "cp932", "cp950", "cp949"):
         with suppress(UnicodeError):
-            if _CHINESE.search(text.encode(page).decode()):
+            meant = text.encode(page).decode(errors="replace")  # Windows has made a ? of some bytes
+            if _CHINESE.search(meant) and len(_CHINESE.findall(meant)) >= meant.count("\ufffd") / 2:
                 return True
     return False

@@ -145,7 +145,12 @@ async def _log_in(smtp: SMTP, server: Server, token: str, name: str) -> None:
                 f"{name} takes no access tokens (XOAUTH2)", advice="use server.password, or correct server.host"
             )
         await smtp.auth_xoauth2(server.user, token)
-    elif smtp.server_auth_methods and not smtp.supported_auth_methods:
+    elif not smtp.server_auth_methods:
+        raise MailServerUnavailable(
+            f"{name} offers no login{'' if server.tls else ' without TLS'}",
+            advice="if it takes mail from this machine without one, remove server.user and server.password",
+        )
+    elif not smtp.supported_auth_methods:
         raise MailServerUnavailable(
             f"{name} offers only other ways to log in, such as Windows' own",
             advice="let it take passwords (Exchange: Basic authentication), or mail from this machine without a user",

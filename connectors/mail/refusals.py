@@ -56,6 +56,7 @@ _SERVERS: Final = (
     ("it refuses this machine's name or address", _MACHINE),
 )
 _WAITS: Final = (
+    ("server.user may not use the sender's mailbox", re.compile("mailbox logon failure", re.IGNORECASE)),
     ("it wants a second try (greylisting)", re.compile(r"gr[ae]y.?list", re.IGNORECASE)),
     (
         "the mailbox is full",

@@ -13,14 +13,20 @@ _PLACEHOLDER: Final = re.compile(
     re.IGNORECASE,
 )
 # The same with other names. In brackets and quotation marks, only a few words are no ordinary text.
+_FIELD: Final = (
+    r"(?:\w{0,12}[ _]?(?:name|naam|namn|navn)|(?:pré)?nom|(?:cog)?nome|nombre|anrede|firma|company|link|\w+_\w+)"
+)
 _OTHER_PLACEHOLDER: Final = re.compile(
     r"\*\|\w+\|\*|(?<!\w)%[^\W\d]\w{2,}%(?![\\/])|\$\{\w+\}|<<\w+>>|##\w+##|(?<!\{)\{[\w.]+\}"
     r"|<%[^<>\n]{1,60}%>|\[\[[^\[\]\n]{1,60}\]\]|(?<!\S)(?:%[sd]|\$[A-Za-z]\w+|__\w+__|@\w+@)(?!\w)|«\w+»(?=,$)"
-    r"|\[(?:\w{0,12}[ _]?(?:name|naam|namn|navn)|(?:pré)?nom|(?:cog)?nome|nombre|anrede|firma|company|link)\]"
+    rf"|\[{_FIELD}\]|<{_FIELD}>|(?<![\w@.])[#@~]{_FIELD}[#@~]?(?![\w.-]\w)|@Model\.\w+"
+    r"|(?<!\w)\$(?:[^\W\d][\w.]+\$|\([\w.]+\))|%\(\w+\)s|\{[!$%][\w.]+%?\}"
     r"|«(?:(?:vor|nach|first.?|last.?)?name|(?:för|efter|for|etter|voor|achter)na(?:mn|vn|am)|prénom|anrede|firma|company)»",
     re.IGNORECASE | re.MULTILINE,
 )
-_TAG: Final = re.compile(r"(?<!<)</?[A-Za-z][^<>]*>")  # Word writes some between the two braces
+_TAG: Final = re.compile(
+    rf"(?<!<)(?!<{_FIELD}(?<!<link)>)</?[A-Za-z][^<>]*>", re.IGNORECASE
+)  # Word writes some between the two braces
 _MARKUP: Final = re.compile(
     r"</(?:html|body|p|div|a|b|i|strong|h[1-6]|li|td)>|<(?:br|p) ?/?>|&(?:nbsp|amp|[aou]uml|szlig|eacute);",
     re.IGNORECASE,

@@ -229,6 +229,7 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
         codes = [environment.compile(part, path.name, str(path)) for part in parts]
     except TemplateSyntaxError as error:
         advice = "if { and # stand together, put a space between" if "comment" in str(error) else "correct that line"
+        advice = "remove Word's tags from between the braces" if re.search(r"\{\{[^{}]*<span", source) else advice
         advice = "write two braces around a value, not three" if "{{{" in source else advice
         raise ConfigurationError(f"{path}:{error.lineno}: {error.message}", advice=advice) from error
     subject, body = (

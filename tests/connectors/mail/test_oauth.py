@@ -161,11 +161,12 @@ async def test_a_server_that_takes_no_passwords_is_recognised(place: Path) -> No
                 await Connection(load_configuration(path).server).open()
 
 
-async def test_a_server_that_knows_only_the_logins_of_windows(place: Path) -> None:
-    async with MailServer(place, "GSSAPI NTLM") as mail:
+@pytest.mark.parametrize(("methods", "cause"), [("GSSAPI NTLM", "only other ways to log in"), ("", "offers no login")])
+async def test_a_server_that_knows_no_login_with_a_password(place: Path, methods: str, cause: str) -> None:
+    async with MailServer(place, methods) as mail:
         path = written(place, "", mail)
         path.write_text(path.read_text().replace("[server.oauth]", 'password = "file:secret"'))
-        with pytest.raises(MailServerUnavailable, match="only other ways to log in"):
+        with pytest.raises(MailServerUnavailable, match=cause):
             await Connection(load_configuration(path).server).open()
 
 

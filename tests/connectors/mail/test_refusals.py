@@ -57,6 +57,7 @@ def test_an_address_that_does_not_exist_is_final(code: int, text: str) -> None:
         (550, "IP address not found in allowed list", "550: it refuses this machine's"),
         (550, "Invalid HELO address", "550: it refuses this machine's"),
         (554, "Message rejected: Email address is not verified.", "554: the sender or this recipient"),
+        (430, "4.2.0 STOREDRV; mailbox logon failure", "430 4.2.0: server.user may not use"),
         (552, "5.2.2 Mailbox full", "552 5.2.2"),
         (550, "Requested action not taken: mailbox unavailable", "550"),
         (554, "Transaction failed", "554"),

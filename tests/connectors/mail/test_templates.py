@@ -236,6 +236,19 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
         ),
         ("\n{{ pin }}: auf «Weiter» klicken [1], 50% oder 60%", ""),
         *((f"\nHej {field},\n{{{{ pin }}}}", "sent as it is") for field in ("«Förnamn»", "<%= who %>", "{0}", "%s")),
+        *(
+            (f"\nHallo {field}, {{{{ pin }}}}", "sent as it is")
+            for field in (
+                "<$first_name$>",
+                "<Vorname>",
+                "<First Name>",
+                "$(Anrede)",
+                "#Name#",
+                "{!Contact.Name}",
+                "@Model.A",
+            )
+        ),
+        ("\n{{ pin }}: 5$ or 6$, Raum #12, first_aid@company.test, *wichtig*, <Enter>", ""),
         ("\n${{ pin }}", "before the value"),
         ("\n{{ pin }} {{ url }}?lang=de", "does not work"),
         ("\n{{ pin }}: {{ url }}. Or {{ url }}&lang=de, or {{ url }}?", ""),
@@ -315,7 +328,13 @@ def test_a_doubt_about_the_layout_names_the_layout_once(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "what"),
-    [("淇℃伅", "in place of a letter"), ("a@x.test; IT", "two addresses"), ("信息技术部", ""), ("Berg, Anna", "")],
+    [
+        ("淇℃伅", "in place of a letter"),
+        ("淇℃伅涓?蹇?", "in place of a letter"),
+        ("a@x.test; IT", "two addresses"),
+        ("信息技术部", ""),
+        ("Berg, Anna", ""),
+    ],
 )
 def test_a_doubtful_sender_is_named(tmp_path: Path, name: str, what: str) -> None:
     options = f'profile = "a"\nsender = "{name} <it@x.test>"\n[server]\nhost = "x.test"\n'
