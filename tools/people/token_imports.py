@@ -241,11 +241,11 @@ async def _add(
         rows = ShownRows(session.output, shown, COLUMNS, CORE)
         unassigned = 0
 
-        def show(token: "FoundToken", is_new: bool) -> None:
+        def show(token: "FoundToken", change: str) -> None:
             nonlocal unassigned
-            unassigned += is_new and not token.user
+            unassigned += change == "added" and not token.user
             if dry_run:
-                document = understood(token, is_new)
+                document = understood(token, change)
                 rows.add_row(["" if value is None else str(value) for value in document.values()], document)
 
         def confirm() -> bool:
@@ -289,7 +289,7 @@ def tokens_of(session: Session, file: Path, encoding: str, opening: "Opening", k
         return read_tokens(source, opening)
 
 
-def understood(token: "FoundToken", is_new: bool) -> dict[str, Any]:
+def understood(token: "FoundToken", change: str) -> dict[str, Any]:
     """A token as it was understood, without its secret."""
     from connectors.imports.tokens.found import ALGORITHMS, TYPES
 
@@ -303,7 +303,7 @@ def understood(token: "FoundToken", is_new: bool) -> dict[str, Any]:
         "digits": token.digits,
         "period": token.period_s if is_timed else None,
         "counter": None if is_timed else token.counter,
-        "change": "added" if is_new else "there already",
+        "change": change,
     }
 
 

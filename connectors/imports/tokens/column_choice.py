@@ -61,7 +61,7 @@ FORMER: Final = re.compile(
 )
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
-    r"\b(?:by|von|par|por|da|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
+    r"\b(?:by|von|par|por|da|door|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
     r"|emergency|vorgesetzt|leiter|chef|jefe|backup|deputy|vertret|respons",
     re.IGNORECASE,
 )

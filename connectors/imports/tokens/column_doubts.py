@@ -24,7 +24,8 @@ NUMERIC_IDENTIFIERS: Final = (
     "program them with letters in it, or without one"
 )
 _HOLDER: Final = re.compile(
-    r"(?:current |token.?)?(?:employee|holder|owner|person|assignee|(?:assigned|issued).?to|mitarbeiter)"
+    r"(?:current |token.?)?(?:employee|holder|owner|person|assignee|(?:assigned|issued).?to|mitarbeiter"
+    r"|ausgegeben an|uitgegeven aan)"
     r"|e-?mail(?: address)?",
     re.IGNORECASE,
 )

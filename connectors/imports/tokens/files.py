@@ -50,6 +50,7 @@ USERS_OF_URIS: Final = "the names in the URIs are taken for users; if a column h
 USUAL: Final = {"type": "totp", "digits": "6", "algorithm": "SHA1", "interval": ""}
 _WORDS: Final = re.compile(r"[^\da-z]*[a-z]\D*")  # beside people's numbers, below headings that aren't known
 _WEB_PAGE: Final = re.compile(rb"<(?:!doctype\s+)?(?:html|table)\b", re.IGNORECASE)  # some programs call it .xls
+_OF_PAM: Final = ('" TOTP_AUTH', '" HOTP_COUNTER')
 # Other files with tokens, by their beginning in lower case: what they are, and what to do.
 OTHERS: Final = (
     (
@@ -150,6 +151,11 @@ def _of_lines(file: SourceFile, opening: Opening) -> TokenFile | None:
         return _reviewed("users.oath of pam_oath", rows, opening, pins)
     if _is_of_freeipa(file):
         return _token_file("LDIF of FreeIPA", freeipa.tokens_in_entries(file.lines()), opening, [])
+    if _is_of_google_pam(file):
+        raise FileRefused(
+            f"{file.name} is one person's file of Google Authenticator for PAM",
+            advice="write a list with the headings user and secret; the secret is its first line",
+        )
     if other := _other(_start(file.lines())):
         raise FileRefused(f"{file.name} is {other[0]}", advice=other[1])
     if _is_inventory(file):
@@ -264,7 +270,8 @@ def _headings(opening: Opening) -> Headings:
 
 
 def _is_xml(file: SourceFile) -> bool:
-    return xml_text.is_xml(file.view().read(xml_text.HEAD_BYTES))
+    head = file.view().read(xml_text.HEAD_BYTES)
+    return xml_text.is_xml(head) and f"<{SCHEME}:".encode() not in head
 
 
 def _other(start: str) -> tuple[str, str] | None:
@@ -273,9 +280,8 @@ def _other(start: str) -> tuple[str, str] | None:
 
 
 def _has_uris(file: SourceFile) -> bool:
-    return (
-        _start(line for line in file.lines() if not line.startswith("#")).removeprefix(SCANNED.lower()).startswith(URIS)
-    )
+    start = _start(line for line in file.lines() if not line.startswith("#"))
+    return start.removeprefix(SCANNED.lower()).removeprefix("<").startswith(URIS)
 
 
 def _has_uris_in_cells(file: SourceFile) -> bool:
@@ -284,6 +290,10 @@ def _has_uris_in_cells(file: SourceFile) -> bool:
         lines = (" ".join(cells) for name in book.names[:1] for _, cells in book.rows(name))
         return any(f"{SCHEME}://" in line for line in islice(lines, HEAD_LINES)) and not _has_secrets(file)
     return any(f"{SCHEME}://" in line for line in islice(file.lines(), HEAD_LINES))
+
+
+def _is_of_google_pam(file: SourceFile) -> bool:
+    return any(line.startswith(_OF_PAM) for line in islice(file.lines(), HEAD_LINES))
 
 
 def _is_of_pam_oath(file: SourceFile) -> bool:
@@ -312,6 +322,7 @@ def holds_tokens(file: SourceFile) -> bool:
         _has_uris(file)
         or _is_of_pam_oath(file)
         or _is_of_freeipa(file)
+        or _is_of_google_pam(file)
         or _other(_start(file.lines()))
         or _is_inventory(file)
     ):

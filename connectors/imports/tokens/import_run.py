@@ -45,7 +45,8 @@ NO_USER: Final = (
 
 Report = Callable[[Problem], None]
 Progress = Callable[[str, int, int], None]  # the step, the number of tokens done, and all
-Show = Callable[[FoundToken, bool], None]
+ADDED, ASSIGNED, THERE = "added", "assigned", "there already"
+Show = Callable[[FoundToken, str], None]
 Answers = Sequence[StoredToken | WatchwordError]
 
 
@@ -61,7 +62,7 @@ class Cluster(Protocol):
     ) -> Sequence[StoredToken | WatchwordError]: ...
 
 
-def _no_show(_token: FoundToken, _is_new: bool) -> None:
+def _no_show(_token: FoundToken, _change: str) -> None:
     """For imports that show nothing."""
 
 
@@ -80,7 +81,7 @@ async def import_tokens(
 ) -> Outcome:
     """Add tokens, to users or without one. `report` is called for each invalid token.
 
-    `show` is called for each token that the file and the cluster accept, and says whether it is new. A token that is in
+    `show` is called for each token that the file and the cluster accept, with what happens to it. A token that is in
     the cluster already is no error, so the import can be repeated. `confirm` is called before the first token is added:
     whether to go on. `domain`: see `checked`.
 
@@ -132,7 +133,8 @@ async def _addable(
         if token.user and not stored.token_id and stored.user_tokens + new[normalised_name(token.user)] > most:
             report(Problem(token.line, f"its user would have more than {most} tokens"))
         else:
-            show(token, not stored.token_id)
+            is_free = token.user and stored.settings and not stored.settings.user_id
+            show(token, ASSIGNED if is_free else THERE if stored.token_id else ADDED)
             addable.append(token)
     return addable
 

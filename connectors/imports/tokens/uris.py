@@ -52,6 +52,7 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
     usual: dict[str, frozenset[str]] = {}  # the parameters that all URIs of a type have
     for number, line in enumerate(lines, 1):
         uri = line.strip("\ufeff\0 \t\r\n\"',;").removeprefix(SCANNED).replace("&amp;", "&")  # as in a web page
+        uri = uri[1:-1] if uri[:1] + uri[-1:] == "<>" else uri  # as in a mail
         if _OF_SCANNER.match(uri):
             continue
         if not uri or uri.startswith("#"):
@@ -78,7 +79,7 @@ def tokens_in_uris(lines: Iterable[str], given: Given, services: set[str]) -> It
 def token_in_uri(line: int, uri: str, given: Given, services: set[str]) -> FoundToken:
     """Of a single URI, such as a table has in a cell. Raises ValueError."""
     if _has_break(uri):
-        raise ValueError("something stands behind the URI")
+        raise ValueError("something stands behind the URI; write nothing else into its cell, also no < and >")
     return _single(line, uri.replace("&amp;", "&"), given, services)
 
 

@@ -405,3 +405,19 @@ def test_what_a_scanner_says_between_the_uris(tmp_path: Path) -> None:
 def test_a_makers_placeholder_is_no_user(tmp_path: Path) -> None:
     text = f"upn,serial number,secret key,time interval\nuser@domain.com,2608310400186,{'A2' * 16},30\n"
     assert [each.user for each in read(tmp_path / "list", text).found] == [""]
+
+
+def test_uris_from_a_mail(tmp_path: Path) -> None:
+    assert [each.user for each in read(tmp_path / "list", f"<otpauth://totp/anna?secret={'A2' * 16}>\n").found] == [
+        "anna"
+    ]
+
+
+def test_a_file_of_google_authenticator_for_pam_is_named(tmp_path: Path) -> None:
+    with pytest.raises(FileRefused, match="Google Authenticator for PAM"):
+        read(tmp_path / "list", f'{"A2" * 16}\n" WINDOW_SIZE 17\n" TOTP_AUTH\n12345678\n')
+
+
+def test_who_has_handed_a_token_out_does_not_get_it(tmp_path: Path) -> None:
+    text = f"serial,secret,interval,Uitgegeven door,Uitgegeven aan\n2608300100075,{HEX[0]},30,sven.berg,piet.tal\n"
+    assert [each.user for each in read(tmp_path / "list", text).found] == ["piet.tal"]

@@ -334,21 +334,21 @@ async def test_tokens_are_added_all_or_none_and_only_once() -> None:
             lambda step, _done, _of: steps.append(step),
             partial=partial,
             dry_run=dry_run,
-            show=lambda token, is_new: shown.append((token.user, is_new)),
+            show=lambda token, change: shown.append((token.user, change)),
         )
         return outcome.done, [problem.line for problem in problems]
 
     cluster, steps = Cluster(), []  # type: tuple[Cluster, list[str]]
-    shown: list[tuple[str, bool]] = []
+    shown: list[tuple[str, str]] = []
     assert await run("anna", "nobody") == (0, [2])
     assert await run("anna", "", dry_run=True) == (0, [])
-    assert shown == [("anna", True), ("", True)]
+    assert shown == [("anna", "added"), ("", "added")]
     assert await run("berta", "berta", "berta") == (0, [1, 2, 3]), "more than two"
     assert cluster.tokens == {"": [], "anna": [], "berta": [b"other"]}
     assert set(steps) == {"checking"}
     assert await run("anna", "nobody", partial=True) == (1, [2])
     assert await run("anna") == (1, []), "again"
-    assert shown == [("anna", False)]
+    assert shown == [("anna", "there already")]
     assert len(cluster.tokens["anna"]) == 1
 
 
