@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -28,6 +29,7 @@ from cluster.state.people_commands import (
     ApproveConnector,
     FinishMail,
     InitialPin,
+    MovePerson,
     Outcome,
     Presence,
     PutConnector,
@@ -282,7 +284,9 @@ def person_command(change: messages.PersonChange, lease: tuple[str, int]) -> Put
     if change.presence not in _PRESENCES:
         raise invalid("presence", "must be one of the values in the contract")
     source_id = fields.bounded("source_id", change.source_id, limits.SOURCE_ID_CHARACTERS_MAX)
-    return PutPerson(
+    former = fields.bounded("former_source_id", change.former_source_id, limits.SOURCE_ID_CHARACTERS_MAX)
+    make: Callable[..., PutPerson] = partial(MovePerson, former_source_id=former) if former else PutPerson
+    return make(
         fields.user_id(change.user_id),
         Presence(change.presence),
         person_values(change.person),

@@ -113,6 +113,7 @@ ROWS: Final = (
     Row(commands.IssueBypass, one_time.issue_bypass, _HELPDESK),
     Row(commands.IssueOpenBypass, one_time.issue_bypass, _HELPDESK),
     Row(people_commands.PutPerson, people.put_person, _PEOPLE),
+    Row(people_commands.MovePerson, people.move_person, _PEOPLE),
     Row(people_commands.TakeMail, mails.take_mail, _CONNECTOR),
     Row(people_commands.FinishMail, mails.finish_mail, _CONNECTOR),
     Row(people_commands.RetryMail, mails.retry_mail, _OPERATOR),

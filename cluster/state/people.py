@@ -17,7 +17,7 @@ from cluster.state.administration import ENABLED, is_disabled_here, is_enabled_a
 from cluster.state.context import Context, Reads
 from cluster.state.leases import check_lease
 from cluster.state.names import is_user_id
-from cluster.state.people_commands import ALLOWED, InitialPin, Presence, PutPerson
+from cluster.state.people_commands import ALLOWED, InitialPin, MovePerson, Presence, PutPerson
 from cluster.state.people_records import (
     FURTHER_GROUPS_BYTES_MAX,
     GROUP_BYTES_MAX,
@@ -126,6 +126,19 @@ def put_person(transaction: Transaction, command: PutPerson, context: Context) -
     if command.presence is Presence.NEW:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     return _changed(transaction, command, context, values, user, before)
+
+
+def move_person(transaction: Transaction, command: MovePerson, context: Context) -> Result:
+    """Refuses as `put_person` does, which also answers if the user has the new id already, or a third one."""
+    if not (command.lease and command.source_id and command.former_source_id):
+        raise Refused(Code.INVALID_ARGUMENT, "source_id")
+    key = command.user_id.encode()
+    before = transaction.read(PEOPLE, key) or NOBODY
+    if (before.source, before.source_id) != (command.lease, command.former_source_id):
+        return put_person(transaction, command, context)
+    _write(transaction, key, replace(before, source_id=command.source_id))
+    result = put_person(transaction, command, context)
+    return replace(result, events=result.events or (context.event("user_changed", command.user_id),))
 
 
 def _values_of(command: PutPerson, key: bytes, fields: Mapping[str, Callable[[str], Any]]) -> dict[str, Any]:

@@ -42,6 +42,14 @@ class PutPerson(Command, frozen=True):
     former_user_id: str = ""
 
 
+class MovePerson(PutPerson, frozen=True):
+    """As PutPerson, for a user whose entry in the directory has got another id. The user keeps tokens and PIN."""
+
+    KIND = Kind.MOVE_PERSON
+    SINCE = 6
+    former_source_id: str = ""
+
+
 class InitialPin(Record, frozen=True):
     """The `generated` part of PutPerson. It is used only if the user needs a PIN."""
 

@@ -82,6 +82,7 @@ def change_message(change: Change) -> people_pb2.PersonChange:
         source_id=change.id,
         welcome=change.welcome,
         former_user_id=change.former_user_id,
+        former_source_id=change.former_id,
     )
 
 

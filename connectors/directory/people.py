@@ -101,6 +101,7 @@ class Trouble(StrEnum):
     """The kinds of problems with an entry."""
 
     NO_ID = "no_id"
+    NEW_ID = "new_id"
     NO_NAME = "no_name"
     NAME_TAKEN = "name_taken"
     NO_NUMBER = "no_number"

@@ -5,7 +5,7 @@ People who have left the directory are disabled at once, and removed after some 
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from connectors.directory.people import NOTHING, DirectoryPerson, Person, Problem, Trouble
@@ -43,6 +43,7 @@ class Change:
     former_user_id: str = field(default="", repr=False)  # set if the name changes
     departs: bool = False  # a person who could sign in no longer can, or loses the tokens
     late: bool = False  # the person left long ago and can't sign in: the removal can wait for an approval
+    former_id: str = ""  # set if the entry's id changes
 
 
 def plan(
@@ -52,18 +53,27 @@ def plan(
     now_ms: int,
     remove_after_ms: int,
     examined: AbstractSet[str] | None = None,
+    by_names: bool = False,
 ) -> tuple[Change, ...]:
     """The changes, in the order in which they are to be made.
 
     `wanted`: the people in the directory, by their entries' ids. Two can have the same name if one of them could not
     get a new one; the cluster then refuses the second. `examined`: the ids of the entries that were read, if not all
-    were. Other users are left unchanged.
+    were. Other users are left unchanged. `by_names`: a new entry with the name of one that is gone is the same person.
     """
     before = {each.id: each for each in known}
     by_name = {each.user_id: each for each in before.values()}
 
     def has_left(there: KnownUser) -> bool:
         return there.id not in wanted and (bool(there.left_ms) or examined is None or there.id in examined)
+
+    moved = {
+        each.id: there
+        for each in (wanted.values() if by_names else ())
+        if each.id not in before and (there := by_name.get(each.user_id)) and has_left(there)
+    }
+    for key, there in moved.items():
+        before[key] = by_name[there.user_id] = replace(before.pop(there.id), id=key)
 
     def departures() -> Iterator[Change]:
         replaced = {by_name[each.user_id].id for each in wanted.values() if each.user_id in by_name}
@@ -83,10 +93,13 @@ def plan(
             if there is not None:
                 former = there.user_id if there.user_id != each.user_id else ""
                 difference = each.person.differing(there.person, there.overrides)
-                if former or there.left_ms or difference != NOTHING:
+                former_id = moved[each.id].id if each.id in moved else ""
+                if former or former_id or there.left_ms or difference != NOTHING:
                     departs = difference.enabled is False
                     welcome = each.welcome and becomes_reachable(there.person, difference)
-                    yield Change(Action.CHANGE, each.id, each.user_id, difference, welcome, former, departs)
+                    yield Change(
+                        Action.CHANGE, each.id, each.user_id, difference, welcome, former, departs, False, former_id
+                    )
             elif each.active:
                 yield Change(Action.ADD, each.id, each.user_id, each.person, each.welcome)
 
@@ -95,6 +108,13 @@ def plan(
         (*departures(), *arrivals_and_updates()), key=lambda change: (order[change.action], change.user_id)
     )
     return tuple(names_freed_first(changes))
+
+
+def replaced_users(changes: Sequence[Change]) -> tuple[Problem, ...]:
+    """A problem for each user who is removed and added again. Perhaps the directory was moved, or an entry restored."""
+    added = {each.user_id for each in changes if each.action is Action.ADD}
+    removed = (each.user_id for each in changes if each.action is Action.REMOVE)
+    return tuple(Problem(name, Trouble.NEW_ID) for name in removed if name in added)
 
 
 def still_enabled(wanted: Mapping[str, DirectoryPerson], known: Iterable[KnownUser]) -> tuple[Problem, ...]:

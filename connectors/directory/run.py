@@ -13,8 +13,8 @@ from connectors.directory.attributes import check_losses, missing_attributes
 from connectors.directory.cluster import apply, known_people
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.people import Problem, desired_people, with_further_groups
-from connectors.directory.plan import Change, plan, still_enabled
+from connectors.directory.people import Problem, Trouble, desired_people, with_further_groups
+from connectors.directory.plan import Change, plan, replaced_users, still_enabled
 from connectors.directory.reading import (
     ChangedEntries,
     Selection,
@@ -53,13 +53,22 @@ class Comparison:
     def departures(self) -> tuple[str, ...]:
         return tuple(change.id for change in self.changes if change.departs)
 
+    @property
+    def replaced(self) -> int:
+        """How many users would lose their tokens, since their entries have new ids."""
+        return sum(each.trouble is Trouble.NEW_ID for each in self.problems)
+
 
 def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-async def compare(client: Client, configuration: Configuration, memory: Memory, *, full: bool) -> Comparison:
+async def compare(
+    client: Client, configuration: Configuration, memory: Memory, *, full: bool, by_names: bool = False
+) -> Comparison:
     """Compare the directory with the cluster. Unless `full`, read only the changes since the last run, if possible.
+
+    `by_names`: as for `plan`.
 
     Raises:
         DirectoryUnavailable: no server answers.
@@ -107,18 +116,20 @@ async def compare(client: Client, configuration: Configuration, memory: Memory, 
         now_ms=now_ms(),
         remove_after_ms=options.remove_after_days * DAY_MS,
         examined=examined,
+        by_names=by_names,
     )
     allowed = departures_allowed(options.departures_max, len(known))
     if examined is None:
         check_losses(found, options.attributes, changes, allowed)
         problems += missing_attributes(found, options.attributes)
+    problems += replaced_users(changes)
     problems += (*desired.problems, *(still_enabled(desired.people, known) if examined is None else ()))
     return Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark)
 
 
-async def planned(client: Client, configuration: Configuration) -> Comparison:
+async def planned(client: Client, configuration: Configuration, *, by_names: bool = False) -> Comparison:
     """What a full run would do now. `waiting` is set if it would need an approval."""
-    compared = await compare(client, configuration, Memory(), full=True)
+    compared = await compare(client, configuration, Memory(), full=True, by_names=by_names)
     waiting = required_approval(compared.departures, compared.allowed, None, "", now_ms())
     put_off = _without_late(compared, waiting).put_off if waiting else 0
     return replace(compared, waiting=waiting, put_off=put_off)
@@ -147,7 +158,7 @@ class Run:
         self._progress = progress
         self._recorded_s = 0.0
 
-    async def run(self, *, full: bool) -> Comparison:
+    async def run(self, *, full: bool, by_names: bool = False) -> Comparison:
         """Compare and make the changes. Errors of both are recorded, and raised."""
         options = self._configuration.options
         connector = await self._client.get_connector(options.lease)
@@ -155,14 +166,13 @@ class Run:
         approved = connector.approved if connector else ""
         memory = msgspec.structs.replace(memory, begun_ms=now_ms())
         try:
-            compared = await compare(
-                self._client, self._configuration, memory, full=full or is_full(memory, options, memory.begun_ms)
-            )
+            full = full or by_names or is_full(memory, options, memory.begun_ms)
+            compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
             waiting = required_approval(
                 compared.departures, compared.allowed, memory.waiting, approved, memory.begun_ms, full=compared.full
             )
             leaving = some_of(each.user_id for each in compared.changes if each.departs) if waiting else ()
-            memory = msgspec.structs.replace(memory, leaving=leaving)
+            memory = msgspec.structs.replace(memory, leaving=leaving, replaced=compared.replaced if waiting else 0)
             if waiting is not None:
                 compared = _without_late(compared, waiting)
                 if not compared.put_off:
@@ -206,10 +216,12 @@ class Run:
         await self._client.put_connector(self._lease, packed(memory))
 
 
-async def synchronise(client: Client, configuration: Configuration, progress: Progress, *, full: bool) -> Comparison:
+async def synchronise(
+    client: Client, configuration: Configuration, progress: Progress, *, full: bool, by_names: bool = False
+) -> Comparison:
     """Make one run. Raises FailedPrecondition (LEASE_HELD) if another run is in progress."""
 
     async def work(lease: HeldLease) -> Comparison:
-        return await Run(client, configuration, lease, progress).run(full=full)
+        return await Run(client, configuration, lease, progress).run(full=full, by_names=by_names)
 
     return await under_lease(client, configuration.options.lease, work)

@@ -18,6 +18,7 @@ LEAVING_BYTES_MAX = 1_500  # of their names together
 ERROR_MAX = 500
 BACKOFF_S_MAX = 3600
 CLOCKS_MS = 60_000  # allowed difference between the clocks of the connectors' machines
+_URGENT = frozenset({Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID})
 
 
 class StoredProblem(Struct, frozen=True):
@@ -41,6 +42,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     changes: int = 0  # all changes of that run
     waiting: Waiting | None = None
     leaving: tuple[str, ...] = ()  # some of the people whom `waiting` concerns
+    replaced: int = 0  # how many of these people have an entry with a new id
     error: str = ""  # why the last run failed
     refusals: int = 0  # consecutive refusals by the directory
     problems: int = 0  # the number of all problems, of which `told` has the first
@@ -51,7 +53,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
 
         Problems that concern the right to sign in come first.
         """
-        first = sorted(problems, key=lambda problem: problem.trouble not in (Trouble.REFUSED, Trouble.STAYS))
+        first = sorted(problems, key=lambda problem: problem.trouble not in _URGENT)
         told = [StoredProblem(each.who, each.trouble.value, each.where[:TEXT_MAX]) for each in first]
         before = () if anew else tuple(each for each in self.told if each not in told)
         count = len(told) + (0 if anew else self.problems - (len(self.told) - len(before)))

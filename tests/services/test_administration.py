@@ -385,7 +385,7 @@ def test_the_services_and_the_state_require_the_same_roles() -> None:
     }
     assert rows[Kind.VERIFY_PIN].roles == rows[Kind.VERIFY].roles
     server = {method.rpartition("/")[2]: allowed for method, allowed in ALLOWED.items()}
-    server["PutPerson"] = server["PutPeople"]
+    server["PutPerson"] = server["MovePerson"] = server["PutPeople"]
     server["VerifyHidden"] = server["VerifyMsChap"]
     server["VerifyApart"] = server["VerifyPinApart"] = server["Verify"]
     server["PutToken"] = server["PutTokens"]

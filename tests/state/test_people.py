@@ -17,7 +17,7 @@ from cluster.state.commands import (
     PinGenerated,
     SetPin,
 )
-from cluster.state.people_commands import FinishMail, Outcome, Presence, PutPerson, RetryMail, TakeMail
+from cluster.state.people_commands import FinishMail, MovePerson, Outcome, Presence, PutPerson, RetryMail, TakeMail
 from cluster.state.people_records import MAILS_OF_A_USER_MAX, MailKind, Method, Person
 from cluster.state.reads import get_user, list_tokens
 from cluster.state.records import OathPin, Settings, TokenType
@@ -352,3 +352,20 @@ def test_a_mail_with_an_unknown_result_is_repeated_with_an_event(driver: Driver)
     assert [event.kind for event in again.events] == ["mail_repeated"]
     ((_, mail),) = people_reads.begun_by(driver.state, "due", 1)
     assert mail.attempts == 1
+
+
+def test_an_entry_with_a_new_id_keeps_its_user_only_if_the_connector_says_so(driver: Driver) -> None:
+    sync(driver, phone=PHONE)
+    driver.add_hotp("anna")
+
+    def moved(former: str, lease: str = "directory", epoch: int = 1) -> Result:
+        command = MovePerson("anna", lease=lease, epoch=epoch, source_id="new", former_source_id=former)
+        return driver.run(command, client=DIRECTORY)
+
+    assert refused(moved("id-carl")) == (Code.FAILED_PRECONDITION, "source_id")
+    assert refused(moved("id-anna", "mail")) == (Code.FAILED_PRECONDITION, "source")
+    assert refused(moved("id-anna", epoch=2)) == (Code.FAILED_PRECONDITION, "lease_lost")
+    assert person(driver).source_id == "id-anna"
+    assert [event.kind for event in moved("id-anna").events] == ["user_changed"]
+    assert (person(driver).source_id, len(list_tokens(driver.state, "anna"))) == ("new", 1)
+    assert (moved("id-anna").code, moved("id-anna").events) == (Code.OK, ()), "a repetition does no harm"

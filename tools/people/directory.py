@@ -17,6 +17,12 @@ directory = group("directory", "Users from Active Directory or LDAP: check, plan
 LeaseOption = Annotated[
     str, typer.Option("--lease", metavar="NAME", help="The connector's lease, as in its configuration.")
 ]
+SamePeopleOption = Annotated[
+    bool,
+    typer.Option(
+        "--same-people", help="Entries with new ids are the users of their names, who keep their tokens: after a move."
+    ),
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -63,7 +69,7 @@ async def groups(
 
 
 @command(directory, "plan")
-async def plan(session: Session, config: ConfigOption) -> ExitCode:
+async def plan(session: Session, config: ConfigOption, same_people: SamePeopleOption = False) -> ExitCode:
     """Show what a synchronisation would change.
 
     All people are compared, and nothing is changed.
@@ -79,7 +85,7 @@ async def plan(session: Session, config: ConfigOption) -> ExitCode:
 
     configuration = load_configuration(config)
     async with client_of(configuration) as client:
-        compared = await planned(client, configuration)
+        compared = await planned(client, configuration, by_names=same_people)
     return print_comparison(session, compared, done=False)
 
 
@@ -88,6 +94,7 @@ async def sync(
     session: Session,
     config: ConfigOption,
     full: Annotated[bool, typer.Option("--full", help="Compare all people, and not only recent changes.")] = False,
+    same_people: SamePeopleOption = False,
 ) -> ExitCode:
     """Synchronise now, without waiting for the connector.
 
@@ -103,7 +110,7 @@ async def sync(
     configuration = load_configuration(config)
     async with client_of(configuration) as client:
         with Progress("changes") as progress:
-            compared = await synchronise(client, configuration, progress.part, full=full)
+            compared = await synchronise(client, configuration, progress.part, full=full, by_names=same_people)
     return print_comparison(session, compared, done=True)
 
 
@@ -113,8 +120,8 @@ async def status(session: Session, lease: LeaseOption = "directory") -> ExitCode
 
     Exit codes: 1 if the connector has never run.
 
-    With --json: {"ended_ms", "full_ms", "people", "done", "changes", "running", "run", "departures", "error",
-    "problem_count", "problems"}; "run" is null if no approval is needed
+    With --json: {"ended_ms", "full_ms", "people", "done", "changes", "running", "run", "departures", "replaced",
+    "error", "problem_count", "problems"}; "run" is null if no approval is needed
     """
     from connectors.directory.run_state import unpacked
     from tools.people.directory_view import status_document, status_lines

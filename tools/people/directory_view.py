@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 SHOWN_MAX = 20
 TROUBLES = {
     "no_id": "is left out, without an entryUUID (Active Directory: objectGUID)",
+    "new_id": "has an entry with a new id, and counts as another person, without the tokens and the PIN",
     "no_name": "has no name",
     "name_taken": "has the same name as another entry",
     "no_number": "has no valid phone number in",
@@ -107,6 +108,7 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
             else f"{waiting.departures} people would be disabled or removed, more than the {compared.allowed} allowed:"
             " nothing was changed"
         )
+        lines += _about_replaced(compared.replaced)
         lines.append(
             f"to approve: watchword directory approve {waiting.run}"
             if done
@@ -114,6 +116,15 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
         )
     session.output.answer(document, *lines)
     return ExitCode.REJECTED if waiting else ExitCode.OK
+
+
+def _about_replaced(count: int) -> list[str]:
+    if not count:
+        return []
+    return [
+        f"{count} of them have entries with new ids, and would lose their tokens",
+        "if the directory was moved, don't approve, but run: watchword directory sync --same-people --config FILE",
+    ]
 
 
 def _verb(change: "Change") -> str:
@@ -126,7 +137,7 @@ def _change_line(change: "Change") -> str:
         "disabled" if name == "enabled" and not value else name
         for name, value in person_document(change.person).items()
     )
-    return f"  {_verb(change)}\t{change.user_id}\t{' '.join(sorted(names))}"
+    return f"  {_verb(change)}\t{change.user_id}\t{' '.join(sorted((*names, *['id'] * bool(change.former_id))))}"
 
 
 def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str, Any]:
@@ -140,6 +151,7 @@ def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str
         "running": running,
         "run": waiting.run if waiting and waiting.run != approved else None,
         "departures": waiting.departures if waiting else 0,
+        "replaced": memory.replaced if waiting else 0,
         "error": memory.error,
         "problem_count": memory.problems,
         "problems": [{"who": each.who, "trouble": each.trouble, "where": each.where} for each in memory.told],
@@ -158,5 +170,6 @@ def status_lines(document: dict[str, Any]) -> list[str]:
         lines.append(
             f"run {document['run']} needs an approval: it would disable or remove {document['departures']} people"
         )
+        lines += _about_replaced(document["replaced"])
         lines.append(f"to approve: watchword directory approve {document['run']}")
     return [*lines, *problem_lines(document["problems"], document["problem_count"])]

@@ -308,6 +308,7 @@ class PersonChange(_message.Message):
     WELCOME_FIELD_NUMBER: _builtins.int
     FOLLOW_SOURCE_FIELD_NUMBER: _builtins.int
     FORMER_USER_ID_FIELD_NUMBER: _builtins.int
+    FORMER_SOURCE_ID_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     presence: Global___Presence.ValueType
     source_id: _builtins.str
@@ -323,6 +324,10 @@ class PersonChange(_message.Message):
     """For connectors: the user's former name. The user is renamed to user_id and keeps all data, tokens and the PIN.
     ALREADY_EXISTS if another user has the new name. Has no effect if no user has the former name.
     """
+    former_source_id: _builtins.str
+    """For connectors: the user's former id in the directory. The user gets source_id instead, and keeps all data, tokens
+    and the PIN. It needs command version 6.
+    """
     @_builtins.property
     def person(self) -> Global___Person: ...
     def __init__(
@@ -335,10 +340,11 @@ class PersonChange(_message.Message):
         welcome: _builtins.bool = ...,
         follow_source: _builtins.bool = ...,
         former_user_id: _builtins.str = ...,
+        former_source_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["person", b"person"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["follow_source", b"follow_source", "former_user_id", b"former_user_id", "person", b"person", "presence", b"presence", "source_id", b"source_id", "user_id", b"user_id", "welcome", b"welcome"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["follow_source", b"follow_source", "former_source_id", b"former_source_id", "former_user_id", b"former_user_id", "person", b"person", "presence", b"presence", "source_id", b"source_id", "user_id", b"user_id", "welcome", b"welcome"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

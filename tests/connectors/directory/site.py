@@ -53,9 +53,9 @@ class Site:
         """An operator's client."""
         return self.cluster.client()
 
-    async def sync(self, configuration: Configuration, *, full: bool = False) -> Comparison:
+    async def sync(self, configuration: Configuration, *, full: bool = False, by_names: bool = False) -> Comparison:
         async with Client(load_profile(configuration.profile)) as client:
-            return await synchronise(client, configuration, lambda _done, _of: None, full=full)
+            return await synchronise(client, configuration, lambda _done, _of: None, full=full, by_names=by_names)
 
     async def users(self) -> dict[str, User]:
         """The users that the connector keeps."""

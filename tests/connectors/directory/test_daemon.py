@@ -142,8 +142,8 @@ async def test_a_killed_or_paused_run_loses_and_doubles_nothing(
         )
 
     # The page's commands, on a cluster that has all people by now.
-    first_steps, waiting = pages("sh")
-    for line in first_steps.splitlines():
+    first_steps, waiting, moved = pages("sh")
+    for line in (*first_steps.splitlines(), *moved.splitlines()):
         await asyncio.to_thread(run, shlex.split(line, comments=True)[1:], tmp_path, cluster)
     told = await asyncio.to_thread(run, shlex.split(waiting.splitlines()[0])[1:], tmp_path, cluster)
     assert f"{COUNT} people" in told

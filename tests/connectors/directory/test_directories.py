@@ -331,6 +331,23 @@ async def test_the_primary_group_of_unix(cluster: Cluster, slapd: openldap.Slapd
     assert done(await site.sync(site.configured(grouped(ldap(slapd), "optics")))) == {"add": ["paula"]}
 
 
+async def test_a_moved_directory(cluster: Cluster, slapd: openldap.Slapd, tmp_path: Path) -> None:
+    entries = entry("rita") + entry("sven")
+    slapd.change(entries + ldif(f"cn=moved,{GROUPS}", "posixGroup", gidNumber="600", memberUid=["rita", "sven"]))
+    site = Site(cluster, tmp_path, "moved", openldap.READER_PASSWORD)
+    configuration = site.configured("departures_max = 1\n" + grouped(ldap(slapd), "moved"))
+    await site.sync(configuration)
+    before = await site.users()
+    slapd.change("".join(f"dn: uid={name},{PEOPLE}\nchangetype: delete\n\n" for name in before) + entries)
+    refused = await site.sync(configuration, full=True)
+    assert (refused.waiting is not None, refused.replaced) == (True, 2)
+    moved = await site.sync(configuration, by_names=True)
+    assert (moved.waiting, moved.problems, done(moved)) == (None, (), {"change": ["rita", "sven"]})
+    for name, user in (await site.users()).items():
+        assert (user.created_ms, user.source.id != before[name].source.id) == (before[name].created_ms, True)
+    assert done(await site.sync(configuration, full=True)) == {}
+
+
 def until_the_next_second() -> None:
     """Wait for the next second. OpenLDAP's times are whole seconds, so later changes then have a later time."""
     second = int(time.time())

@@ -195,3 +195,15 @@ def test_a_batch_has_one_kind_of_action_and_fits_into_a_call() -> None:
     person = Person(phone="+" + "1" * 31, backup_phone="+" + "1" * 31, mail=text, group=text, language=text, method=4)
     longest = change_message(Change(Action.CHANGE, "i" * 128, name, person, former_user_id=name))
     assert BATCH * longest.ByteSize() < REQUEST_BYTES_MAX - 1000
+
+
+def test_by_names_only_a_user_whose_entry_is_gone_passes_to_a_new_one() -> None:
+    person = Person(enabled=True)
+    known = [KnownUser("1", "anna", person), KnownUser("2", "berta", person)]
+    wanted = {key: DirectoryPerson(key, name, person) for key, name in (("3", "anna"), ("2", "carl"), ("4", "berta"))}
+    changes = plan(wanted, known, now_ms=NOW_MS, remove_after_ms=REMOVE_AFTER_MS, by_names=True)
+    assert [(each.action, each.id, each.former_id) for each in changes] == [
+        (Action.CHANGE, "3", "1"),
+        (Action.CHANGE, "2", ""),
+        (Action.ADD, "4", ""),
+    ]
