@@ -21,6 +21,7 @@ from watchword.pem_files import pem_file
 
 BASE, ONE_LEVEL, SUBTREE = 0, 1, 2  # scopes of a search
 NEEDS_TLS = frozenset({8, 13})  # strongerAuthRequired, as Active Directory says it; confidentialityRequired
+_PREFIXES = {"proxyaddresses": "smtp:"}  # that Exchange writes before each value
 
 T = TypeVar("T")
 
@@ -222,7 +223,11 @@ def _refused(error: bonsai.LDAPError) -> RefusedPassword:
 
 def _any_of(attributes: tuple[str, ...], values: list[str]) -> str:
     """An LDAP filter for entries that have one of the values in one of the attributes."""
-    conditions = (f"({name}={bonsai.escape_filter_exp(value)})" for name in attributes for value in values)
+    conditions = (
+        f"({name}={_PREFIXES.get(name.lower(), '')}{bonsai.escape_filter_exp(value)})"
+        for name in attributes
+        for value in values
+    )
     return f"(|{''.join(conditions)})"
 
 

@@ -4,11 +4,12 @@ Each request asks the cluster for at most one decision. Between the requests, th
 """
 
 from contextlib import suppress
+from hmac import compare_digest
 
 import msgspec
 
 from frontends.errors import NoDecision
-from frontends.pins import PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
+from frontends.pins import CODE_DIGITS, PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
 from frontends.radius import ms_chap
 from frontends.radius.answers import GROUP_SEPARATOR, Answer, Challenged, Rejected, accept, ask
 from frontends.radius.attempt import Attempt
@@ -152,7 +153,11 @@ class SecondFactor:
         return await self._challenge(attempt, asked, prompt)
 
     async def _change_pin(self, attempt: Attempt, progress: Progress) -> Answer:
-        code = attempt.typed.passcode
+        code = without_separators(attempt.typed.passcode)
+        if len(code) > max(CODE_DIGITS) and compare_digest(
+            code[: len(progress.new_pin)].encode(), progress.new_pin.encode()
+        ):
+            code = code[len(progress.new_pin) :]  # people are used to typing their PIN before each code
         call = self._cluster.change_pin(
             attempt.user,
             old_pin_of(progress.passcode, code),

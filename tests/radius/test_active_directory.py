@@ -6,6 +6,7 @@ import base64
 from collections.abc import Iterator
 
 import pytest
+from msgspec.structs import replace
 
 from frontends.password.access import LdapAccess
 from frontends.password.options import LdapOptions
@@ -54,6 +55,7 @@ def locking_policy(name: str) -> str:
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DirectoryCheck]:
     names = {"jmueller": {"userPrincipalName": JMUELLER, "mail": "jm@mail.test", "uid": [f"jm{n}" for n in range(9)]}}
+    names["jmueller"]["proxyAddresses"] = "SMTP:alias@mail.test"
     names |= {name: {} for name in ("without-upn", "new", "disabled", "left", "locked")}
     people = "".join(
         ldif(named(name), "user", sAMAccountName=name, userAccountControl=WITHOUT_PASSWORD, **values)
@@ -71,6 +73,7 @@ def directory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DirectoryChe
         ]
         domain.change("".join(changes) + locking_policy("locked"))
         options = LdapOptions(servers=(domain.url,), bind_name=samba.READER, base=samba.BASE)
+        options = replace(options, login_attributes=(*options.login_attributes, "proxyAddresses"))
         yield DirectoryCheck(Directory(options, LdapAccess(domain.ca_file, samba.READER_PASSWORD)))
     finally:
         domain.close()
@@ -88,6 +91,7 @@ async def test_names_and_refusals_of_active_directory(directory: DirectoryCheck)
         "Jörg.Müller@example.test": Person(JMUELLER),
         "jo\u0308rg.mu\u0308ller@example.test": Person(JMUELLER),
         "jm@mail.test": Person(JMUELLER),
+        "alias@mail.test": Person(JMUELLER),
         "without-upn": Person("without-upn"),
         "OTHER\\jmueller": Refused("not_in_directory"),
         "jmueller@other.test": Refused("not_in_directory"),

@@ -113,3 +113,10 @@ async def test_a_user_whose_name_has_changed_in_the_directory_needs_a_code(tmp_p
             tmp_path, FakeCluster(users={former}), "password", check="ldap", given=new, found=new, others=others
         )
         assert isinstance(answer, expected)
+
+
+async def test_the_new_pin_may_stand_before_the_last_code(tmp_path: Path) -> None:
+    due = Verification(accepted=True, reason="", advice="CHANGE_PIN", token_id="")
+    cluster = FakeCluster(codes={f"2468{CODE}", "287082"}, accepted=due)
+    answer = await answer_to(tmp_path, cluster, f"2468{CODE}", "1357", "1357", "1357287082", check="passcode")
+    assert isinstance(answer, Accepted)
