@@ -10,3 +10,7 @@ class ConfigurationError(Exception):
 
 class NoDecision(Exception):
     """The cluster, a directory or an upstream server did not decide before the deadline."""
+
+
+class AmbiguousName(Exception):
+    """Several people have the name that was typed. With another domain it would be a further person's."""

@@ -13,7 +13,9 @@ LETTERED_LENGTH = 8  # of recovery codes and bypass codes, which contain a lette
 PIN_LENGTH_MAX = 16
 
 # A PIN, then the code of a token (some YubiKeys type their identifier before it), a recovery code or a bypass.
-_PASSCODE = re.compile(r"[0-9]{0,16}(([a-z]{4}[0-9]{8})?[0-9]{6,8}|[0-9A-TV-Za-tv-z]{8})")
+_LETTER = r"[^\W\d_]"  # of any keyboard's layout
+_IDENTIFIER = rf"{_LETTER}{{2}}[0-9]{{10}}|{_LETTER}{{4}}[0-9]{{8}}|(?i:[b-lnrt-v]{{12}})"
+_PASSCODE = re.compile(rf"[0-9]{{0,16}}((?:{_IDENTIFIER})?[0-9]{{6,8}}|[0-9A-TV-Za-tv-z]{{8}})")
 
 
 def without_separators(typed: str) -> str:

@@ -71,6 +71,8 @@ def plan(
         each.id: there
         for each in (wanted.values() if by_names else ())
         if each.id not in before and (there := by_name.get(each.user_id)) and has_left(there)
+        if not there.left_ms
+        or there.person.enabled  # a leaver's tokens pass on only if an operator has enabled the user
     }
     for key, there in moved.items():
         before[key] = by_name[there.user_id] = replace(before.pop(there.id), id=key)

@@ -14,12 +14,13 @@ _PLACEHOLDER: Final = re.compile(
 )
 # The same with other names. In brackets and quotation marks, only a few words are no ordinary text.
 _FIELD: Final = (
-    r"(?:\w{0,12}[ _]?(?:name|naam|namn|navn)|(?:pré)?nom|(?:cog)?nome|nombre|anrede|firma|company|link|\w+_\w+)"
+    r"(?:\w{0,12}[ _]?(?:name|naam|namn|navn)|(?:pré)?nom|(?:cog)?nome|nombre|anrede|firma|company|link"
+    r"|[a-z]{1,20}_\w{1,20})"
 )
 _OTHER_PLACEHOLDER: Final = re.compile(
     r"\*\|\w+\|\*|(?<!\w)%[^\W\d]\w{2,}%(?![\\/])|\$\{\w+\}|<<\w+>>|##\w+##|(?<!\{)\{[\w.]+\}"
     r"|<%[^<>\n]{1,60}%>|\[\[[^\[\]\n]{1,60}\]\]|(?<!\S)(?:%[sd]|\$[A-Za-z]\w+|__\w+__|@\w+@)(?!\w)|«\w+»(?=,$)"
-    rf"|\[{_FIELD}\]|<{_FIELD}>|(?<![\w@.])[#@~]{_FIELD}[#@~]?(?![\w.-]\w)|@Model\.\w+"
+    rf"|\[{_FIELD}\]|(?<!\\)<{_FIELD}>|(?<![\w@.])[#@~]{_FIELD}[#@~](?![\w.-]\w)|@Model\.\w+"
     r"|(?<!\w)\$(?:[^\W\d][\w.]+\$|\([\w.]+\))|%\(\w+\)s|\{[!$%][\w.]+%?\}"
     r"|«(?:(?:vor|nach|first.?|last.?)?name|(?:för|efter|for|etter|voor|achter)na(?:mn|vn|am)|prénom|anrede|firma|company)»",
     re.IGNORECASE | re.MULTILINE,

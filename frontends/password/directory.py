@@ -10,7 +10,7 @@ from unicodedata import normalize
 import bonsai
 
 from connectors.ldap import new_client
-from frontends.errors import NoDecision
+from frontends.errors import AmbiguousName, NoDecision
 from frontends.names import spelt
 from frontends.password.access import LdapAccess
 from frontends.password.options import LdapOptions
@@ -54,7 +54,7 @@ class Directory:
         `typed`: that name before `[domains]` changed its domain. A person who has it comes first: one person's
         thomas@corp.example without its domain may be another one's logon name.
 
-        Raises NoDecision if no server answers.
+        Raises NoDecision if no server answers, and AmbiguousName if several people have `typed`.
         """
 
         async def find(server: str) -> str:
@@ -111,32 +111,36 @@ class Directory:
             return _refused(error)
 
     async def _find(self, server: str, names: Sequence[str]) -> Any:
-        """The entry for the first of these names that is one person's; None if there is none."""
+        """The entry for the first of these names that is one person's; None if there is none. Raises AmbiguousName."""
         try:
             async with self._connection(server, self._options.bind_name, self._access.password) as connection:
-                for name in dict.fromkeys(names):
-                    if name and name.isprintable() and (entry := await self._entry(connection, name)) is not None:
-                        return entry
+                wanted = [name for name in dict.fromkeys(names) if name and name.isprintable()]
+                for name in wanted:
+                    entries = await self._entries(connection, name)
+                    if len(entries) == 1:
+                        return entries[0]
+                    if entries and "@" in name and name != wanted[-1]:  # a name without a domain may get one
+                        raise AmbiguousName
         except bonsai.AuthenticationError as error:
             raise NoDecision("the directory refuses ldap.bind_name, or its password") from error
         return None
 
-    async def _entry(self, connection: Any, user: str) -> Any:
-        """The entry of the person who types `user`; None if there is none, or if it could be several people's."""
+    async def _entries(self, connection: Any, user: str) -> list[Any]:
+        """The entries of the people who may type `user`."""
         typed = [user, *await self._without_domain(connection, user)]
         # Phones and Macs write another apostrophe, and accents as characters of their own.
         typed += [plain for each in typed if (plain := normalize("NFC", each).replace("\u2019", "'")) != each]
         entries = await self._search(connection, _any_of(self._attributes, typed))
         if len(entries) <= 1:
-            return entries[0] if entries else None
+            return entries
         # One person's mail address may be another one's logon name. The earlier attribute counts.
         wanted = [normalised_name(each) for each in typed]
         for text in wanted:
             for attribute in self._attributes:
                 found = [each for each in entries if text in map(normalised_name, _texts(each, attribute))]
                 if found:
-                    return found[0] if len(found) == 1 else None
-        return None
+                    return found
+        return entries
 
     async def _without_domain(self, connection: Any, user: str) -> list[str]:
         r"""The logon name, if the typed name has this domain: `alice` for `alice@corp.example` and `CORP\alice`.

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from frontends.errors import NoDecision
+from frontends.errors import AmbiguousName, NoDecision
 from frontends.names import domains_of, full_name, spellings
 from frontends.radius import ms_chap
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, pass_on
@@ -97,6 +97,8 @@ class SignIn:
                 return Rejected("state_refused")
             attempt = replace(attempt, user=progress.user or attempt.user)
             return await self._held(attempt, await self._go_on(attempt, progress))
+        except AmbiguousName:
+            return Rejected("not_in_directory")
         except errors.InvalidArgument:
             return Rejected("not_to_be_asked")  # a name or passcode is too long, or has control characters
 

@@ -100,6 +100,18 @@ sn: alice
 mail: alice@example.test
 userPassword: {UMLAUTS}
 
+dn: uid=twin-1,dc=example
+objectClass: inetOrgPerson
+cn: twin
+sn: twin
+mail: jmueller@twins.test
+
+dn: uid=twin-2,dc=example
+objectClass: inetOrgPerson
+cn: twin
+sn: twin
+mail: jmueller@twins.test
+
 dn: uid=2021_1234,dc=example
 objectClass: inetOrgPerson
 cn: number

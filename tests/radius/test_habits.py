@@ -100,6 +100,14 @@ async def test_another_domain_makes_nobody_another_person(tmp_path: Path, ldap: 
                 assert running.cluster.asked[-1][0] == user
 
 
+async def test_an_address_of_two_people_is_not_that_of_a_third(tmp_path: Path, ldap: OpenLdap) -> None:
+    for check, typed in (("passcode", CODE), ("ignored", "x"), ("ldap", UMLAUTS)):
+        text = client(f'password = "{check}"') + finding(tmp_path, ldap) + '"twins.test" = ""\n'
+        async with serving(tmp_path, text, FakeCluster(codes={CODE})) as running:
+            assert await signed_in(running.port, "jmueller@twins.test", typed) == [REJECT], check
+        assert "not_in_directory" in running.log.getvalue()
+
+
 async def test_someone_whom_the_directory_does_not_know(tmp_path: Path, ldap: OpenLdap) -> None:
     """Users whom only operators maintain sign in under their own names, if the directory does not check passwords."""
     async with serving(tmp_path, client() + finding(tmp_path, ldap), FakeCluster(codes={CODE})) as running:

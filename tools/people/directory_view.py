@@ -82,7 +82,11 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
     """Print what was changed, or would be; the exit code tells whether an approval is needed."""
     waiting = compared.waiting
     changes = [
-        {"action": each.action.value, "user_id": each.user_id, "fields": sorted(person_document(each.person))}
+        {
+            "action": each.action.value,
+            "user_id": each.user_id,
+            "fields": sorted((*person_document(each.person), *_id_of(each))),
+        }
         for each in compared.changes
     ]
     document = {
@@ -123,8 +127,13 @@ def _about_replaced(count: int) -> list[str]:
         return []
     return [
         f"{count} of them have entries with new ids, and would lose their tokens",
-        "if the directory was moved, don't approve, but run: watchword directory sync --same-people --config FILE",
+        "if the directory was moved, don't approve, but see: watchword directory plan --same-people --config FILE",
     ]
+
+
+def _id_of(change: "Change") -> tuple[str, ...]:
+    """As the name of a field, if the entry's id changes."""
+    return ("id",) if change.former_id else ()
 
 
 def _verb(change: "Change") -> str:
@@ -137,7 +146,7 @@ def _change_line(change: "Change") -> str:
         "disabled" if name == "enabled" and not value else name
         for name, value in person_document(change.person).items()
     )
-    return f"  {_verb(change)}\t{change.user_id}\t{' '.join(sorted((*names, *['id'] * bool(change.former_id))))}"
+    return f"  {_verb(change)}\t{change.user_id}\t{' '.join(sorted((*names, *_id_of(change))))}"
 
 
 def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str, Any]:

@@ -106,7 +106,9 @@ def note_on_places(table: Table, country: str) -> str:
         if not table.columns[place] and _PLACE.search(heading) and not _ORIGIN.search(heading):
             places = {row.all_cells[place].strip() for row in table.first_rows()} - {""}
             unknown = (row.all_cells[place].strip() for row in rows)
-            if len(places) > 1 and any(each and not country_at(each, may_be_code=True) for each in unknown):
+            if len(places) > 1 and any(
+                each and not _DIGIT.search(each) and not country_at(each, may_be_code=True) for each in unknown
+            ):
                 how = f"if {quoted(heading)} has places abroad, {_ASK}"
                 return f"phone: numbers without a + are taken as those of {country}; {how}"
     return ""

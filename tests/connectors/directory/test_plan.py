@@ -207,3 +207,11 @@ def test_by_names_only_a_user_whose_entry_is_gone_passes_to_a_new_one() -> None:
         (Action.CHANGE, "2", ""),
         (Action.ADD, "4", ""),
     ]
+
+
+def test_by_names_a_leaver_passes_on_only_if_an_operator_has_enabled_the_user() -> None:
+    wanted = {"2": DirectoryPerson("2", "anna", Person(enabled=True))}
+    for enabled, actions in ((False, [Action.REMOVE, Action.ADD]), (True, [Action.CHANGE])):
+        known = [KnownUser("1", "anna", Person(enabled=enabled), left_ms=NOW_MS)]
+        changes = plan(wanted, known, now_ms=NOW_MS, remove_after_ms=REMOVE_AFTER_MS, by_names=True)
+        assert [each.action for each in changes] == actions

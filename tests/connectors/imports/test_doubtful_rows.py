@@ -265,7 +265,12 @@ def test_the_footer_of_a_report_is_left_out() -> None:
 
 def test_what_is_no_person_in_a_list_of_names() -> None:
     assert doubtful("user\nanna.berg\nben.taluser\ncarl.lang\n3\n") == {3: JOINED, 5: LONE_NUMBER}
-    assert doubtful("user\n1\n2\n3\n") == doubtful("user\nCORP\\anna\nCORP\\ben\n") == {}
+    assert (
+        doubtful("user\n1\n2\n3\n")
+        == doubtful("user\nmhauser\nben\n")
+        == doubtful("user\nCORP\\anna\nCORP\\ben\n")
+        == {}
+    )
 
 
 @pytest.mark.parametrize(
@@ -275,3 +280,9 @@ def test_a_place_that_is_not_known_may_be_abroad(row: str, is_noted: bool) -> No
     text = f"user,mobile,location\nanna,415-555-2671,Austin\nben,{row}\n"
     table = table_in_lines(text.splitlines, headings_of(Reading()))
     assert ('if "location" has places abroad' in note_on_places(table, "US")) is is_noted
+
+
+def test_a_row_in_one_cell_that_ends_with_a_full_stop_is_no_sentence() -> None:
+    rows = ("user, phone, company", "anna, +491701234567, Acme Ltd.", "ben, +491701234568, Beta Inc.")
+    table = table_in_lines(lambda: [f'"{row}"\n' for row in rows], headings_of(Reading()))
+    assert [type(each) for each in people_in(table, Reading())] == [PersonRow] * 2

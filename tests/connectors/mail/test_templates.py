@@ -248,7 +248,10 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
                 "@Model.A",
             )
         ),
-        ("\n{{ pin }}: 5$ or 6$, Raum #12, first_aid@company.test, *wichtig*, <Enter>", ""),
+        (
+            "\n{{ pin }}: 5$ or 6$, #12, first_aid@company.test, *wichtig*, <Enter>, #it_support, CORP\\<username>",
+            "",
+        ),
         ("\n${{ pin }}", "before the value"),
         ("\n{{ pin }} {{ url }}?lang=de", "does not work"),
         ("\n{{ pin }}: {{ url }}. Or {{ url }}&lang=de, or {{ url }}?", ""),
