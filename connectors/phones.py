@@ -41,9 +41,10 @@ _BESIDE: Final = re.compile(
     re.IGNORECASE,
 )
 _EXTENSION: Final = re.compile(
-    r"(.*\d[\s)]*?)[\s,;-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
+    r"(.*\d[\s)]*?)[\s,;(-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
+    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|mellék|dahili"
     r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses, in the contacts of phones
-    r"[\s:.]*(\d+)",
+    r"[\s:.]*(\d+)\)?",
     re.IGNORECASE | re.DOTALL,
 )
 # Teams and Skype for Business repeat the last digits of a direct line, for calls within the firm.

@@ -56,6 +56,11 @@ _EXAMPLE: Final = re.compile(
 _INITIALS_MAX: Final = 3
 _SAME_LETTERS: Final = 3  # at the beginning of a name, and in the address
 _SEVERAL: Final = re.compile("[,;|]")
+_NO_GROUP: Final = re.compile(
+    r"[(<\[].*[)>\]]|\W+|0|n\.? ?[ad]\.?|k\.? ?a\.?|nil|null|none|no|false|tb[acd]|blank|empty|leer|keine?|ohne|aucune?"
+    r"|geen|ingen|ningun[oa]|nessuno|brak|нет|unknown|unbekannt|(?:not |un)assigned|nicht zu(?:geordnet|gewiesen)",
+    re.IGNORECASE,
+)
 _SIGN: Final = re.compile(r"[!\"#$%&()*+/:;<=>?\[\\\]^`{|}~§°…•–—†]| [-–] ")
 
 _Form = tuple[bool, bool, bool, bool]
@@ -138,6 +143,8 @@ class DoubtfulRows:
             yield "a number or an address seems to stand for none, or to be an example; if so, remove it"
         if mark := self._marked.get(row.line):
             yield mark
+        if _NO_GROUP.fullmatch(person.group):
+            yield "group: this seems to stand for none; if so, say --value group:WORD=-"
         if _SEVERAL.search(person.group):
             yield "group: are these several groups? Each user has one"
         if not person.HasField("enabled") or person.enabled:

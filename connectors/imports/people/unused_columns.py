@@ -5,13 +5,13 @@ from collections.abc import Mapping
 from typing import Final
 from unicodedata import normalize
 
-from connectors.imports.errors import ColumnsNeeded
+from connectors.imports.errors import ColumnsNeeded, FileRefused
 from connectors.imports.people.column_choice import are_mobile, country_of
 from connectors.imports.people.columns import ALL_COLUMNS, PHONE_WORDS
 from connectors.imports.people.phone_columns import without_label
 from connectors.imports.people.values import STATE_WORDS
 from connectors.imports.tables.heading_words import FEATURE_HEADING, STATE_HEADING
-from connectors.imports.tables.headings import OF_OTHERS, Headings
+from connectors.imports.tables.headings import OF_OTHERS, Headings, quoted
 from connectors.imports.tables.table import Table
 from connectors.phones import e164
 
@@ -48,6 +48,11 @@ def check_unused(table: Table, country: str, *, has_mail: bool = False) -> None:
         used |= {"enabled", "disabled"}
     found: dict[str, str] = {}
     for place, (heading, column) in enumerate(zip(table.headings, table.columns, strict=True)):
+        if not column and ";" in heading and any(known.columns([heading.partition(";")[0]])):
+            raise FileRefused(
+                f"a semicolon stands behind the heading {quoted(heading.partition(';')[0])}, and others have commas",
+                advice="a spreadsheet had the table in one column; delete the column that was added beside it",
+            )
         if not column and not OF_OTHERS.search(heading) and not any(known.columns([heading])):
             values = [value for row in rows if (value := row.all_cells[place].strip())]
             if (name := meant(heading, values, country, there)) and name not in used:

@@ -45,7 +45,7 @@ _SUMS: Final = (
     r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|eindtotaal|zwischensumme|delsumma|mezisoučet"
     r"|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
     r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|aantal|suma|summa|liczba|razem"
-    r"|contagem|recuento|conteggio|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο"
+    r"|trailer|(?-i:TRL)|contagem|recuento|conteggio|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο"
     r"|ogółem|łącznie|(?:celkový )?součet|spolu|végösszeg|ukupno|skupaj|totalt|totalsumma|i alt|kaikki yhteensä"
     r"|kopā|iš viso|genel toplam|общий итог|всього|разом|общо"
     r"|合計|合计|总计|總計|総計|小計|小计|합계|총계|jumlah|tổng(?: cộng| số)?"
@@ -65,6 +65,18 @@ _TOTAL: Final = re.compile(
 # What databases, programs and people write into empty cells.
 EMPTY: Final = frozenset(
     {"NULL", "null", "(null)", "undefined", "NaN", "nan", "<NA>", "\\N", "None", "(none)", "(not set)", "N/A", "n/a"}
+    | {
+        "(Blank)",
+        "(blank)",
+        "(leer)",
+        "(Leer)",
+        "(vide)",
+        "(vuoto)",
+        "(en blanco)",
+        "(leeg)",
+        "(empty)",
+    }  # pivot tables
+    | {"<null>", "<NULL>", "[NULL]", "[null]", "(NULL)", "<none>", "<not set>"}
 )
 # What a spreadsheet makes of the names mar1, 1-2, 1.3.26 and 12:30.
 _DATE: Final = re.compile(

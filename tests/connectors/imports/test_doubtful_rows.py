@@ -286,3 +286,8 @@ def test_a_row_in_one_cell_that_ends_with_a_full_stop_is_no_sentence() -> None:
     rows = ("user, phone, company", "anna, +491701234567, Acme Ltd.", "ben, +491701234568, Beta Inc.")
     table = table_in_lines(lambda: [f'"{row}"\n' for row in rows], headings_of(Reading()))
     assert [type(each) for each in people_in(table, Reading())] == [PersonRow] * 2
+
+
+@pytest.mark.parametrize("group", ["NA", "Not assigned", "(keine Angabe)", "k.A.", "?", "Nord"])
+def test_a_group_that_stands_for_none(group: str) -> None:
+    assert ("stand for none" in doubtful(f"user,group\nanna,staff\nben,{group}\n").get(3, "")) is (group != "Nord")

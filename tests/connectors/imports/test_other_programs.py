@@ -132,3 +132,12 @@ def test_mistakes_with_powershell_are_named(tmp_path: Path, data: bytes, cause: 
     (path := tmp_path / "people.csv").write_bytes(data)
     with SourceFile(path) as file, pytest.raises(FileRefused, match=cause):
         read_table(file, headings_of(Reading()))
+
+
+def test_a_column_beside_a_table_that_excel_had_in_one_column() -> None:
+    with pytest.raises(FileRefused, match='a semicolon stands behind the heading "enabled"'):
+        read("user,mail,enabled;Bemerkung\neva,eva@x.test,yes;\ntom,tom@x.test,no;\n")
+
+
+def test_the_empty_cells_of_a_pivot_table() -> None:
+    assert not only("user,group\nanna,(Blank)\n").person.HasField("group")
