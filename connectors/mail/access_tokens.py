@@ -29,7 +29,7 @@ _ERROR: Final = re.compile(r"[a-z_]{1,40}")
 _MICROSOFT_CODE: Final = re.compile(r"^AADSTS[0-9]{1,10}\b")
 _ADVICE: Final = {
     "invalid_client": "correct server.oauth.client_id, or put a client secret there that has not expired",
-    "unauthorized_client": "correct server.oauth.client_id, or give it the permission that docs/mail.md names",
+    "unauthorized_client": "give this client the permission that docs/mail.md names, or correct server.oauth",
     "invalid_grant": "create the refresh token or the service account's key again, and check server.user",
     "invalid_scope": "correct server.oauth.scope",
     "invalid_request": "correct server.oauth.tenant",

@@ -109,7 +109,7 @@ def _doubts(options: Options, templates: Templates, base: Path) -> Iterator[str]
         yield f"enrolment.url does not end with {PORTAL_PAGE}, and the portal takes links only at that page"
     for option, secret in _secrets(options.server, base):
         if found := surplus_in(secret.encode()):
-            yield f"{option}: the secret has {found}, which counts; remove that, unless it belongs to the secret"
+            yield f"{option}: the secret has {found}, which counts; correct that, unless it belongs to the secret"
     if not templates.has_texts_in(language := options.language):
         yield f"language: there are no texts in {language}, so mail is in English; {MANUAL} says how to add your own"
 

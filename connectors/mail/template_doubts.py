@@ -38,6 +38,9 @@ CHANGES: Final = ("phone", "mail", "pin", "device", "recovery_codes")
 _SIGN_BEFORE: Final = re.compile(r"[$%]\{\{")
 EXAMPLE_LINK: Final = "https://mfa.example.org/enrol?t=EXAMPLE"
 _BEHIND_LINK: Final = re.compile(rf"{re.escape(EXAMPLE_LINK)}(?:[?/]?[\w-]|/)")
+_BEFORE_LINK: Final = re.compile(rf"(?:://|www\.|\w/){re.escape(EXAMPLE_LINK)}")
+SHOWN_PIN: Final = "274915"  # in previews, from which people copy their first templates
+_OF_PREVIEW: Final = re.compile(rf"{SHOWN_PIN}|(?<=\w )anna(?=[,!])|https://mfa\.example\.org")
 _EXAMPLE_PIN: Final = "005316"
 _EXAMPLE_TEXT: Final = "0000000"
 _PYTHON: Final = re.compile(r"\['\w+'[\],]|<(?:built-in method|generator|bound method) ")
@@ -61,6 +64,8 @@ def doubts_about_values(source: str) -> Iterator[str]:
     """Of any template. Each text goes behind the file's name."""
     if found := _SIGN_BEFORE.search(source):
         yield f"has {found[0]}, so that people see {found[0][0]} before the value: remove that sign"
+    if found := _OF_PREVIEW.search(source):
+        yield f"has {found[0]}, which is only an example: write {{{{ pin }}}}, {{{{ user }}}} or {{{{ url }}}} there"
     if _COMPARED.search(source):
         yield """compares changed, which is a list, with a word: write {% if "phone" in changed %}"""
     for word in _ASKED_CHANGE.findall(source):
@@ -80,6 +85,8 @@ def doubts_about_text(shown: str, *, is_html: bool) -> Iterator[str]:
         yield f"has {fields}, which is sent as it is: write {{{{ user }}}} or another value that docs/mail.md lists"
     if _BEHIND_LINK.search(shown):
         yield "has something right behind {{ url }}, which ends with a secret: remove it, or the link does not work"
+    if _BEFORE_LINK.search(_TAG.sub(" ", shown)):
+        yield "has a part of an address before {{ url }}, which is a whole one: remove it, or the link does not work"
     if found := _PYTHON.search(unescape(shown)):
         yield (
             "shows a list as programs write it: write {{ changed|join(', ') }}, or {% if 'phone' in changed %}…"

@@ -16,6 +16,16 @@ _LEFT_OVER: Final = re.compile(
 )  # by editors, Explorer
 # Codes of countries that are no languages, and the language that is probably meant (ISO 639-1).
 _COUNTRIES: Final = {
+    **dict.fromkeys(("au", "ie", "nz"), "en"),
+    "br": "pt-BR",
+    "ee": "et",
+    "il": "he",
+    "kr": "ko",
+    "mx": "es",
+    "rs": "sr",
+    "si": "sl",
+    "tw": "zh-TW",
+    "vn": "vi",
     "at": "de",
     "ch": "de-CH, fr-CH or it-CH",
     "cn": "zh",
@@ -29,7 +39,7 @@ _COUNTRIES: Final = {
     "us": "en",
 }
 _CYRILLIC: Final = {"uk": "Ukrainian", "be": "Belarusian"}  # also codes of countries
-_ALSO_LANGUAGES: Final = frozenset({*_CYRILLIC, "se", "ch"})  # Northern Sami, Chamorro
+_ALSO_LANGUAGES: Final = frozenset({*_CYRILLIC, "br", "ch", "ee", "ie", "kr", "se", "si", "tw"})  # such as Breton
 
 
 def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[str, ...]:

@@ -28,6 +28,7 @@ from connectors.languages import LANGUAGES, built_in, fallbacks
 from connectors.mail.line_breaks import with_line_breaks
 from connectors.mail.template_doubts import (
     EXAMPLE_LINK,
+    SHOWN_PIN,
     doubts_about_source,
     doubts_about_text,
     doubts_about_values,
@@ -44,11 +45,11 @@ SUBJECT: Final = "Subject: "
 _SUBJECT: Final = re.compile(r"Subject\s?:\s?", re.IGNORECASE)  # French has a space before the colon, too
 # The values for each kind of template, besides `user`, `organisation` and `contact`. These examples are for previews.
 SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
-    "new-user": {"pin": "274915", "codes_alone": False, "url": ""},
+    "new-user": {"pin": SHOWN_PIN, "codes_alone": False, "url": ""},
     "enrolment": {"url": EXAMPLE_LINK},
     # Later releases know further changes. A template that does not is replaced by the built-in one then.
     "updated-user": {"changed": ["phone", "mail", "pin"]},
-    "initial-pin": {"pin": "274915", "codes_alone": False},
+    "initial-pin": {"pin": SHOWN_PIN, "codes_alone": False},
     "choose-pin": {"url": EXAMPLE_LINK},
 }
 KINDS: Final = tuple(SAMPLES)

@@ -252,6 +252,9 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
             "\n{{ pin }}: 5$ or 6$, #12, first_aid@company.test, *wichtig*, <Enter>, #it_support, CORP\\<username>",
             "",
         ),
+        ("\n{{ pin }}, with a code 274915123456", "only an example"),
+        ("\nHello anna, {{ pin }}", "only an example"),
+        ("\n{{ pin }} https://{{ url }}", "a part of an address"),
         ("\n${{ pin }}", "before the value"),
         ("\n{{ pin }} {{ url }}?lang=de", "does not work"),
         ("\n{{ pin }}: {{ url }}. Or {{ url }}&lang=de, or {{ url }}?", ""),
@@ -292,7 +295,7 @@ def test_another_tag_for_the_same_language(tmp_path: Path, folder: str, language
 
 
 @pytest.mark.parametrize(
-    ("folder", "word", "is_named"), [("uk", "Hi", True), ("uk", "Код", False), ("ch", "Hoi", True)]
+    ("folder", "word", "is_named"), [("uk", "Hi", True), ("uk", "Код", False), ("ch", "Hoi", True), ("br", "Oi", True)]
 )
 def test_the_folder_of_a_country_is_named(tmp_path: Path, folder: str, word: str, is_named: bool) -> None:
     path = write(tmp_path, f"{folder}/new-user.txt", f"Subject: {word}\n\n{{{{ pin }}}}")
