@@ -44,7 +44,7 @@ _SURPLUS: Final = tuple(
         (rb"[ \t]\Z", "a space behind it"),
         (rb"^(?:<.*>|\[.*\]|\(.*\)|\{.*\})\Z", "brackets around it"),
         (rb"\\n\Z", "the two characters \\n behind it"),
-        (rb"&(?:amp|lt|gt|quot|apos);", "a code of XML in it, such as &amp; for &"),
+        (rb"&(?:amp|lt|gt|quot|apos);", "a code of XML, such as &amp;, in place of its sign"),
         (rb"\s[#;]", "a comment behind it"),
         (rb"\S{16}\s|\s\S{16}", "words beside it"),  # unlike a phrase; as in `key 0 …` of a gateway
     )

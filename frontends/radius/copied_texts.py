@@ -13,7 +13,7 @@ _STORED: Final = re.compile(rb"\$[0-9]\$|-AQ==|%\^%#|ENC |7 [0-9A-F]{16}")  # as
 _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
 _TEXTS: Final = {
-    "secret_has_spaces": "the secret of {client} has {found}; remove that, unless the gateway has the same",
+    "secret_has_spaces": "the secret of {client} has {found}; correct that, unless the gateway has the same",
     "secret_looks_encrypted": "the secret of {client} looks like a gateway's encrypted copy; write it as it was typed",
     "secret_is_not_ascii": (
         "the secret of {client} has an umlaut, a word processor's sign or an invisible character; "

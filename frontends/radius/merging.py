@@ -32,6 +32,7 @@ MOSTLY_ONCE = frozenset({11, 25, VLAN, FILTER_RULE, Type.VENDOR_SPECIFIC})  # Fi
 ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
 TAG_MAX = 0x1F  # RFC 2868, section 3.6: a greater first byte belongs to the value
 _PAIR_NAME = re.compile(rb"[\w:#-]{1,64}(?= ?[=*])")
+_ADDING = (":route", ":route-set", ":interface-config")
 _LEVEL = re.compile(rb"(?:shell:)?priv-lvl[=*]", re.IGNORECASE)
 
 
@@ -39,12 +40,12 @@ def setting_of(attribute: Attribute) -> bytes:
     """A key for what the attribute sets: its kind, and the name in a text such as `shell:priv-lvl=15`.
 
     Cisco's and other vendors' `AVPair` attributes hold pairs of a name and a value. A `*` instead of `=` marks a value
-    that the gateway may ignore. Routes and the numbered lines of lists add up, so each is a setting of its own.
+    that the gateway may ignore. Routes, and lines of lists or of an interface add up: each is a setting of its own.
     """
     name, (kind, value) = name_of(attribute), attribute
     if kind != Type.VENDOR_SPECIFIC or PAIRS.get(int.from_bytes(value[:4], "big")) != int.from_bytes(value[4:5], "big"):
         return name
-    pair = re.match(rb"[^=*]*#.*|ip(?:v6)?:route\b.*|[^=*]*", value[6:], re.DOTALL)
+    pair = re.match(rb"[^=*]*#.*|(?:ip(?:v6|sec)?:route|\w+:interface-config)\b.*|[^=*]*", value[6:], re.DOTALL)
     return name + (pair[0].strip().lower().replace(b"shell:priv-lvl", b"priv-lvl") if pair else b"")
 
 
@@ -77,7 +78,7 @@ def disputed(groups: Sequence[Iterable[Attribute]]) -> frozenset[str]:
         own = {part for part in _parts(group) if part[0] in MOSTLY_ONCE}
         for label in {*map(_label, own)}:
             values[label].add(frozenset(part for part in own if _label(part) == label))
-    return frozenset(label for label, each in values.items() if len(each) > 1 and not label.endswith(":route"))
+    return frozenset(label for label, each in values.items() if len(each) > 1 and not label.endswith(_ADDING))
 
 
 def _parts(attributes: Iterable[Attribute]) -> set[Attribute]:

@@ -46,6 +46,11 @@ def test_routes_add_up_and_what_is_replaced_is_named() -> None:
     assert merged(ours, theirs) == ours, "a group's routes replace those for all"
 
 
+def test_lines_that_cisco_repeats_all_arrive() -> None:
+    for name in (b"ipsec:route-set=", b"lcp:interface-config="):
+        assert with_upstream([pair(name + b"a")], [pair(name + b"b")]) == (pair(name + b"a"), pair(name + b"b"))
+
+
 def test_a_person_in_two_groups_gets_one_level_and_one_vlan() -> None:
     first = (pair(b"shell:priv-lvl=1"), pair(b"ipsec:route-set=a"), (81, b"\x0010"))
     others = (pair(b"ipsec:route-set=b"), (81, b"\x0230"))

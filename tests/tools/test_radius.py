@@ -52,7 +52,7 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
         ("-n {}", "words beside it"),
         ("{}  # vpn", "a comment behind it"),
         ('"{}" ', "a quotation mark at its edge"),
-        ("{}&amp;x", "a code of XML in it, such as &amp; for &"),
+        ("{}&amp;x", "a code of XML, such as &amp;, in place of its sign"),
         ("<{}>", "brackets around it"),
         ("\t{}", "a space before it"),
     ):

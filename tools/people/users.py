@@ -138,6 +138,7 @@ async def add(
             added = (await client.get_user(user)).user
         else:
             added = await client.add_user(user)
+    _note_commas(session, group)
     following = session.command_line("token", "add", added.user_id, "--type", "totp")
     steps = ["the mail connector sends a mail"] if welcome else ["next:", f"  {following}"]
     session.output.answer(user_document(added), f"added {added.user_id}; {steps[0]}", *steps[1:])
@@ -177,6 +178,7 @@ async def set_(
     async with session.client() as client:
         await put_person(client, user, person, PRESENCE_EXISTING, follow_source=follow_directory)
         found = (await client.get_user(user)).user
+    _note_commas(session, group)
     session.output.answer(person_document(found.person, found.source), f"changed {user}")
     return ExitCode.OK
 
@@ -213,8 +215,15 @@ def person_of(
 
 
 def _digits(number: str | None) -> str | None:
-    """Without the spaces, brackets and the like that people write between digits."""
-    return None if number is None else re.sub(r"[\s()/.-]", "", number)
+    """Without the spaces, brackets and the like that people write between digits, and the (0) of +49 (0)30 …"""
+    from connectors.phones import e164
+
+    return number and (e164(number, "") or re.sub(r"[\s()/.-]", "", number))
+
+
+def _note_commas(session: Session, group: str | None) -> None:
+    if group and "," in group:
+        session.output.note("a comma is a part of a group's name; between several groups, write a semicolon")
 
 
 async def put_person(
