@@ -64,6 +64,7 @@ _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d
 _FORMER_MEXICAN: Final = re.compile(r"^521(?=\d{10}$)")
 _FORMER_IN_MEXICO: Final = re.compile(r"^04[45](?=\d{10}$)")
 _AS_IN_INDIA: Final = re.compile(r"[6-9]\d{4}[ -]\d{5}")  # Indian mobile numbers are written without a 0
+_SHORT_IN_ITALY: Final = re.compile(r"3\d{8}")  # few mobile numbers have only nine digits
 _SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}  # with codes of their own, but dialled as at home
 
 HOW: Final = "write it like +493012345678"
@@ -170,6 +171,8 @@ def _number(text: str, country: str) -> PhoneNumber:
     has_zero = home is not None and (phonenumbers.ndd_prefix_for_region(country, True) or "").startswith("0")
     if home is not None and has_zero and _may_be_local(home, digits, country):
         raise NoPhoneNumber("is its area code missing? Write the number with its first 0")
+    if country == "IT" and _SHORT_IN_ITALY.fullmatch(text) and _valid(f"0{digits}", country):
+        raise NoPhoneNumber("is this a landline that has lost its 0? Write it with +39, and with the 0 if it has one")
     is_doubtful = has_zero and _may_lack_digits(digits, code) and not (home and _is_mobile(home))
     if home is not None and abroad is None and not text.strip().isdecimal() and _lacks_zero(home, digits):
         if country == "IN" and _AS_IN_INDIA.fullmatch(text):

@@ -52,11 +52,12 @@ _SERVERS: Final = (
             re.IGNORECASE,
         ),
     ),
-    ("it blocks this connector", re.compile(r"\bblock|blacklist|denylist|reputation|\bspam", re.IGNORECASE)),
+    ("it blocks this connector", re.compile(r"\bblock|banned|blacklist|denylist|reputation|\bspam", re.IGNORECASE)),
     ("it refuses this machine's name or address", _MACHINE),
 )
 _WAITS: Final = (
     ("server.user may not use the sender's mailbox", re.compile("mailbox logon failure", re.IGNORECASE)),
+    ("it limits how much may be sent", re.compile(r"sending (?:limit|quota)|rate limit|daily limit", re.IGNORECASE)),
     ("it wants a second try (greylisting)", re.compile(r"gr[ae]y.?list", re.IGNORECASE)),
     (
         "the mailbox is full",
@@ -70,6 +71,7 @@ _BARRED: Final = re.compile(
 )
 _ONLY_TOKENS: Final = frozenset({"5.7.30", "5.7.9", "5.7.14"})  # Microsoft's code, and two of Google's
 _ONLY_TOKENS_WORDS: Final = ("basic authentication", "security defaults")
+SEE_TEST: Final = "`watchword mail test` to this address shows its words"
 NO_PASSWORDS: Final = (
     "this server takes no passwords: set up server.oauth instead of server.password, as docs/mail.md says"
 )
@@ -118,7 +120,7 @@ def judged(code: int, text: str, sender: str = "") -> Refusal:
         return Refusal(final=True, why=codes)
     if enhanced in ("", "5.0.0", "5.1.0", "5.5.0", "5.7.17") and _NO_MAILBOX_TEXT.search(words):
         return Refusal(final=True, why=f"{codes}: there is no such mailbox")
-    return _later(codes, _reason(_WAITS, words) or "`watchword mail test` to this address shows its words")
+    return _later(codes, _reason(_WAITS, words) or SEE_TEST)
 
 
 def explained(why: str) -> str:

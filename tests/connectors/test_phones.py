@@ -151,3 +151,9 @@ def test_a_digit_behind_a_whole_mobile_number_may_be_a_footnote() -> None:
     for text in ("+49 171 1234567 2", "0171 1234567 2"):
         assert e164(text, "DE") is None
     assert [e164(text, "DE") for text in ("+49 30 123456 0", "0171 123456 7")] == ["+49301234560", "+491711234567"]
+
+
+def test_an_italian_landline_that_a_spreadsheet_has_made_a_mobile_number() -> None:
+    with pytest.raises(NoPhoneNumber, match="lost its 0"):
+        phone_number("341234567", "IT")
+    assert [phone_number(text, "IT") for text in ("3412345678", "335 123456")] == ["+393412345678", "+39335123456"]

@@ -115,15 +115,14 @@ async def send_test(
     configuration = load(session, config)
     if isinstance(configuration, ExitCode):
         return configuration
-    from connectors.mail.refusals import explained
+    from connectors.mail.refusals import SEE_TEST, explained
     from connectors.mail.trial import send_sample
 
     show_notices(session, configuration)
     delivery = await send_sample(configuration, address, template.value, language, session.output.note)
     accepted = delivery.fate.value == "accepted"
-    line = (
-        "the mail server accepted it" if accepted else f"the mail server did not accept it: {explained(delivery.why)}"
-    )
+    why = explained(delivery.why).removesuffix(f": {SEE_TEST}")
+    line = "the mail server accepted it" if accepted else f"the mail server did not accept it: {why}"
     session.output.answer({"result": delivery.fate.value, "error": delivery.why or None}, line)
     return ExitCode.OK if accepted else ExitCode.REJECTED
 

@@ -88,7 +88,7 @@ class DoubtfulRows:
         full = _full_names(names, table.headings, columns)
         self._forms = {place: _usual_form(columns[place]) for place in (user, *full)}
         self._has_words_as_names = 2 * sum(_is_word(row.cells["user"]) for row in rows) >= len(rows)
-        self._has_dotted_names = 2 * sum(bool(_DOTTED.fullmatch(row.cells["user"])) for row in rows) > len(rows)
+        self._has_logins = 2 * sum(_is_login(row.cells["user"]) for row in rows) > len(rows)
         self._names = {user, *full, *(place for place in names if NAME_HEADING.search(table.headings[place]))}
         # The names of all rows: if the column of addresses was sorted alone, each address belongs to another row.
         names_of_all = {beginning for row in rows for beginning in _beginnings(row)}
@@ -123,7 +123,7 @@ class DoubtfulRows:
             or any(is_no_person(cells[place], is_whole=place in self._forms) for place in self._names)
         ):
             yield NO_PERSON
-        elif self._has_named_mail and person.mail and not _is_named(person.mail, _beginnings(row, change.user_id)):
+        elif self._has_named_mail and person.mail and not _is_own(person.mail, row, change.user_id):
             yield OTHERS_MAIL
         elif self._are_reached and not (person.phone or person.backup_phone or person.mail):
             yield NOT_REACHED
@@ -152,12 +152,16 @@ class DoubtfulRows:
 
     def _is_odd_alone(self, name: str) -> bool:
         """Whether a name without other cells is doubtful. `anna.berg` among names like it only lacks her number."""
-        is_like_others = self._has_dotted_names and self._are_reached and _DOTTED.fullmatch(name)
+        is_like_others = self._has_logins and self._are_reached and _is_login(name)
         return (self._is_more_than_names and not is_like_others) or self._is_heading(name)
 
     def _is_heading(self, name: str) -> bool:
         """Whether a name that stands alone looks like a heading, a title or a word for the total, in any language."""
         return (_is_word(name) and not self._has_words_as_names) or folded(name) in _USER_HEADINGS
+
+
+def _is_login(name: str) -> bool:
+    return bool(_DOTTED.fullmatch(name)) or (name.isalpha() and name.islower())
 
 
 def _is_word(name: str) -> bool:
@@ -236,6 +240,15 @@ def _beginnings(row: Row, user: str = "") -> set[str]:
         text = f"{text.translate(_UMLAUTS)} {normalize('NFKD', text.translate(_OTHER_LETTERS))}"
     words = _WORD.findall(text)
     return {word[:_SAME_LETTERS] for word in words if len(word) > 1} | {word[0] for word in words}
+
+
+def _is_own(mail: str, row: Row, user: str) -> bool:
+    """Whether an address fits its row: also jane.doe@ for the user jdoe."""
+    words = _WORD.findall(mail.partition("@")[0].casefold())
+    is_in_user = "@" not in user and any(
+        len(word) >= _SAME_LETTERS and user.casefold().endswith(word) for word in words
+    )
+    return is_in_user or _is_named(mail, _beginnings(row, user))
 
 
 def _is_named(mail: str, beginnings: set[str]) -> bool:

@@ -76,6 +76,8 @@ class OddCells:
             yield "mail: a label such as mailto seems to have become a part of the address; is it right?"
         if _ODD_APOSTROPHE.search(f"{user} {mail}"):
             yield "the name or the address has two apostrophes, or a sign like one; is it right?"
+        if not mail.partition("@")[0].isascii():
+            yield "mail: few mailboxes have accents or other scripts before the @; is the address spelt so?"
         if "/" in mail:
             yield "mail: there is a slash in the address; does it stand for two?"
         if "#ext#@" in mail.lower():

@@ -291,3 +291,9 @@ def test_a_row_in_one_cell_that_ends_with_a_full_stop_is_no_sentence() -> None:
 @pytest.mark.parametrize("group", ["NA", "Not assigned", "(keine Angabe)", "k.A.", "?", "Nord"])
 def test_a_group_that_stands_for_none(group: str) -> None:
     assert ("stand for none" in doubtful(f"user,group\nanna,staff\nben,{group}\n").get(3, "")) is (group != "Nord")
+
+
+def test_addresses_beside_short_logins() -> None:
+    people = "user,mail\nanna,anna@x.test\nben,ben@x.test\n"
+    assert doubtful(f"{people}jdoe,jane.doe@x.test\n") == {}
+    assert "accents" in doubtful(f"{people}jurgen,jürgen@x.test\n")[4]
