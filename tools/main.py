@@ -199,7 +199,9 @@ def too_many_arguments(context: Any) -> str:
         return "there are more arguments than the command takes"
     names = [each.make_metavar(context) for each in context.command.params if each.param_type_name == "argument"]
     taken = f"only {' and '.join(names)}" if len(names) > 1 else f"one {names[0]}" if names else "no arguments"
-    quoted = "passcode" if {"PASSCODE", "CODE", "CODE2"}.intersection(names) else "name" if "USER" in names else ""
+    quoted = (
+        "passcode" if {"PASSCODE", "CODE", "CODE2"}.intersection(names) else "name or value" if "USER" in names else ""
+    )
     hint = f" (a {quoted} with spaces needs quotes)" if quoted else ""
     return f"`{context.command_path.removeprefix('watchword ')}` takes {taken}{hint}"
 

@@ -96,7 +96,7 @@ def moment_ms(option: str, text: str, *, zone: bool = False) -> int:
         if ago_ms is not None:
             return max(0, now_ms() - int(ago_ms))
     try:
-        found = datetime.fromisoformat(text.strip())
+        found = datetime.fromisoformat(text.strip().replace(" UTC", "Z"))  # as journalctl writes it
     except ValueError:
         found = None
     if found is None or (zone and found.tzinfo is None):

@@ -127,7 +127,14 @@ def passcode(field: str, value: str) -> str:
     """
     if not value:
         raise invalid(field, "must not be empty")
-    return without_identifier(bounded(field, value, limits.PASSCODE_BYTES_MAX))
+    value = bounded(field, value, limits.PASSCODE_BYTES_MAX)
+    return without_identifier(value if value.isascii() else "".join(map(_in_ascii, value)))
+
+
+def _in_ascii(character: str) -> str:
+    """Arabic and Persian keyboards have digits of their own, and East Asian ones type signs of full width."""
+    is_wide = "\uff01" <= character <= "\uff5e"
+    return chr(ord(character) - 0xFEE0) if is_wide else str(int(character)) if character.isdecimal() else character
 
 
 def exactly(field: str, value: bytes, length: int) -> bytes:

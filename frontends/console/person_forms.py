@@ -8,6 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from connectors.typed_values import READERS
 from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
 from frontends.console.remedies import PERSON
 from frontends.console.words import METHODS
@@ -131,7 +132,10 @@ class PersonForms:
         person = people.Person()
         for name in FIELDS:
             if name in form and (value := form[name].strip()) != getattr(before, name):
-                setattr(person, name, "".join(value.split()) if "phone" in name else value)
+                try:
+                    setattr(person, name, READERS[name](value).value)
+                except ValueError:
+                    return self.console.back(staff.visit, "not_saved")
         method = form.get("method", "")
         if method.isdecimal() and int(method[:3]) in METHODS and int(method[:3]) != before.method:
             person.method = people.Method.ValueType(int(method[:3]))

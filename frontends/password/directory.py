@@ -21,6 +21,7 @@ from watchword.pem_files import pem_file
 
 BASE, ONE_LEVEL, SUBTREE = 0, 1, 2  # scopes of a search
 NEEDS_TLS = frozenset({8, 13})  # strongerAuthRequired, as Active Directory says it; confidentialityRequired
+_AS_MEANT = str.maketrans("\u2019İ", "'i")
 _PREFIXES = {"proxyaddresses": "smtp:"}  # that Exchange writes before each value
 
 T = TypeVar("T")
@@ -128,8 +129,8 @@ class Directory:
     async def _entries(self, connection: Any, user: str) -> list[Any]:
         """The entries of the people who may type `user`."""
         typed = [user, *await self._without_domain(connection, user)]
-        # Phones and Macs write another apostrophe, and accents as characters of their own.
-        typed += [plain for each in typed if (plain := normalize("NFC", each).replace("\u2019", "'")) != each]
+        # Phones and Macs write another apostrophe, accents as characters of their own, and İ for a first i.
+        typed += [plain for each in typed if (plain := normalize("NFC", each).translate(_AS_MEANT)) != each]
         entries = await self._search(connection, _any_of(self._attributes, typed))
         if len(entries) <= 1:
             return entries

@@ -92,6 +92,7 @@ async def test_names_and_refusals_of_active_directory(directory: DirectoryCheck)
         "jo\u0308rg.mu\u0308ller@example.test": Person(JMUELLER),
         "jm@mail.test": Person(JMUELLER),
         "alias@mail.test": Person(JMUELLER),
+        "alİas@mail.test": Person(JMUELLER),
         "without-upn": Person("without-upn"),
         "OTHER\\jmueller": Refused("not_in_directory"),
         "jmueller@other.test": Refused("not_in_directory"),

@@ -120,3 +120,8 @@ def test_numbers_out_of_range_are_refused() -> None:
     assert fields.within("period", 300, 15, 300) == 300
     for value in (14, 301):
         assert "period" in str(refused(partial(fields.within, "period", value, 15, 300)))
+
+
+@pytest.mark.parametrize("typed", ["７５５２２４", "٧٥٥٢٢٤", "۷۵۵۲۲۴", "ｕｂｈｅ05083272755224"])
+def test_a_code_as_other_keyboards_type_it(typed: str) -> None:
+    assert fields.passcode("passcode", typed) == "755224"

@@ -195,7 +195,7 @@ def test_wrong_use_exits_2_with_one_line(watchword: Run, node: FakeNode, argumen
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (("user", "add", "bob", "987654"), "`user add` takes one USER (a name with spaces needs quotes)"),
+        (("user", "add", "bob", "987654"), "`user add` takes one USER (a name or value with spaces needs quotes)"),
         (("verify", "bob", "987", "654"), "takes only USER and PASSCODE (a passcode with spaces needs quotes)"),
         (("status", "987654"), "`status` takes no arguments"),
         (("987654",), "there is no such command"),

@@ -9,7 +9,7 @@ from cluster.services.errors import CallError, ErrorKind
 from tests.client.fake_cluster import FakeNode
 from tests.tools.test_commands import Run, node, watchword
 from watchword.v1 import administration_pb2 as administration
-from watchword.v1 import codes_pb2, people_pb2
+from watchword.v1 import codes_pb2
 
 __all__ = ["node", "watchword"]  # fixtures
 
@@ -90,11 +90,3 @@ def test_each_bypass_is_printed_with_its_user(watchword: Run, node: FakeNode) ->
     assert (code, out) == (0, "alice\tABCD2345\nberta\tABCD2345\n")
     assert "until 1970-01-01 00:00:01Z" in err
     assert {request.seconds for request in node.asked("IssueBypass")} == {900}
-
-
-def test_a_number_and_groups_as_people_write_them(watchword: Run, node: FakeNode) -> None:
-    node.answers["PutPeople"] = [people_pb2.PutPeopleResponse(results=[people_pb2.PersonResult()])]
-    node.answers["GetUser"] = [administration.GetUserResponse()]
-    code, _, err = watchword("user", "set", "alice", "--phone", "+49 (0)30 901820", "--group", "Sales, VPN")
-    assert (code, "write a semicolon" in err) == (0, True)
-    assert node.asked("PutPeople")[0].changes[0].person.phone == "+4930901820"

@@ -55,7 +55,9 @@ def changed(words: list[str]) -> "Settings":
 
     words = split_pairs(words)
     if not words or len(words) % 2:
-        raise InvalidArgument("each setting needs a value", advice="write NAME VALUE, once or more")
+        raise InvalidArgument(
+            "each setting needs a value", advice="write NAME VALUE, once or more, and a value with spaces in quotes"
+        )
     message = Settings()
     for place, (name, word) in enumerate(zip(words[::2], words[1::2], strict=True)):
         field = Settings.DESCRIPTOR.fields_by_name.get(name)

@@ -1,6 +1,6 @@
 """`watchword user …` and `watchword unlock`."""
 
-import re
+from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -52,19 +52,19 @@ class Method(StrEnum):
 ALWAYS_ALLOWED = frozenset({Method.OATH_TOKEN, Method.PASSKEY})
 
 PhoneOption = Annotated[
-    str | None,
+    list[str] | None,
     typer.Option("--phone", help="With the country code: +493012345678, or +493012345678x12.", metavar="NUMBER"),
 ]
 BackupPhoneOption = Annotated[
-    str | None, typer.Option("--backup-phone", help="A second phone, written in the same way.", metavar="NUMBER")
+    list[str] | None, typer.Option("--backup-phone", help="A second phone, written in the same way.", metavar="NUMBER")
 ]
-MailOption = Annotated[str | None, typer.Option("--mail", help="The mail address.", metavar="ADDRESS")]
+MailOption = Annotated[list[str] | None, typer.Option("--mail", help="The mail address.", metavar="ADDRESS")]
 LanguageOption = Annotated[
-    str | None,
+    list[str] | None,
     typer.Option("--language", help="The language of mail, calls and texts to this person: de, pt-BR.", metavar="TAG"),
 ]
 GroupOption = Annotated[
-    str | None,
+    list[str] | None,
     typer.Option("--group", help="For front ends, with each accepted sign-in. Several: 'Staff; VPN'.", metavar="NAME"),
 ]
 MethodOption = Annotated[
@@ -131,14 +131,19 @@ async def add(
     """
     from watchword.v1.people_pb2 import PRESENCE_NEW
 
-    person = person_of(phone, backup_phone, mail, language, group, method, allow, pin_mode, notify)
+    texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
+    person = person_of(session, texts, method, allow, pin_mode, notify)
     async with session.client() as client:
         if person.ListFields() or welcome:
             await put_person(client, user, person, PRESENCE_NEW, welcome=welcome)
             added = (await client.get_user(user)).user
         else:
             added = await client.add_user(user)
-    _note_commas(session, group)
+    if not (user.isascii() and user.isalnum()):
+        from connectors.typed_values import doubt_about_name
+
+        if doubt := doubt_about_name(user):
+            session.output.note(doubt)
     following = session.command_line("token", "add", added.user_id, "--type", "totp")
     steps = ["the mail connector sends a mail"] if welcome else ["next:", f"  {following}"]
     session.output.answer(user_document(added), f"added {added.user_id}; {steps[0]}", *steps[1:])
@@ -172,37 +177,31 @@ async def set_(
     """
     from watchword.v1.people_pb2 import PRESENCE_EXISTING
 
-    person = person_of(phone, backup_phone, mail, language, group, method, allow, pin_mode, notify)
+    texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
+    person = person_of(session, texts, method, allow, pin_mode, notify)
     if not person.ListFields() and not follow_directory:
         raise InvalidArgument("there is nothing to change", advice="add an option; --help lists them")
     async with session.client() as client:
         await put_person(client, user, person, PRESENCE_EXISTING, follow_source=follow_directory)
         found = (await client.get_user(user)).user
-    _note_commas(session, group)
     session.output.answer(person_document(found.person, found.source), f"changed {user}")
     return ExitCode.OK
 
 
 def person_of(
-    phone: str | None,
-    backup_phone: str | None,
-    mail: str | None,
-    language: str | None,
-    group: str | None,
+    session: Session,
+    texts: Mapping[str, Sequence[str] | None],
     method: Method | None,
     allow: list[Method] | None,
     pin_mode: bool | None,
     notify: bool | None,
 ) -> "Person":
-    """The message with the values that were given."""
+    """The message with the values that were given. `texts`: by their fields. Raises InvalidArgument."""
     from watchword.v1 import people_pb2 as people
 
+    values: dict[str, Any] = {name: _value_of(session, name, given) for name, given in texts.items() if given}
     return people.Person(
-        phone=_digits(phone),
-        backup_phone=_digits(backup_phone),
-        mail=mail,
-        language=language,
-        group=group,
+        **values,
         method=None if method is None else people.Method.Value(f"METHOD_{method.name}"),
         allowed=None
         if not allow
@@ -214,16 +213,20 @@ def person_of(
     )
 
 
-def _digits(number: str | None) -> str | None:
-    """Without the spaces, brackets and the like that people write between digits, and the (0) of +49 (0)30 …"""
-    from connectors.phones import e164
+def _value_of(session: Session, name: str, given: Sequence[str]) -> str:
+    """What an option means, with a note if that is doubtful. Raises InvalidArgument."""
+    from connectors.typed_values import READERS
 
-    return number and (e164(number, "") or re.sub(r"[\s()/.-]", "", number))
-
-
-def _note_commas(session: Session, group: str | None) -> None:
-    if group and "," in group:
-        session.output.note("a comma is a part of a group's name; between several groups, write a semicolon")
+    option = f"--{name.replace('_', '-')}"
+    if len(given) > 1 and name != "group":
+        session.output.note(f"{option} is given several times, and only the last one counts")
+    try:
+        typed = READERS[name]("; ".join(filter(None, given)) if name == "group" else given[-1])
+    except ValueError as error:
+        raise InvalidArgument(f"{option}: {error}", field=name) from None
+    if typed.note:
+        session.output.note(f"{option}: {typed.note}")
+    return typed.value
 
 
 async def put_person(

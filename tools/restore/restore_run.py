@@ -203,7 +203,7 @@ def _node(asked: Asked, directory: Path, layout: development_files.Layout | None
     Raises InvalidArgument if none of them has its address.
     """
     former_nodes = reads.members(recovered.state).values()
-    here = next((each for each in former_nodes if each.client_address == asked.address), None)
+    here = next((each for each in former_nodes if _host(each.client_address) == _host(asked.address)), None)
     name = asked.name or (here.name if here else directory.name)
     if asked.address is None and layout is not None:
         planned = next((node for node in layout.all_nodes() if node.name == name), None)
@@ -221,3 +221,8 @@ def _node(asked: Asked, directory: Path, layout: development_files.Layout | None
             )
         address, peer = former.client_address, peer or former.peer_address
     return options_of(directory, address, name, peer, asked.metrics_address, asked.hosts).node
+
+
+def _host(address: str | None) -> str:
+    """An address without what doesn't count in the name of a host: capitals, and a dot at its end."""
+    return (address or "").lower().replace(".:", ":")

@@ -47,7 +47,8 @@ HEADINGS: Final[Mapping[str, re.Pattern[str]]] = {
     "type": re.compile(""),
     "user": re.compile(""),
     "counter": re.compile(
-        r"count|event|press|zähl|druck|teller|räkn|tæller|teller|compt|conta|licznik|čítač|počít|moving|laskuri|счётчик|счетчик",
+        r"count|event|press|zähl|druck|teller|räkn|tæller|teller|compt|conta|licznik|čítač|počít|moving|laskuri"
+        r"|счётчик|счетчик|лічильник|sayaç|számláló|contor|brojač|μετρητ|カウンタ|计数|計數|카운터",
         re.IGNORECASE,
     ),
     "serial": re.compile(r"serial|s[ée]rie|matricola|token.?(?:id|no|nr|num)|\bs/?n\b|序列号|シリアル", re.IGNORECASE),

@@ -45,7 +45,8 @@ REMARKS: Final = re.compile(
 # Few tokens may have something in these columns, and it says nothing about their use.
 _HARMLESS: Final = re.compile(
     r"manufact|maker|herstell|fabri[ck]|produ|model|typ|vendor|brand|issuer|batch|charge|\blot\b|box|karton|invoice|rechnung"
-    r"|order|bestell|price|preis|colou?r|farbe|version|firmware|(?<!in)name|nom\b|phone|telefon|mail|addr|adress|site|standort|office"
+    r"|order|bestell|price|preis|colou?r|farbe|version|firmware|(?<!in)name|nom\b|phone|telefon|mail|addr|adress|site|locat|standort"
+    r"|office"
     r"|büro|room|raum|dep|abteil|team|group|gruppe|company|firma|country|land\b|city|ort\b|cost|kostenst|drift|offset|label"
     r"|ticket|manager|vorgesetz",
     re.IGNORECASE,

@@ -1,0 +1,82 @@
+"""A person's values as an operator types or pastes them into a command or a form. They are read as those of files are.
+
+An operator may know better than a numbering plan, so what is only doubtful is kept, with a note.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple
+
+from connectors.imports.tables.cells import plain_name, plain_text, user_name
+from connectors.language_names import tag_of
+from connectors.mail_addresses import mail_address
+from connectors.phones import NoPhoneNumber, phone_number
+
+_BETWEEN_DIGITS: Final = re.compile(r"[\s().-]")
+_QUOTES: Final = " \"'“”„‘’«»"
+_NO_NAME: Final = re.compile(r"[<>,;:]|^'.*'$")
+
+
+class Typed(NamedTuple):
+    """`note`: what the operator should check; empty if there is nothing."""
+
+    value: str
+    note: str = ""
+
+
+def typed_phone(text: str) -> Typed:
+    """Raises ValueError if it may be two numbers, as in 030 1234567 / 68."""
+    try:
+        return Typed(phone_number(text, ""))
+    except NoPhoneNumber as error:
+        if "/" in text:
+            raise
+        digits = _BETWEEN_DIGITS.sub("", text)
+        has_signs = re.search("x.*[,*#@]", digits)  # to be dialled, which no file has
+        return Typed(digits, "" if has_signs or not digits else f"kept as {digits}, but look at it: {error}")
+
+
+def typed_mail(text: str) -> Typed:
+    """Raises ValueError."""
+    if not text:
+        return Typed("")
+    address = mail_address(plain_name(text))
+    if "." not in address.partition("@")[2]:
+        return Typed(address, "its domain has no dot; is it complete?")
+    return Typed(address, "" if address == text else f"taken as {address}")
+
+
+def typed_language(text: str) -> Typed:
+    tag = tag_of(text).replace("_", "-")
+    return Typed(tag, "" if tag == text else f"taken as {tag}")
+
+
+def typed_group(text: str) -> Typed:
+    name = plain_text(text.replace("；", ";")).strip()
+    if name == "-":
+        return Typed(name, 'this is a group with the name -; an empty text ("") removes the group')
+    if "," in name and "=" not in name:
+        return Typed(name, "a comma is a part of a group's name; between several groups, write a semicolon")
+    return Typed(name, "" if name == name.strip(_QUOTES) else "its quotation marks are a part of the name")
+
+
+READERS: Final[Mapping[str, Callable[[str], Typed]]] = {
+    "phone": typed_phone,
+    "backup_phone": typed_phone,
+    "mail": typed_mail,
+    "language": typed_language,
+    "group": typed_group,
+}
+
+
+def doubt_about_name(name: str) -> str:
+    """Of a new user. The name stays as it is, since a script's next command has the same."""
+    try:
+        plain = user_name(name)
+    except ValueError:
+        plain = ""
+    if _NO_NAME.search(name) or not plain:
+        return "the name has signs that people hardly type to sign in; is it right?"
+    return (
+        "" if plain == name else f"the name has signs that keyboards lack; people type {plain}, which is another user"
+    )

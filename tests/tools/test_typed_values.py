@@ -1,0 +1,65 @@
+"""`user add` and `user set` with values as people type and paste them."""
+
+import pytest
+
+from tests.client.fake_cluster import FakeNode
+from tests.tools.test_commands import Run, node, watchword
+from watchword.v1 import administration_pb2 as administration
+from watchword.v1 import people_pb2 as people
+
+__all__ = ["node", "watchword"]  # fixtures
+
+
+@pytest.fixture(autouse=True)
+def _accepting(node: FakeNode) -> None:
+    node.answers["PutPeople"] = [people.PutPeopleResponse(results=[people.PersonResult()])]
+    node.answers["GetUser"] = [administration.GetUserResponse()]
+
+
+@pytest.mark.parametrize(
+    ("field", "typed", "stored", "note"),
+    [
+        ("phone", ["+49 (0)30 901820"], "+4930901820", ""),
+        ("phone", ["+49 30 / 901820"], "+4930901820", ""),
+        ("phone", ["+4930901820x,,12"], "+4930901820x,,12", ""),
+        ("phone", ["+4930901820x,12#"], "+4930901820x,12#", ""),
+        ("phone", ["+49 49 170 1234567"], "+49491701234567", "twice"),
+        ("phone", ["+41 79 123 45 6"], "+4179123456", "no such phone number"),
+        ("phone", ["+4930901820", "+4930901821"], "+4930901821", "only the last"),
+        ("phone", [""], "", ""),
+        *(
+            ("mail", [text], "anna@example.org", "taken as")
+            for text in ("SMTP:anna@example.org;", "Berg, Anna <anna@example.org>; ", "'anna@example.org'")
+        ),
+        ("mail", ["anna@example"], "anna@example", "no dot"),
+        ("mail", [""], "", ""),
+        ("language", ["German"], "de", "taken as de"),
+        ("language", ["uk"], "uk", ""),
+        ("group", ["Staff", "VPN\u00a0Users "], "Staff; VPN Users", ""),
+        ("group", ["Sales, VPN"], "Sales, VPN", "write a semicolon"),
+        ("group", ["“VPN”"], "“VPN”", "quotation marks"),
+        ("group", ["-"], "-", "removes the group"),
+        ("group", [""], "", ""),
+    ],
+)
+def test_what_is_stored(watchword: Run, node: FakeNode, field: str, typed: list[str], stored: str, note: str) -> None:
+    code, _, err = watchword("user", "set", "anna", *(f"--{field}={text}" for text in typed))
+    person = node.asked("PutPeople")[0].changes[0].person
+    assert (code, [(each.name, value) for each, value in person.ListFields()]) == (0, [(field, stored)])
+    assert note in err if note else not err
+
+
+@pytest.mark.parametrize("option", ["--phone=+49 30 1234567 / 68", "--mail=anna@example,de", "--mail=sip:a@x.test"])
+def test_what_would_be_another_value_is_refused(watchword: Run, node: FakeNode, option: str) -> None:
+    code, _, err = watchword("user", "set", "anna", option)
+    assert (code, option.partition("=")[0] in err, node.asked("PutPeople")) == (2, True, [])
+
+
+@pytest.mark.parametrize(
+    ("name", "note"),
+    [("d’angelo", "people type d'angelo"), ("ines;", "hardly type"), ("CORP\\jörg", ""), ("a.b@x.test", "")],
+)
+def test_a_name_that_nobody_types(watchword: Run, name: str, note: str) -> None:
+    code, _, err = watchword("user", "add", name, "--language", "de")
+    assert code == 0
+    assert note in err if note else not err
