@@ -306,7 +306,7 @@ async def test_a_previous_pin_is_refused_and_the_code_stays_valid(server: Runnin
 
 
 @pytest.mark.parametrize(
-    "pin", ["", "    ", " - - ", "123", "1" * 17, "12a4", "١٣٥٧", "1113", "1234", "4321", "1" * 129]
+    "pin", ["", "    ", " - - ", "123", "1" * 17, "12a4", "13⑤7", "1113", "1234", "4321", "1" * 129]
 )
 async def test_an_error_names_the_rule_that_a_new_pin_breaks(
     server: RunningServer, node: DirectNode, alice: str, hashes: list[str], pin: str
