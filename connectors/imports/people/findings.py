@@ -75,7 +75,9 @@ class Findings:
     def reach(self, row: PersonRow | Problem) -> None:
         """Call it for each row that is not left out."""
         self._last_line = row.line
-        self._has_wrong_names |= isinstance(row, Problem) and row.what.startswith("user")
+        self._has_wrong_names |= isinstance(row, Problem) and (
+            row.what.startswith("user") or row.what.count("this is no ") > 1
+        )
 
     def leave_out(self, row: LeftOut) -> None:
         self._left_out.add(row.line, row.what)

@@ -51,6 +51,7 @@ _REMARK: Final = re.compile(r"(?=.*\s).*\d.*|\S+(?:\s+\S+){2,}")  # several word
 _TITLE_CELLS_MAX: Final = 2
 _MANY: Final = 10
 _GROUP_DIGITS: Final = 3
+_ALSO_NAMES: Final = frozenset(("suma", "sum", "antal"))  # and words for a total
 _FILL: Final = "if it is a person, fill in another cell"
 BELOW_LEAVERS: Final = Leaver("a title above seems to say that these people have left, or may not sign in")
 BELOW_AWAY: Final = "a title above seems to say that these people are away"
@@ -290,7 +291,7 @@ def _is_total(row: Row) -> bool:
     counts = [cell for cell in row.all_cells if cell.strip() and cell != name] if " " in name else []
     if len(counts) == 1 and len(counts[0]) <= _GROUP_DIGITS and is_total(f"{name} {counts[0]}"):  # "Subtotal Madrid", 2
         return True
-    if name[-1:].isalpha() and not is_total(name):  # most names
+    if name[-1:].isalpha() and (not is_total(name) or (name in _ALSO_NAMES and _filled(row) == 1)):  # most names
         return False
     first, *others = [name] if name else [cell for cell in row.all_cells if cell.strip()] or [""]
     if others and is_total(f"{first} {others[0]}"):  # "Total staff", and the number in the next cell

@@ -297,3 +297,7 @@ def test_addresses_beside_short_logins() -> None:
     people = "user,mail\nanna,anna@x.test\nben,ben@x.test\n"
     assert doubtful(f"{people}jdoe,jane.doe@x.test\n") == {}
     assert "accents" in doubtful(f"{people}jurgen,jürgen@x.test\n")[4]
+
+
+def test_a_person_whose_name_is_a_word_for_the_total() -> None:
+    assert doubtful("user,phone\nanna,0171 2345678\nsuma,\nben,0171 2345679\nSuma,\n") == {3: NOT_REACHED}
