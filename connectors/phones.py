@@ -64,6 +64,7 @@ _BETWEEN: Final = re.compile(r"[/,;|+\n\r]|\.\.|(?:(?<=-\d)|(?<=-\d\d)|(?<=-\d\d
 _FORMER_MEXICAN: Final = re.compile(r"^521(?=\d{10}$)")
 _FORMER_IN_MEXICO: Final = re.compile(r"^04[45](?=\d{10}$)")
 _AS_IN_INDIA: Final = re.compile(r"[6-9]\d{4}[ -]\d{5}")  # Indian mobile numbers are written without a 0
+_AS_IN_AMERICA: Final = re.compile(r"\+ ?\((\d{3})\) ?\d{3}[ .-]\d{4}")
 _SHORT_IN_ITALY: Final = re.compile(r"3\d{8}")  # few mobile numbers have only nine digits
 _SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}  # with codes of their own, but dialled as at home
 
@@ -150,6 +151,8 @@ def _number(text: str, country: str) -> PhoneNumber:
     """The number that the text can only be."""
     digits = _digits(text)
     if text.lstrip("([ ").startswith("+"):
+        if (area := _AS_IN_AMERICA.fullmatch(text)) and int(area[1]) not in phonenumbers.COUNTRY_CODE_TO_REGION_CODE:
+            raise NoPhoneNumber("is the country's code missing, such as 1? Write it behind the +")
         digits = _FORMER_MEXICAN.sub("52", digits)
         number = _valid(f"+{digits}", "")
         if "(0)" in text and (other := _valid(f"+{_digits(text.replace('(0)', ''))}", "")) != number and other:

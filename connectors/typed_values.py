@@ -8,12 +8,14 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from connectors.imports.tables.cells import plain_name, plain_text, user_name
-from connectors.language_names import tag_of
+from connectors.language_names import COUNTRIES_OF_LANGUAGES, tag_of
 from connectors.mail_addresses import mail_address
-from connectors.phones import NoPhoneNumber, phone_number
+from connectors.phones import HOW, NoPhoneNumber, phone_number
+from watchword.garbled_text import lacks_letter, ungarbled
 
 _BETWEEN_DIGITS: Final = re.compile(r"[\s().-]")
-_QUOTES: Final = " \"'“”„‘’«»"
+_STORABLE: Final = re.compile(r"\+[1-9][0-9]{6,14}(?:x[0-9,*#@]+)?")
+_WORD_PROCESSOR: Final = re.compile("[–—“”„‘’«»]|^[\"']|[\"']$")
 _NO_NAME: Final = re.compile(r"[<>,;:]|^'.*'$")
 
 
@@ -25,13 +27,15 @@ class Typed(NamedTuple):
 
 
 def typed_phone(text: str) -> Typed:
-    """Raises ValueError if it may be two numbers, as in 030 1234567 / 68."""
+    """Raises ValueError if it is none, or may be two numbers, as in +49 30 1234567 / 68."""
     try:
         return Typed(phone_number(text, ""))
     except NoPhoneNumber as error:
-        if "/" in text:
-            raise
         digits = _BETWEEN_DIGITS.sub("", text)
+        if digits and not _STORABLE.fullmatch(digits):
+            raise ValueError(
+                str(error) if "--country" not in str(error) else f"its country is not known: {HOW}"
+            ) from None
         has_signs = re.search("x.*[,*#@]", digits)  # to be dialled, which no file has
         return Typed(digits, "" if has_signs or not digits else f"kept as {digits}, but look at it: {error}")
 
@@ -47,17 +51,28 @@ def typed_mail(text: str) -> Typed:
 
 
 def typed_language(text: str) -> Typed:
+    if meant := COUNTRIES_OF_LANGUAGES.get(text.upper()) or ("en" if text == "UK" else ""):
+        return Typed(text, f"this is also a country's code, but counts as a language's; do you mean {meant}?")
     tag = tag_of(text).replace("_", "-")
     return Typed(tag, "" if tag == text else f"taken as {tag}")
 
 
 def typed_group(text: str) -> Typed:
     name = plain_text(text.replace("；", ";")).strip()
+    if name.startswith("--"):
+        raise ValueError("its value is missing, since another option follows")
     if name == "-":
         return Typed(name, 'this is a group with the name -; an empty text ("") removes the group')
     if "," in name and "=" not in name:
         return Typed(name, "a comma is a part of a group's name; between several groups, write a semicolon")
-    return Typed(name, "" if name == name.strip(_QUOTES) else "its quotation marks are a part of the name")
+    return Typed(name, doubt_about_text(name))
+
+
+def doubt_about_text(text: str) -> str:
+    """Of a name that others will see as it is."""
+    if ungarbled(text) != text or lacks_letter(text):
+        return "a program seems to have changed a letter in it; is it right?"
+    return "its quotation marks or long dashes are a part of the name" if _WORD_PROCESSOR.search(text) else ""
 
 
 READERS: Final[Mapping[str, Callable[[str], Typed]]] = {

@@ -170,6 +170,8 @@ def wrong_use(error: TyperException) -> tuple[str, str]:
     message = error.format_message()
     context: Any = getattr(error, "ctx", None)
     if "unexpected extra argument" in message:
+        if re.search(r"[( ][–—]\w", message):
+            return "an option begins with a word processor's dash", "write two hyphens before it"
         return too_many_arguments(context), HOW
     option: Any = getattr(error, "param", None)
     if context is not None and message.startswith("Missing option"):

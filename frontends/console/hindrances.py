@@ -115,7 +115,7 @@ KINDS: Final[Mapping[str, Plain]] = {
     ),
     "CODE_RESTORED": Plain(
         said("The last code may have been used before a restore."),
-        said("Codes work again two minutes after the restore."),
+        said("Codes work again three minutes after the restore."),
     ),
     "CALL_DENIED": Plain(
         said("The last call was refused."),

@@ -38,6 +38,11 @@ def _accepting(node: FakeNode) -> None:
         ("group", ["Staff", "VPN\u00a0Users "], "Staff; VPN Users", ""),
         ("group", ["Sales, VPN"], "Sales, VPN", "write a semicolon"),
         ("group", ["“VPN”"], "“VPN”", "quotation marks"),
+        ("group", ["VPN – Sales"], "VPN – Sales", "long dashes"),
+        ("group", ["BÃ¼ro"], "BÃ¼ro", "changed a letter"),
+        ("language", ["UK"], "UK", "do you mean en"),
+        ("language", ["se"], "se", "do you mean sv"),
+        ("phone", ["+(646) 555-2671"], "+6465552671", "code missing"),
         ("group", ["-"], "-", "removes the group"),
         ("group", [""], "", ""),
     ],
@@ -49,10 +54,25 @@ def test_what_is_stored(watchword: Run, node: FakeNode, field: str, typed: list[
     assert note in err if note else not err
 
 
-@pytest.mark.parametrize("option", ["--phone=+49 30 1234567 / 68", "--mail=anna@example,de", "--mail=sip:a@x.test"])
+@pytest.mark.parametrize(
+    "option",
+    [
+        "--phone=0171 2345678",
+        "--group=--welcome",
+        "--phone=+49 30 1234567 / 68",
+        "--mail=anna@example,de",
+        "--mail=sip:a@x.test",
+    ],
+)
 def test_what_would_be_another_value_is_refused(watchword: Run, node: FakeNode, option: str) -> None:
     code, _, err = watchword("user", "set", "anna", option)
     assert (code, option.partition("=")[0] in err, node.asked("PutPeople")) == (2, True, [])
+    assert "--country" not in err, "this command lacks it"
+
+
+def test_an_option_from_a_word_processor(watchword: Run) -> None:
+    code, _, err = watchword("user", "add", "anna", "–mail", "anna@example.org")
+    assert (code, "two hyphens" in err, "anna@" in err) == (2, True, False)
 
 
 @pytest.mark.parametrize(

@@ -127,7 +127,7 @@ def _closed(document: dict[str, Any]) -> Iterable[str]:
     tokens = [(row["user"], row["token"]) for row in document["hotp_tokens"]]
     yield from _listed(
         f"counter-based tokens skip {document['counter_jump']} codes; if a token is rejected, press its button"
-        " as often, and then run: watchword token resync",
+        " five times and try again, until it works, or run: watchword token resync",
         tokens,
     )
     tokens = [(row["user"], row["token"]) for row in document["closed_tokens"]]

@@ -79,7 +79,7 @@ class _ReasonEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Reason.ValueTy
     """Accepted. The user must change the PIN, which has expired or was not chosen by the user."""
     REASON_RESTORED: _Reason.ValueType  # 11
     """The code may have been used before the cluster was restored, so it is not accepted. Not counted as a failure. The next
-    code of a time-based token works after two minutes at most.
+    code of a time-based token works after three minutes at most.
     """
     REASON_NO_PHONE: _Reason.ValueType  # 20
     """The following are reasons of challenges.
@@ -139,7 +139,7 @@ REASON_PIN_DUE: Reason.ValueType  # 10
 """Accepted. The user must change the PIN, which has expired or was not chosen by the user."""
 REASON_RESTORED: Reason.ValueType  # 11
 """The code may have been used before the cluster was restored, so it is not accepted. Not counted as a failure. The next
-code of a time-based token works after two minutes at most.
+code of a time-based token works after three minutes at most.
 """
 REASON_NO_PHONE: Reason.ValueType  # 20
 """The following are reasons of challenges.
