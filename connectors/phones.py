@@ -171,7 +171,13 @@ def _number(text: str, country: str) -> PhoneNumber:
         return _existing(next(filter(None, numbers), None), country)
     # A spreadsheet removes a plus, and zeros at the beginning. So these digits may begin with a country's code.
     home, abroad = _valid(f"+{code}{digits}", ""), _valid(f"+{digits}", "")
-    if home is None and abroad is None and country in _SAME_PLAN and not _may_lack_digits(digits, code):
+    if (
+        home is None
+        and abroad is None
+        and country in _SAME_PLAN
+        and text.isdecimal()
+        and not _may_lack_digits(digits, code)
+    ):
         return _number(f"0{digits}", country)
     has_zero = home is not None and (phonenumbers.ndd_prefix_for_region(country, True) or "").startswith("0")
     if home is not None and has_zero and _may_be_local(home, digits, country):

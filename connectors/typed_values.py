@@ -12,8 +12,10 @@ from connectors.language_names import COUNTRIES_OF_LANGUAGES, tag_of
 from connectors.mail_addresses import mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
 from watchword.garbled_text import lacks_letter, ungarbled
+from watchword.names import normalised_name
 
-_BETWEEN_DIGITS: Final = re.compile(r"[\s().-]")
+_BETWEEN_DIGITS: Final = re.compile(r"[\s()/.-]")
+_BARE_ADDRESS: Final = re.compile(r"[^\s@<>,;:?]+@[^\s@<>,;:?]+")
 _STORABLE: Final = re.compile(r"\+[1-9][0-9]{6,14}(?:x[0-9,*#@]+)?")
 _WORD_PROCESSOR: Final = re.compile("[–—“”„‘’«»]|^[\"']|[\"']$")
 _NO_NAME: Final = re.compile(r"[<>,;:]|^'.*'$")
@@ -27,7 +29,7 @@ class Typed(NamedTuple):
 
 
 def typed_phone(text: str) -> Typed:
-    """Raises ValueError if it is none, or may be two numbers, as in +49 30 1234567 / 68."""
+    """Raises ValueError if the cluster could not store it."""
     try:
         return Typed(phone_number(text, ""))
     except NoPhoneNumber as error:
@@ -44,7 +46,12 @@ def typed_mail(text: str) -> Typed:
     """Raises ValueError."""
     if not text:
         return Typed("")
-    address = mail_address(plain_name(text))
+    try:
+        address = mail_address(plain_name(text))
+    except ValueError as error:
+        if not _BARE_ADDRESS.fullmatch(text):
+            raise
+        return Typed(text, f"kept, but look at it: {error}")
     if "." not in address.partition("@")[2]:
         return Typed(address, "its domain has no dot; is it complete?")
     return Typed(address, "" if address == text else f"taken as {address}")
@@ -93,5 +100,7 @@ def doubt_about_name(name: str) -> str:
     if _NO_NAME.search(name) or not plain:
         return "the name has signs that people hardly type to sign in; is it right?"
     return (
-        "" if plain == name else f"the name has signs that keyboards lack; people type {plain}, which is another user"
+        ""
+        if normalised_name(plain) == normalised_name(name)
+        else f"the name has signs that keyboards lack; people type {plain}, which is another user"
     )

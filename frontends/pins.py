@@ -5,6 +5,7 @@ types the next code alone, and its length shows where the PIN ends.
 """
 
 import re
+from unicodedata import normalize
 
 # Spaces, hyphens, and the characters that phones and mail programs replace them with. The cluster ignores them too.
 IGNORED = dict.fromkeys(map(ord, " \t\r\n-\u00a0\u2002\u2003\u2009\u202f\u2010\u2011\u2012\u2013"))
@@ -14,7 +15,7 @@ PIN_LENGTH_MAX = 16
 
 # A PIN, then the code of a token (some YubiKeys type their identifier before it), a recovery code or a bypass.
 _LETTER = r"[^\W\d_]"  # of any keyboard's layout
-_IDENTIFIER = rf"{_LETTER}{{2}}[0-9]{{10}}|{_LETTER}{{4}}[0-9]{{8}}|(?i:[b-lnrt-v]{{12}})"
+_IDENTIFIER = rf"{_LETTER}{{2}}[0-9]{{10}}|{_LETTER}{{4}}[0-9]{{8}}|(?i:[b-lnrt-v]{{12}})|[^\W\0-\x7f]{{12}}"
 _PASSCODE = re.compile(rf"[0-9]{{0,16}}((?:{_IDENTIFIER})?[0-9]{{6,8}}|[0-9A-TV-Za-tv-z]{{8}})")
 
 
@@ -25,7 +26,8 @@ def without_separators(typed: str) -> str:
 
 def may_be_passcode(typed: str) -> bool:
     """Whether this has the form of a passcode. People and programs also send words, PINs and empty texts."""
-    return _PASSCODE.fullmatch(without_separators(typed)) is not None
+    text = "".join(str(int(each)) if each.isdecimal() else each for each in normalize("NFKC", typed))
+    return _PASSCODE.fullmatch(without_separators(text)) is not None
 
 
 def old_pin_of(passcode: str, next_code: str) -> str:

@@ -40,7 +40,7 @@ EXAMPLE_LINK: Final = "https://mfa.example.org/enrol?t=EXAMPLE"
 _BEHIND_LINK: Final = re.compile(rf"{re.escape(EXAMPLE_LINK)}(?:[?/]?[\w-]|/)")
 _BEFORE_LINK: Final = re.compile(rf"(?:://|www\.|\w/){re.escape(EXAMPLE_LINK)}")
 SHOWN_PIN: Final = "274915"  # in previews, from which people copy their first templates
-_OF_PREVIEW: Final = re.compile(rf"{SHOWN_PIN}|(?<=\w )anna(?=[,!])|https://mfa\.example\.org")
+_OF_PREVIEW: Final = re.compile(rf"(?<!\d){SHOWN_PIN}(?:123456)?(?!\d)|(?<=\w )anna(?=[,!])|https://mfa\.example\.org")
 _EXAMPLE_PIN: Final = "005316"
 _EXAMPLE_TEXT: Final = "0000000"
 _PYTHON: Final = re.compile(r"\['\w+'[\],]|<(?:built-in method|generator|bound method) ")

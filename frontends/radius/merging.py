@@ -32,7 +32,10 @@ MOSTLY_ONCE = frozenset({11, 25, VLAN, FILTER_RULE, Type.VENDOR_SPECIFIC})  # Fi
 ROUTES = frozenset({22, 99, 170})  # Framed-Route, Framed-IPv6-Route, Route-IPv6-Information
 TAG_MAX = 0x1F  # RFC 2868, section 3.6: a greater first byte belongs to the value
 _PAIR_NAME = re.compile(rb"[\w:#-]{1,64}(?= ?[=*])")
-_ADDING = (":route", ":route-set", ":interface-config")
+_ADDING = (":route", ":route-set")
+_SETTING = re.compile(
+    rb"[^=*]*#.*|(?:ip(?:v6)?:route|ipsec:route-set)\b.*|\w+:interface-config=\S+ \S+|[^=*]*", re.DOTALL
+)
 _LEVEL = re.compile(rb"(?:shell:)?priv-lvl[=*]", re.IGNORECASE)
 
 
@@ -40,12 +43,12 @@ def setting_of(attribute: Attribute) -> bytes:
     """A key for what the attribute sets: its kind, and the name in a text such as `shell:priv-lvl=15`.
 
     Cisco's and other vendors' `AVPair` attributes hold pairs of a name and a value. A `*` instead of `=` marks a value
-    that the gateway may ignore. Routes, and lines of lists or of an interface add up: each is a setting of its own.
+    that the gateway may ignore. Each route, numbered line of a list, and command of an interface is a setting.
     """
     name, (kind, value) = name_of(attribute), attribute
     if kind != Type.VENDOR_SPECIFIC or PAIRS.get(int.from_bytes(value[:4], "big")) != int.from_bytes(value[4:5], "big"):
         return name
-    pair = re.match(rb"[^=*]*#.*|(?:ip(?:v6|sec)?:route|\w+:interface-config)\b.*|[^=*]*", value[6:], re.DOTALL)
+    pair = _SETTING.match(value[6:])
     return name + (pair[0].strip().lower().replace(b"shell:priv-lvl", b"priv-lvl") if pair else b"")
 
 

@@ -47,8 +47,10 @@ def test_routes_add_up_and_what_is_replaced_is_named() -> None:
 
 
 def test_lines_that_cisco_repeats_all_arrive() -> None:
-    for name in (b"ipsec:route-set=", b"lcp:interface-config="):
+    for name in (b"ipsec:route-set=", b"lcp:interface-config=ip "):
         assert with_upstream([pair(name + b"a")], [pair(name + b"b")]) == (pair(name + b"a"), pair(name + b"b"))
+    for name in (b"ipsec:route-accept=", b"lcp:interface-config=ip vrf forwarding "):
+        assert with_upstream([pair(name + b"a")], [pair(name + b"b")]) == (pair(name + b"a"),)
 
 
 def test_a_person_in_two_groups_gets_one_level_and_one_vlan() -> None:

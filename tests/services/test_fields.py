@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from cluster.services import fields, limits
 from cluster.services.errors import CallError
+from frontends.pins import may_be_passcode
 from watchword.names import normalised_name
 
 
@@ -124,4 +125,4 @@ def test_numbers_out_of_range_are_refused() -> None:
 
 @pytest.mark.parametrize("typed", ["７５５２２４", "٧٥٥٢٢٤", "۷۵۵۲۲۴", "ｕｂｈｅ05083272755224"])
 def test_a_code_as_other_keyboards_type_it(typed: str) -> None:
-    assert fields.passcode("passcode", typed) == "755224"
+    assert (fields.passcode("passcode", typed), may_be_passcode(typed)) == ("755224", True)

@@ -35,7 +35,9 @@ def _accepting(node: FakeNode) -> None:
         ("mail", [""], "", ""),
         ("language", ["German"], "de", "taken as de"),
         ("language", ["uk"], "uk", ""),
-        ("group", ["Staff", "VPN\u00a0Users "], "Staff; VPN Users", ""),
+        ("group", ["Staff", "VPN\u00a0Users "], "VPN Users", "only the last"),
+        ("phone", ["+49 30 1234567 / 68"], "+4930123456768", "two numbers"),
+        ("mail", ["anna@उदाहरण.भारत"], "anna@उदाहरण.भारत", "look at it"),
         ("group", ["Sales, VPN"], "Sales, VPN", "write a semicolon"),
         ("group", ["“VPN”"], "“VPN”", "quotation marks"),
         ("group", ["VPN – Sales"], "VPN – Sales", "long dashes"),
@@ -59,7 +61,6 @@ def test_what_is_stored(watchword: Run, node: FakeNode, field: str, typed: list[
     [
         "--phone=0171 2345678",
         "--group=--welcome",
-        "--phone=+49 30 1234567 / 68",
         "--mail=anna@example,de",
         "--mail=sip:a@x.test",
     ],
@@ -77,7 +78,13 @@ def test_an_option_from_a_word_processor(watchword: Run) -> None:
 
 @pytest.mark.parametrize(
     ("name", "note"),
-    [("d’angelo", "people type d'angelo"), ("ines;", "hardly type"), ("CORP\\jörg", ""), ("a.b@x.test", "")],
+    [
+        ("d’angelo", "people type d'angelo"),
+        ("ines;", "hardly type"),
+        ("CORP\\jörg", ""),
+        ("a.b@x.test", ""),
+        ("jo\u0308rg", ""),
+    ],
 )
 def test_a_name_that_nobody_types(watchword: Run, name: str, note: str) -> None:
     code, _, err = watchword("user", "add", name, "--language", "de")

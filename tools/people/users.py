@@ -218,10 +218,10 @@ def _value_of(session: Session, name: str, given: Sequence[str]) -> str:
     from connectors.typed_values import READERS
 
     option = f"--{name.replace('_', '-')}"
-    if len(given) > 1 and name != "group":
+    if len(given) > 1:
         session.output.note(f"{option} is given several times, and only the last one counts")
     try:
-        typed = READERS[name]("; ".join(filter(None, given)) if name == "group" else given[-1])
+        typed = READERS[name](given[-1])
     except ValueError as error:
         raise InvalidArgument(f"{option}: {error}", field=name) from None
     if typed.note:

@@ -57,8 +57,9 @@ _INITIALS_MAX: Final = 3
 _SAME_LETTERS: Final = 3  # at the beginning of a name, and in the address
 _SEVERAL: Final = re.compile("[,;|]")
 _NO_GROUP: Final = re.compile(
-    r"[(<\[].*[)>\]]|\W+|0|n\.? ?[ad]\.?|k\.? ?a\.?|nil|null|none|no|false|tb[acd]|blank|empty|leer|keine?|ohne|aucune?"
-    r"|geen|ingen|ningun[oa]|nessuno|brak|нет|unknown|unbekannt|(?:not |un)assigned|nicht zu(?:geordnet|gewiesen)",
+    r"[(<\[][^(<\[]*[)>\]]|\W+|0|n\.? ?[ad]\.?|k\.? ?a\.?|nil|null|none|false|tb[acd]|blank|empty|leer|keine?|ohne"
+    r"|aucune?|geen|ingen|ningun[oa]|nessuno|brak|нет"
+    r"|unknown|unbekannt|(?:not |un)assigned|nicht zu(?:geordnet|gewiesen)",
     re.IGNORECASE,
 )
 _SIGN: Final = re.compile(r"[!\"#$%&()*+/:;<=>?\[\\\]^`{|}~§°…•–—†]| [-–] ")

@@ -50,7 +50,7 @@ class OddCells:
         numbers = [found[1] for row in rows if (found := WITH_DECIMALS.fullmatch(row.cells["user"]))]
         self._digits_max = max(map(len, numbers), default=0)
         self._has_words = 2 * sum(not row.cells["user"].isdecimal() for row in rows) > len(rows)
-        self._heading = table.headings[0] if len(table.columns) == 1 else ""
+        self._heading = table.headings[0].casefold() if len(table.columns) == 1 else ""
         self._column = table.columns[-1] if table.columns[-1] in ("phone", "backup_phone") else ""
         self._numbers = {row.line: self._digits(row) for row in rows} if self._column else {}
 
@@ -94,7 +94,7 @@ class OddCells:
         """In a list of nothing but names, no empty cell shows that a row is no person."""
         if self._heading and self._has_words and user.isdecimal() and len(user) <= _COUNT_DIGITS_MAX:
             yield LONE_NUMBER
-        if self._heading and user.endswith(self._heading) and not _LAST_NAME.search(user):
+        if self._heading and user.casefold().endswith(self._heading) and not _LAST_NAME.search(user):
             yield JOINED
 
     def _digits(self, row: Row) -> str:

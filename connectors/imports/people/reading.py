@@ -51,7 +51,7 @@ _REMARK: Final = re.compile(r"(?=.*\s).*\d.*|\S+(?:\s+\S+){2,}")  # several word
 _TITLE_CELLS_MAX: Final = 2
 _MANY: Final = 10
 _GROUP_DIGITS: Final = 3
-_ALSO_NAMES: Final = frozenset(("suma", "sum", "antal"))  # and words for a total
+_ALSO_NAMES: Final = frozenset(("suma", "sum", "antal", "TRL"))  # and words for a total
 _FILL: Final = "if it is a person, fill in another cell"
 BELOW_LEAVERS: Final = Leaver("a title above seems to say that these people have left, or may not sign in")
 BELOW_AWAY: Final = "a title above seems to say that these people are away"

@@ -19,7 +19,7 @@ _FAILURE: Final = re.compile(
 )
 _BROKEN_OFF: Final = "this is a program's error message, so the export seems to have broken off; repeat it"
 _NUL_BYTES: Final = "it ends in NUL bytes, as where a file wasn't copied completely; take the file again"
-_SENTENCE: Final = re.compile(r"[^\s,]+(?: [^\s,]+){2,}, [^\d@+,]+\.")  # with one comma, and no value behind it
+_OF_ROWS: Final = re.compile(r"\+\d|\d{6}|\w@\w|\b[A-Z][a-z]{0,3}\.\Z")  # a number, an address, or an end like Ltd.
 _SPECIAL: Final = re.compile(r"[^\n -~]|[\"'#=]|Err:|_x0")  # what may have to be corrected
 
 Cells = list[str]
@@ -144,7 +144,7 @@ def unwrapped(cells: Cells, separator: str) -> Cells:
     """The cells of a row that a spreadsheet had in a single cell."""
     if len(cells) != 1 or not separator or separator not in cells[0]:
         return cells
-    if separator == "," and _SENTENCE.fullmatch(cells[0]):
+    if cells[0].endswith(".") and f"{separator} " in cells[0] and not _OF_ROWS.search(cells[0]):  # a sentence
         return cells
     rows = list(csv.reader(cells[0].splitlines(keepends=True), delimiter=separator, skipinitialspace=True))
     return rows[0] if len(rows) == 1 else cells

@@ -24,7 +24,8 @@ _IS: Final = r"(?: ?\(\w+\))?[\s:=\"]+"
 _ALONE: Final = r"(?!\w|[.,/-]\d| (?:or|oder|ou|o|days?|tage|months?|monate)\b)"
 _APART: Final = r"(?<![\d.,:/])(?<!\b\d\d-)"
 _CHOICE: Final = re.compile(  # as in "30/60 s"
-    rf"(?<!\d)([36]0(?: ?s\w*\.?)?) ?[/|,-] ?(?=[36]0(?:{_SECONDS}|\)|$))", re.IGNORECASE
+    r"(?<!\d)([36]0(?: ?s\w*\.?)?) ?[/|,-] ?(?=[36]0(?!\d| ?(?:tokens?|pcs|pieces|units|spare|st[üu]?c?k)\b))",
+    re.IGNORECASE,
 )
 # By column and value. Single words such as "event" may be the name of a department.
 _FORMS: Final[Mapping[str, Mapping[str, re.Pattern[str]]]] = {

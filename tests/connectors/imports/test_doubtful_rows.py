@@ -256,7 +256,9 @@ def test_the_numbers_of_rows_say_nothing_of_people() -> None:
 
 
 def test_the_footer_of_a_report_is_left_out() -> None:
-    footer = '"Active Users"\n"Copyright (c) 2026 Example, inc. All rights reserved."\n"Example Ltd"\n'
+    footer = (
+        '"Active Users"\n"Copyright (c) 2026 Example, inc. All rights reserved."\n"Confidential, do not distribute."\n'
+    )
     text = f'"Username","Email"\n"anna","anna@x.test"\n"ben","ben@x.test"\n\n{footer}'
     table = table_in_lines(lambda: io.StringIO(text, newline=""), headings_of(Reading()))
     assert [type(each) for each in people_in(table, Reading())] == [PersonRow] * 2 + [LeftOut] * 3

@@ -40,7 +40,18 @@ def intervals(found: TokenFile) -> list[int]:
         ('{"subType":"totp","digits":8,"period":60}', {"type": "totp", "digits": "8", "interval": "60"}),
         ("OTP size 8, wechselt jede Minute", {"digits": "8", "interval": "60"}),
         ("30 s or 60 s", {}),
-        *((text, {}) for text in ("H27 (30/60 s)", "30s/60s", "60/30 Sek.", "30-60 s", "30 sec./60 sec.", "30,60s")),
+        *(
+            (text, {})
+            for text in (
+                "H27 (30/60 s)",
+                "30s/60s",
+                "60/30 Sek.",
+                "30-60 s",
+                "30 sec./60 sec.",
+                "30,60s",
+                "Interval: 30 / 60 configurable",
+            )
+        ),
         *((text, {"interval": "60"}) for text in ("interval 60, 30 tokens", "Interval: 60 - 30 spare")),
         ("６０秒", {"interval": "60"}),
         ("ośmiocyfrowe, 60 sekund", {"digits": "8", "interval": "60"}),
