@@ -60,6 +60,9 @@ FORMER: Final = re.compile(
     r"|önceki|eski\b|предыдущ|прежн|前の|旧",
     re.IGNORECASE,
 )
+NO_COUNTER: Final = re.compile(
+    r"ac+ount|count(?:ry|y)|discount|conta[ckbt]|compte\b|fail|fehl|max|window|fenster", re.IGNORECASE
+)
 _LIFETIME: Final = re.compile(r"life|warrant|garant|month|monat|mois|battery|batterie|lebens", re.IGNORECASE)
 _OF_NO_USER: Final = re.compile(
     r"\b(?:by|von|par|por|da|door|last|new|neu)\b|creat|modif|admin|contact|kontakt|maker|vendor|manager|supervis|boss|assist"
@@ -111,6 +114,8 @@ def counter_in(cell: str) -> int:
 def _is_like(name: str, place: int, table: Table) -> bool:
     """Whether a heading is almost a known one."""
     heading = folded(table.headings[place])
+    if name == "counter" and NO_COUNTER.search(heading):
+        return False
     if table.columns[place] or name in table.columns or len(heading) < LIKE_CHARACTERS_MIN:
         return False
     return bool(get_close_matches(heading, map(folded, (name, *COLUMNS[name])), 1, LIKENESS_MIN))
@@ -141,7 +146,7 @@ def places_for(name: str, table: Table) -> Iterator[int]:
         return
     rows = table.first_rows()
     for place, heading in enumerate(table.headings):
-        if table.columns[place] or not heading:
+        if table.columns[place] or not heading or (name == "counter" and NO_COUNTER.search(heading)):
             continue
         values = [cell for row in rows if (cell := row.all_cells[place].strip()).lower() not in EMPTY_CELLS]
         if not values or not all(map(VALUES[name].fullmatch, values)):

@@ -10,7 +10,7 @@ from connectors.imports.errors import FileRefused
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.headings import folded, quoted
 from connectors.imports.tables.table import Table
-from connectors.imports.tokens.column_choice import FORMER, HEADINGS, VALUES, counter_in, places_for
+from connectors.imports.tokens.column_choice import FORMER, HEADINGS, NO_COUNTER, VALUES, counter_in, places_for
 from connectors.imports.tokens.doubts import OTHER_START
 from connectors.imports.tokens.fates import EMPTY_CELLS
 from connectors.imports.tokens.secrets import FORMS, SEED
@@ -35,7 +35,6 @@ _IDENTIFIER: Final = re.compile(r"token.?identifier|public.?id|oath.?id", re.IGN
 _OF_TIME: Final = re.compile("last|time|date|step|phone", re.IGNORECASE)
 _LONG_NUMBER: Final = re.compile(r"\d{6}")
 _TWELVE_DIGITS: Final = re.compile(r"\d{12}")
-_NO_COUNTER: Final = re.compile(r"account|country|conta[ckbt]|compte\b|fail|fehl|max|window|fenster", re.IGNORECASE)
 _OF_OFFICE: Final = re.compile(
     rf"{FORMER.pattern}|mail|issued|creat|modif|approv|admin|manager|vorgesetz|host|url|domain|realm", re.I
 )
@@ -108,7 +107,7 @@ def further_counters(table: Table) -> list[int]:
     return [
         place
         for place, heading in enumerate(table.headings)
-        if not table.columns[place] and HEADINGS["counter"].search(heading) and not _NO_COUNTER.search(heading)
+        if not table.columns[place] and HEADINGS["counter"].search(heading) and not NO_COUNTER.search(heading)
     ]
 
 

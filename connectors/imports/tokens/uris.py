@@ -158,6 +158,7 @@ def _single(line: int, uri: str, given: Given, services: set[str]) -> FoundToken
     if not secret:
         why = ": a part may be missing; if not, remove the = at its end" if base32(text.rstrip("=")) else ""
         why = ", but hexadecimal: write a list with the headings user and secret" if FORMS["hex"](text) else why
+        why = ": a program has cut it to the width of its column" if text.endswith(("...", "…")) else why
         raise ValueError(f"its secret is not valid base 32{why}")
     return FoundToken(
         line,

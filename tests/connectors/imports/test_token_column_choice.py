@@ -34,6 +34,7 @@ def read(
         ("Carried by", ["anna.berg", "ben.dahl", ""], ""),  # perhaps not its user
         ("Innehas av", ["anna.berg", "ben.dahl", ""], "user"),
         *((heading, ["anna.berg", "ben.dahl", ""], "") for heading in ("Utente precedente", "Vorbesitzer", "Ex-user")),
+        *((heading, ["44", "3", "4401"], "") for heading in ("Account No", "failcount", "Country")),
         ("Manager", ["anna.berg", "ben.dahl", ""], ""),
         ("Origin", ["anna.berg", "anna.berg", "anna.berg"], ""),
     ],
