@@ -269,3 +269,12 @@ def test_a_clock_behind_the_data(
     assert (code, told["error"]) == (2, "CLOCK")
     assert "--accept-earlier-clock" in told["advice"]
     assert watchword(node.directory, "--dir", bare, "--kek", kek, "--accept-earlier-clock")[0] == 0
+
+
+def test_a_moment_in_the_future_and_a_new_name_are_noted(
+    node: Stopped, kek: Path, bare: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    options = ("--dir", bare.with_name("other"), "--kek", kek, "--at", "2999-01-01 00:00:00 UTC")
+    assert run(["restore", *map(str, (node.directory, *options)), "--address", "192.0.2.1:7400"]) == 0
+    notes = " ".join(capsys.readouterr().err.split())
+    assert ("--at is in the future" in notes, "this one is called other" in notes) == (True, True)

@@ -120,6 +120,10 @@ def _restore(session: Session, asked: Asked) -> int:
         recovered = recover_source(BackupFiles(), asked.source, keys.opening, until, progress.count)
     now_ms = system_wall_ms()
     node = _node(asked, directory, layout, recovered)
+    if asked.at_ms is not None and asked.at_ms > now_ms:
+        session.output.note("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
+    if not asked.name and node.name not in {each.name for each in reads.members(recovered.state).values()}:
+        session.output.note(f"no former node had this address, so this one is called {node.name}; --name gives another")
     kek = keys.opening.keks[0] if keys.kek_spec is not None else new_kek(os.urandom)
     kek_spec = keys.kek_spec
     if asked.write_kek is not None:
