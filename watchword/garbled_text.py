@@ -54,8 +54,8 @@ def lacks_letter(text: str) -> bool:
 def _is_utf8_in_disguise(text: str) -> bool:
     """Whether most of a text, saved in an East Asian code page, is other Chinese characters in UTF-8."""
     for page in ("gbk", "cp932", "cp950", "cp949"):
-        with suppress(UnicodeError):
-            meant = text.encode(page).decode(errors="replace")  # Windows has made a ? of some bytes
-            if _CHINESE.search(meant) and len(_CHINESE.findall(meant)) >= meant.count("\ufffd") / 2:
-                return True
+        # Windows makes a ? of some bytes, and characters of its own of others.
+        meant = text.encode(page, "replace").decode(errors="replace")
+        if _CHINESE.search(meant) and len(_CHINESE.findall(meant)) >= meant.count("\ufffd") / 2:
+            return True
     return False

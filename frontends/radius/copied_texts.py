@@ -9,7 +9,9 @@ from msgspec import to_builtins
 from frontends.radius.configuration import Configuration
 from watchword.text_files import surplus_in
 
-_STORED: Final = re.compile(rb"\$[0-9]\$|-AQ==|%\^%#|ENC |7 [0-9A-F]{16}")  # as gateways keep one
+_STORED: Final = re.compile(  # as gateways keep one. In Cisco's type 7, a number comes before bytes below 128
+    rb"\$[0-9]\$|-AQ==|%\^%#|ENC |7 [0-9A-F]{16}|(?=.*[A-F])[0-5][0-9](?:[0-7][0-9A-F]){7,}\Z"
+)
 _TYPOGRAPHIC: Final = re.compile("[–—‘’“”„…]|&amp;")
 _LOST_LETTER: Final = re.compile(r"\ufffd|^(?!.*://).*(?:\?\w|\?\?)")
 _TEXTS: Final = {

@@ -61,8 +61,9 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     for secret in ("*****", "$ANSIBLE_VAULT;1.1;AES256\n6231\n"):
         (tmp_path / "secret").write_text(secret)
         assert (check(""), "masked or encrypted" in capsys.readouterr().err) == (2, True)
-    (tmp_path / "secret").write_text("$9$0123456789abcdef")
-    assert (check(""), "encrypted copy" in capsys.readouterr().err) == (0, True)
+    for secret in ("$9$0123456789abcdef", "0822455D0A16544541"):
+        (tmp_path / "secret").write_text(secret)
+        assert (check(""), "encrypted copy" in capsys.readouterr().err) == (0, True)
     (tmp_path / "secret").write_text("a phrase of several words\r\n\x1a")
     assert (check(""), capsys.readouterr().err) == (0, "")
     (tmp_path / "secret").write_text("“0123456789abcdef0123456789abcdef”")

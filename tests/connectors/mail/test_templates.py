@@ -337,6 +337,7 @@ def test_a_doubt_about_the_layout_names_the_layout_once(tmp_path: Path) -> None:
     [
         ("淇℃伅", "in place of a letter"),
         ("淇℃伅涓?蹇?", "in place of a letter"),
+        ("鍖椾含澶у\ue11f", "in place of a letter"),
         ("a@x.test; IT", "two addresses"),
         ("信息技术部", ""),
         ("Berg, Anna", ""),
