@@ -16,8 +16,10 @@ from watchword.names import normalised_name
 
 _BETWEEN_DIGITS: Final = re.compile(r"[\s()/.-]")
 _BARE_ADDRESS: Final = re.compile(r"[^\s@<>,;:?]+@[^\s@<>,;:?]+")
+_OF_DIRECTORY: Final = re.compile(r"cn=|[\w.-]+\\", re.IGNORECASE)
+_HTML_CODE: Final = re.compile(r"&#?\w+;")
 _STORABLE: Final = re.compile(r"\+[1-9][0-9]{6,14}(?:x[0-9,*#@]+)?")
-_WORD_PROCESSOR: Final = re.compile("[–—“”„‘’«»]|^[\"']|[\"']$")
+_WORD_PROCESSOR: Final = re.compile("[–—“”„‘«»]|^[\"']|[\"']$")
 _NO_NAME: Final = re.compile(r"[<>,;:]|^'.*'$")
 
 
@@ -54,6 +56,8 @@ def typed_mail(text: str) -> Typed:
         return Typed(text, f"kept, but look at it: {error}")
     if "." not in address.partition("@")[2]:
         return Typed(address, "its domain has no dot; is it complete?")
+    if "#ext#@" in address.lower():
+        return Typed(address, "this is the name of a guest in Entra ID, and gets no mail")
     return Typed(address, "" if address == text else f"taken as {address}")
 
 
@@ -70,14 +74,16 @@ def typed_group(text: str) -> Typed:
         raise ValueError("its value is missing, since another option follows")
     if name == "-":
         return Typed(name, 'this is a group with the name -; an empty text ("") removes the group')
-    if "," in name and "=" not in name:
+    if _OF_DIRECTORY.match(name):
+        return Typed(name, "all of this is the group's name here, and front ends must have the same")
+    if "," in name:
         return Typed(name, "a comma is a part of a group's name; between several groups, write a semicolon")
     return Typed(name, doubt_about_text(name))
 
 
 def doubt_about_text(text: str) -> str:
     """Of a name that others will see as it is."""
-    if ungarbled(text) != text or lacks_letter(text):
+    if ungarbled(text) != text or lacks_letter(text) or _HTML_CODE.search(text):
         return "a program seems to have changed a letter in it; is it right?"
     return "its quotation marks or long dashes are a part of the name" if _WORD_PROCESSOR.search(text) else ""
 
@@ -97,6 +103,8 @@ def doubt_about_name(name: str) -> str:
         plain = user_name(name)
     except ValueError:
         plain = ""
+    if "İ" in name:
+        return "İ is not the same as i or I in a name; is this how the person types it?"
     if _NO_NAME.search(name) or not plain:
         return "the name has signs that people hardly type to sign in; is it right?"
     return (

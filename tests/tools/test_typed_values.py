@@ -1,5 +1,7 @@
 """`user add` and `user set` with values as people type and paste them."""
 
+import json
+
 import pytest
 
 from tests.client.fake_cluster import FakeNode
@@ -45,6 +47,9 @@ def _accepting(node: FakeNode) -> None:
         ("language", ["UK"], "UK", "do you mean en"),
         ("language", ["se"], "se", "do you mean sv"),
         ("phone", ["+(646) 555-2671"], "+6465552671", "code missing"),
+        ("group", ["R&amp;D"], "R&amp;D", "changed a letter"),
+        ("group", ["CORP\\VPN"], "CORP\\VPN", "all of this"),
+        ("mail", ["a_b.org#EXT#@x.test"], "a_b.org#EXT#@x.test", "gets no mail"),
         ("group", ["-"], "-", "removes the group"),
         ("group", [""], "", ""),
     ],
@@ -90,3 +95,8 @@ def test_a_name_that_nobody_types(watchword: Run, name: str, note: str) -> None:
     code, _, err = watchword("user", "add", name, "--language", "de")
     assert code == 0
     assert note in err if note else not err
+
+
+def test_a_program_gets_the_notes(watchword: Run) -> None:
+    (doubt,) = json.loads(watchword("user", "add", "anna", "--phone", "+49 49 170 1234567", "--json")[1])["doubts"]
+    assert "twice" in doubt

@@ -64,6 +64,7 @@ def changed(words: list[str]) -> "Settings":
         if field is None:
             like = [known for known in Settings.DESCRIPTOR.fields_by_name if name.removesuffix("s") in known]
             hint = f"did you mean {' or '.join(like[:LIKE_MAX])}? " if like else ""
+            hint = hint or ("a value with spaces needs quotes; " if place else "")
             raise InvalidArgument(f"there is no setting {name}", advice=f"{hint}`watchword settings show` lists them")
         if name in words[: 2 * place : 2]:
             raise InvalidArgument(f"{name} is given twice", field=name, advice="give it once")

@@ -127,12 +127,12 @@ async def add(
     The user can sign in once there is a token: `watchword token add USER --type totp`. With --welcome, people
     without a phone number get a link to the portal, where they add their own device (docs/portal.md).
 
-    With --json: the user as docs/command-line.md describes it
+    With --json: the user as docs/command-line.md describes it, and "doubts" if a value is doubtful
     """
     from watchword.v1.people_pb2 import PRESENCE_NEW
 
     texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
-    person = person_of(session, texts, method, allow, pin_mode, notify)
+    person, notes = person_of(texts, method, allow, pin_mode, notify)
     async with session.client() as client:
         if person.ListFields() or welcome:
             await put_person(client, user, person, PRESENCE_NEW, welcome=welcome)
@@ -142,12 +142,10 @@ async def add(
     if not (user.isascii() and user.isalnum()):
         from connectors.typed_values import doubt_about_name
 
-        if doubt := doubt_about_name(user):
-            session.output.note(doubt)
+        notes += filter(None, [doubt_about_name(user)])
     following = session.command_line("token", "add", added.user_id, "--type", "totp")
     steps = ["the mail connector sends a mail"] if welcome else ["next:", f"  {following}"]
-    session.output.answer(user_document(added), f"added {added.user_id}; {steps[0]}", *steps[1:])
-    return ExitCode.OK
+    return _answer(session, user_document(added), notes, f"added {added.user_id}; {steps[0]}", *steps[1:])
 
 
 @command(users, "set")
@@ -173,34 +171,33 @@ async def set_(
     --follow-directory.
 
     With --json: {"phone", "backup_phone", "mail", "language", "group", "method", "allowed", "pin_mode", "notify",
-    "source"}
+    "source"}, and "doubts" if a value is doubtful
     """
     from watchword.v1.people_pb2 import PRESENCE_EXISTING
 
     texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
-    person = person_of(session, texts, method, allow, pin_mode, notify)
+    person, notes = person_of(texts, method, allow, pin_mode, notify)
     if not person.ListFields() and not follow_directory:
         raise InvalidArgument("there is nothing to change", advice="add an option; --help lists them")
     async with session.client() as client:
         await put_person(client, user, person, PRESENCE_EXISTING, follow_source=follow_directory)
         found = (await client.get_user(user)).user
-    session.output.answer(person_document(found.person, found.source), f"changed {user}")
-    return ExitCode.OK
+    return _answer(session, person_document(found.person, found.source), notes, f"changed {user}")
 
 
 def person_of(
-    session: Session,
     texts: Mapping[str, Sequence[str] | None],
     method: Method | None,
     allow: list[Method] | None,
     pin_mode: bool | None,
     notify: bool | None,
-) -> "Person":
-    """The message with the values that were given. `texts`: by their fields. Raises InvalidArgument."""
+) -> tuple["Person", list[str]]:
+    """The message with the values that were given, and notes. `texts`: by their fields. Raises InvalidArgument."""
     from watchword.v1 import people_pb2 as people
 
-    values: dict[str, Any] = {name: _value_of(session, name, given) for name, given in texts.items() if given}
-    return people.Person(
+    notes: list[str] = []
+    values: dict[str, Any] = {name: _value_of(name, given, notes) for name, given in texts.items() if given}
+    person = people.Person(
         **values,
         method=None if method is None else people.Method.Value(f"METHOD_{method.name}"),
         allowed=None
@@ -211,21 +208,29 @@ def person_of(
         pin_mode=pin_mode,
         notify=notify,
     )
+    return person, notes
 
 
-def _value_of(session: Session, name: str, given: Sequence[str]) -> str:
-    """What an option means, with a note if that is doubtful. Raises InvalidArgument."""
+def _answer(session: Session, document: Mapping[str, Any], notes: Sequence[str], *lines: str) -> ExitCode:
+    for note in notes:
+        session.output.note(note)
+    session.output.answer({**document, "doubts": notes} if notes else document, *lines)
+    return ExitCode.OK
+
+
+def _value_of(name: str, given: Sequence[str], notes: list[str]) -> str:
+    """What an option means. `notes` gets what is doubtful. Raises InvalidArgument."""
     from connectors.typed_values import READERS
 
     option = f"--{name.replace('_', '-')}"
     if len(given) > 1:
-        session.output.note(f"{option} is given several times, and only the last one counts")
+        notes.append(f"{option} is given several times, and only the last one counts")
     try:
         typed = READERS[name](given[-1])
     except ValueError as error:
         raise InvalidArgument(f"{option}: {error}", field=name) from None
     if typed.note:
-        session.output.note(f"{option}: {typed.note}")
+        notes.append(f"{option}: {typed.note}")
     return typed.value
 
 

@@ -55,7 +55,7 @@ _EXAMPLE: Final = re.compile(
 )
 _INITIALS_MAX: Final = 3
 _SAME_LETTERS: Final = 3  # at the beginning of a name, and in the address
-_SEVERAL: Final = re.compile("[,;|]")
+_SEVERAL: Final = re.compile("[,|]")
 _NO_GROUP: Final = re.compile(
     r"[(<\[][^(<\[]*[)>\]]|\W+|0|n\.? ?[ad]\.?|k\.? ?a\.?|nil|null|none|false|tb[acd]|blank|empty|leer|keine?|ohne"
     r"|aucune?|geen|ingen|ningun[oa]|nessuno|brak|нет"
@@ -147,7 +147,7 @@ class DoubtfulRows:
         if _NO_GROUP.fullmatch(person.group):
             yield "group: this seems to stand for none; if so, say --value group:WORD=-"
         if _SEVERAL.search(person.group):
-            yield "group: are these several groups? Each user has one"
+            yield "group: are these several groups? Then a semicolon belongs between them"
         if not person.HasField("enabled") or person.enabled:
             yield from self._states.about(row)
 

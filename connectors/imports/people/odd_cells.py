@@ -98,7 +98,8 @@ class OddCells:
             yield JOINED
 
     def _digits(self, row: Row) -> str:
-        return "".join(filter(str.isdecimal, row.cells[self._column]))
+        cell = row.cells[self._column]
+        return "".join(filter(str.isdecimal, whole[1] if (whole := WITH_DECIMALS.fullmatch(cell)) else cell))
 
 
 def _is_rounded(name: str) -> bool:

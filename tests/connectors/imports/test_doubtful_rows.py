@@ -303,3 +303,7 @@ def test_addresses_beside_short_logins() -> None:
 
 def test_a_person_whose_name_is_a_word_for_the_total() -> None:
     assert doubtful("user,phone\nanna,0171 2345678\nsuma,\nben,0171 2345679\nSuma,\n") == {3: NOT_REACHED}
+
+
+def test_the_decimals_of_other_numbers_make_the_last_one_no_short_one() -> None:
+    assert doubtful("user,phone\nanna,491712345678.0\nben,491712345679.0\ncarl,491712345670\n") == {}
