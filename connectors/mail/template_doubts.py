@@ -9,7 +9,8 @@ from watchword.garbled_text import WEB_ADDRESS, lacks_letter
 
 # Placeholders of other programs, which this one would send as they are.
 _PLACEHOLDER: Final = re.compile(
-    r"(?:%|\$\{?|\{ ?|\[|«|<<|\*\||##)(pin|user|url|organisation|contact)(?:.?name)?\b(?:\.[\w.]{1,40}\})?[%}\]»]?",
+    r"(?:(?<!\\)%|\$\{?|\{ ?|\[|«|<<|\*\||##)(pin|user|url|organisation|contact)"
+    r"(?:.?name)?\b(?:\.[\w.]{1,40}\})?[%}\]»]?",
     re.IGNORECASE,
 )
 # The same with other names. In brackets and quotation marks, only a few words are no ordinary text.
@@ -18,7 +19,7 @@ _FIELD: Final = (
     r"|[a-z]{1,20}_\w{1,20})"
 )
 _OTHER_PLACEHOLDER: Final = re.compile(
-    r"\*\|\w+\|\*|(?<!\w)%[^\W\d]\w{2,}%(?![\\/])|\$\{\w+\}|<<\w+>>|##\w+##|(?<!\{)\{[\w.]+\}"
+    r"\*\|\w+\|\*|(?<![\w\\])%[^\W\d]\w{2,}%(?![\\/])|\$\{\w+\}|<<\w+>>|##\w+##|(?<!\{)\{[\w.]+\}"
     r"|<%[^<>\n]{1,60}%>|\[\[[^\[\]\n]{1,60}\]\]|(?<!\S)(?:%[sd]|\$[A-Za-z]\w+|__\w+__|@\w+@)(?!\w)|«\w+»(?=,$)"
     rf"|\[{_FIELD}\]|(?<!\\)<{_FIELD}>|(?<![\w@.])[#@~]{_FIELD}[#@~](?![\w.-]\w)|@Model\.\w+"
     r"|(?<!\w)\$(?:[^\W\d][\w.]+\$|\([\w.]+\))|%\(\w+\)s|\{[!$%][\w.]+%?\}"

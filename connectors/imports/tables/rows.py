@@ -84,7 +84,7 @@ class RowReader:
                 if not self._words:
                     return Problem(line, "the row has more cells than others; put each form of list into its own file")
                 how = (
-                    "quote separators, or add a heading"
+                    "quote separators, add a heading, or put a line break between two rows"
                     if self._separator
                     else "remove what is beside the table, or give it a heading"
                 )

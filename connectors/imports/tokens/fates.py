@@ -52,7 +52,8 @@ volée?s? cassée?s? hors.service smarrit[oaie] pers[oi] rubat[oaie] rott[oaie] 
 roubad[oa]s? extraviad[oa]s? rotos? kwijt kapot gestolen zgubion[yoae] skradzion[yoae] uszkodzon[yoae] ztracen[oaýé]?
 ukraden[oaýé]? rozbit[oaýé] stratený borttappade? förlorade? stulen trasig tabt stjålet mistet ødelagt kadonnut rikki
 varastettu elveszett ellopták pierdut furat izgubljen[oa]? kayıp çalındı bozuk утерян потерян украден сломан
-втрачен[оий]* загублен[оий]* χάθηκε χαμένο com.defeito dismess[oaie] списан arızalı
+втрачен[оий]* загублен[оий]* χάθηκε χαμένο com.defeito dismess[oaie] списан arızalı zagubion[yoae] utracon[yoae]
+odcizen[oaýé]? odcudzen[oaýé] ukradnut[oaýé]
 """
 _RETURNED: Final = """
 returned handed.(?:back|in) checked.in zurück zurückgegeben(?:e|er)? rückgabe rendue?s? restituée?s? ritirat[oaie]

@@ -59,6 +59,7 @@ _SETTINGS: Final = frozenset(("interval", "intervall", "time interval", "time st
 _NORMAL: Final = IN_USE | EMPTY_CELLS
 _DATE_CHARACTERS: Final = 10
 STATES_MAX: Final = 3  # different values of a column that may have states, whatever its heading
+FEW: Final = 2
 TEXTS_MAX: Final = 100  # of a column
 ADVICE: Final = "if such a token is lost, returned or the like, remove all its rows"
 _OF_ANOTHER: Final = "what a remark says of codes is not taken, since it may be about a former token; is that right?"
@@ -249,7 +250,9 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
         if is_for_enabled(heading) and all(cell.lower() in FLAGS for cell in cells):
             continue  # understood
         if STATES.search(heading) or REMARKS.search(heading) or (value.lower() in IN_USE and not is_harmless):
-            yield _Column(place, quoted(heading), value if 2 * count >= len(cells) else "", is_open=True)
+            # In a short list, the state that most tokens have may be an unknown word for lost ones.
+            is_usual = 2 * count >= len(cells) and (count == len(cells) or count > FEW or not STATES.search(heading))
+            yield _Column(place, quoted(heading), value if is_usual else "", is_open=True)
         elif CHANGE_HEADING.search(heading):
             yield _Column(place, quoted(heading), "")
         elif not is_harmless and all(cells) and len({*cells}) <= STATES_MAX and not JOB_HEADING.search(heading):

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from typing import Final
 
 from connectors.imports.people.columns import BESIDE
@@ -35,6 +36,7 @@ class UnusedTokenColumns:
 
     def __init__(self, table: Table) -> None:
         self._headings = table.headings
+        self._today = datetime.now(UTC).date()
         headings = enumerate(zip(map(folded, table.headings), table.columns, strict=True))
         places = {place: heading.removeprefix("is") for place, (heading, column) in headings if heading and not column}
         self._places = [*places]
@@ -87,7 +89,8 @@ class UnusedTokenColumns:
             return Fate.OUT_OF_USE
         marked = self._marked.get(place)
         is_denied = cell in _UNMARKED or cell.startswith(NO_DATE) or (marked is Fate.RETURNED and _NOT_YET.match(cell))
-        return fate_in_cell(cell) or (None if is_denied else marked)
+        is_planned = marked is Fate.RETURNED and min(dates_in(cell), default=self._today) > self._today
+        return fate_in_cell(cell) or (None if is_denied or is_planned else marked)
 
     def last_year(self, cells: Sequence[str]) -> int:
         """The year in which a token expires; `NEVER` if the list doesn't say it."""

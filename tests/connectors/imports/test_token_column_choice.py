@@ -105,3 +105,13 @@ def test_secrets_that_are_called_encrypted_are_refused(tmp_path: Path) -> None:
         read(tmp_path / "list", "interval", ["30"] * 3, "Encrypted Seed (AES-128-CTR)")
     for heading in ("Seed (unencrypted)", "Secret (nicht verschlüsselt)", "secret_not_encrypted", "Secret (déchiffré)"):
         assert len(read(tmp_path / "list", "interval", ["30"] * 3, heading).found) == 3
+
+
+def test_a_return_that_is_still_to_come(tmp_path: Path) -> None:
+    found = read(tmp_path / "list", "user;Return date", ["anna;2099-06-30", "ben;2020-06-30"]).found
+    assert [each.user for each in found] == ["anna", ""]
+
+
+def test_in_a_short_list_most_tokens_may_be_lost(tmp_path: Path) -> None:
+    (question,) = read(tmp_path / "list", "user;Status", ["anna;issued", "ben;imeibiwa", "carl;imeibiwa"]).questions
+    assert question.startswith("lines 3, 4")

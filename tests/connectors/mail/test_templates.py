@@ -255,6 +255,7 @@ def test_a_layout_without_a_place_for_the_text_is_named(tmp_path: Path) -> None:
         ("\n{{ pin }}, with a code 274915123456", "only an example"),
         ("\nHello anna, {{ pin }}", "only an example"),
         ("\n{{ pin }} https://{{ url }}", "a part of an address"),
+        ("\n{{ pin }}, C:\\Users\\%USERNAME%\\AppData", ""),
         ("\n${{ pin }}", "before the value"),
         ("\n{{ pin }} {{ url }}?lang=de", "does not work"),
         ("\n{{ pin }}: {{ url }}. Or {{ url }}&lang=de, or {{ url }}?", ""),
