@@ -13,7 +13,7 @@ import pytest
 
 from cluster.state.commands import VERSION
 from tests.end_to_end.machines import Machines
-from tests.end_to_end.running import BETWEEN_S, COMMAND, SECRET_BYTES, WAIT_S, code
+from tests.end_to_end.running import BETWEEN_S, COMMAND, SECRET_BYTES, WAIT_S, code, wait_for
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.v1 import administration_pb2
@@ -71,12 +71,17 @@ def at(machines: Machines, number: int) -> Client:
     return Client(machines.profile(1, 2, 3).at(machines.address(number)), timeout_s=10.0)
 
 
-async def replace(machines: Machines, number: int, program: Sequence[str]) -> None:
-    """Replace the program of one node: hand on leadership, stop, start the other program, and wait until it serves."""
+async def replace(machines: Machines, number: int, program: Sequence[str], found: Sequence[str]) -> None:
+    """Replace the program of one node: hand on leadership, stop, start the other program, and wait until it serves.
+
+    `found`: the results of sign-ins. Some are made while the node is away, however quickly it comes back.
+    """
     status = await asyncio.to_thread(machines.answer, "status")
     if status["leader"] == f"machine-{number}":
         await asyncio.to_thread(machines.answer, "node", "transfer")
     await asyncio.to_thread(machines.stop, number)
+    wanted = len(found) + 4
+    await asyncio.to_thread(wait_for, lambda: len(found) >= wanted, "sign-ins without this node")
     await asyncio.to_thread(machines.serve, number, program)
     await machines.until_serving()
 
@@ -107,34 +112,33 @@ async def test_a_rolling_upgrade_and_the_way_back_while_everybody_signs_in(machi
     await machines.until_serving()
     async with machines.client() as client, signing_in(client, *"abcd") as found:
         await until(machines, command_version=VERSION)
-        await replace(machines, 2, NEXT_PROGRAM)
-        await replace(machines, 3, NEXT_PROGRAM)
+        await replace(machines, 2, NEXT_PROGRAM, found)
+        await replace(machines, 3, NEXT_PROGRAM, found)
         assert await versions(machines) == [old, new, new]
         async with at(machines, 2) as upgraded:
             with pytest.raises(WatchwordError, match=rf"machine-1 \(release .*, commands up to {VERSION}\)"):
                 await upgraded.enable_user("next-anna")
 
         # Back to the old program, before the version rises.
-        await replace(machines, 3, COMMAND)
+        await replace(machines, 3, COMMAND, found)
         assert await versions(machines) == [old, new, old]
         await until(machines, command_version=VERSION)
 
         # All nodes have the next release, but the version is held, so one can still go back.
         await asyncio.to_thread(machines.answer, "settings", "set", "version_rise_held", "on")
-        await replace(machines, 3, NEXT_PROGRAM)
-        await replace(machines, 1, NEXT_PROGRAM)
+        await replace(machines, 3, NEXT_PROGRAM, found)
+        await replace(machines, 1, NEXT_PROGRAM, found)
         assert await versions(machines) == [new, new, new]
         async with at(machines, 1) as upgraded:
             with pytest.raises(WatchwordError, match="version_rise_held off"):
                 await upgraded.enable_user("next-anna")
-        await replace(machines, 2, COMMAND)
-        await replace(machines, 2, NEXT_PROGRAM)
+        await replace(machines, 2, COMMAND, found)
+        await replace(machines, 2, NEXT_PROGRAM, found)
         await until(machines, command_version=VERSION)
         await asyncio.to_thread(machines.answer, "settings", "set", "version_rise_held", "off")
         await until(machines, command_version=NEXT_VERSION)
         await client.enable_user("next-anna")
     assert set(found) == {"accepted"}, [each for each in found if each != "accepted"][:3]
-    assert len(found) > 100
 
     await an_old_node_leaves_service_and_comes_back(machines)
 
