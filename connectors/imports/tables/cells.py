@@ -257,11 +257,12 @@ def _is_in_names(character: str) -> bool:
 def serial_number(text: str) -> str:
     """As `unformatted`, for serial numbers. These have no commas, spaces or apostrophes, which only group digits.
 
-    A number with an exponent is read if it has all of its digits.
+    So do the points of 2.600.135, unless it is marked as text. A number with an exponent is read if it has all digits.
     """
     text = text if isinstance(text, MarkedText) else written_out(text)
     grouped = GROUPED.fullmatch(text)
-    return "".join(filter(str.isdecimal, text)) if grouped and grouped[1] != "." else unformatted(text)
+    is_number = grouped and (grouped[1] != "." or (text.count(".") > 1 and not isinstance(text, MarkedText)))
+    return "".join(filter(str.isdecimal, text)) if is_number else unformatted(text)
 
 
 def is_ditto(text: str) -> bool:

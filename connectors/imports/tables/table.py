@@ -27,6 +27,7 @@ from watchword.errors import InvalidArgument
 
 DELIMITERS: Final = ",;\t|"
 SEPARATORS: Final = {"comma": ",", "semicolon": ";", "tab": "\t", "pipe": "|", "space": " "}
+_GROUPING_COMMAS: Final = re.compile(r"(?<![^\t;])\d{1,3}(?:,\d{3})+(?=[\t;\r\n]|\Z)")
 HEADER_ROWS: Final = 30  # the header is among these, which are not empty
 HEAD_LINES: Final = 200
 
@@ -401,8 +402,11 @@ def _separator_of(head: Sequence[str], headings: Headings, layout: Layout) -> tu
     if not given and (named := _SEPARATOR_LINE.match(head[0] if head else "")):
         given = named[1]
 
+    # Beside another separator, the commas of 2,600,135 only group digits.
+    lines = [_GROUPING_COMMAS.sub("0", line) if "\t" in line or ";" in line else line for line in head]
+
     def fit(separator: str) -> tuple[tuple[int, int], int, int]:
-        rows = _filled(_parsed(head, separator, strict=False), separator)
+        rows = _filled(_parsed(lines, separator, strict=False), separator)
         widths = [len(cells) for _, cells in rows]
         return _header_in(rows, headings)[0], sum(width > 1 for width in widths), max(widths, default=0)
 

@@ -37,7 +37,7 @@ _LISTS: Final = (
     # multiOTP
     ((_SERIAL, _OTHER, _TYPE, _SECRET, _DIGITS, _MOVING), 6),
     # The two forms in which Yubico's program writes what it programmed
-    ((_SERIAL, _OTHER, ("slot_counter", rf"\d{{1,7}}|{_PRIVATE_ID}|"), _SECRET, _OTHER, _OTHER, _OTHER), 5),
+    ((_SERIAL, _OTHER, ("slot_counter", rf"\d{{1,7}}(?:[.,]0)?|{_PRIVATE_ID}|"), _SECRET, _OTHER, _OTHER, _OTHER), 5),
     (
         (
             *(_SLOT_USE, _OTHER, _OTHER, ("public_id", r"[a-z0-9]*"), _OTHER, _SECRET),

@@ -299,6 +299,7 @@ def _other_form(secret: str) -> str:
 def _of_yubikey(cells: Mapping[str, str]) -> Mapping[str, str]:
     """The cells of a log of Yubico's program, with those that other lists have. Raises ValueError."""
     counter = cells.get("slot_counter", cells.get("counter")) or ""
+    counter = counter.removesuffix(".0").removesuffix(",0")
     if cells.get("slot_use", "OATH-HOTP") != "OATH-HOTP" or not 0 < len(counter) <= _COUNTER_DIGITS_MAX:
         how = (
             "program it with OATH-HOTP"

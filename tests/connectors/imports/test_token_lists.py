@@ -421,3 +421,10 @@ def test_a_file_of_google_authenticator_for_pam_is_named(tmp_path: Path) -> None
 def test_who_has_handed_a_token_out_does_not_get_it(tmp_path: Path) -> None:
     text = f"serial,secret,interval,Uitgegeven door,Uitgegeven aan\n2608300100075,{HEX[0]},30,sven.berg,piet.tal\n"
     assert [each.user for each in read(tmp_path / "list", text).found] == ["piet.tal"]
+
+
+@pytest.mark.parametrize("line", ["5,083,271\t{}\n", "5.083.271;{}\n", "5083271.0,,0.0,{},,2026-03-12T08:41:07,\n"])
+def test_a_list_without_a_header_whose_numbers_a_spreadsheet_has_formatted(tmp_path: Path, line: str) -> None:
+    assert [(each.serial, each.counter) for each in read(tmp_path / "list", line.format(HEX[0])).found] == [
+        ("5083271", 0)
+    ]
