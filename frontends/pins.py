@@ -5,7 +5,8 @@ types the next code alone, and its length shows where the PIN ends.
 """
 
 import re
-from unicodedata import normalize
+
+from watchword.keyboards import in_ascii
 
 # Spaces, hyphens, and the characters that phones and mail programs replace them with. The cluster ignores them too.
 IGNORED = dict.fromkeys(map(ord, " \t\r\n-\u00a0\u2002\u2003\u2009\u202f\u2010\u2011\u2012\u2013"))
@@ -26,8 +27,7 @@ def without_separators(typed: str) -> str:
 
 def may_be_passcode(typed: str) -> bool:
     """Whether this has the form of a passcode. People and programs also send words, PINs and empty texts."""
-    text = "".join(str(int(each)) if each.isdecimal() else each for each in normalize("NFKC", typed))
-    return _PASSCODE.fullmatch(without_separators(text)) is not None
+    return _PASSCODE.fullmatch(without_separators(in_ascii(typed))) is not None
 
 
 def old_pin_of(passcode: str, next_code: str) -> str:

@@ -11,6 +11,7 @@ from cluster.services import limits
 from cluster.services.errors import invalid
 from cluster.state import names
 from factors.token_identifier import without_identifier
+from watchword.keyboards import in_ascii
 from watchword.names import is_visible, normalised_name
 
 _VISIBLE_ASCII: Final = re.compile(r"[\x21-\x7e]+")
@@ -127,14 +128,7 @@ def passcode(field: str, value: str) -> str:
     """
     if not value:
         raise invalid(field, "must not be empty")
-    value = bounded(field, value, limits.PASSCODE_BYTES_MAX)
-    return without_identifier(value if value.isascii() else "".join(map(_in_ascii, value)))
-
-
-def _in_ascii(character: str) -> str:
-    """Arabic and Persian keyboards have digits of their own, and East Asian ones type signs of full width."""
-    is_wide = "\uff01" <= character <= "\uff5e"
-    return chr(ord(character) - 0xFEE0) if is_wide else str(int(character)) if character.isdecimal() else character
+    return without_identifier(in_ascii(bounded(field, value, limits.PASSCODE_BYTES_MAX)))
 
 
 def exactly(field: str, value: bytes, length: int) -> bytes:

@@ -3,6 +3,7 @@
 import re
 import time
 
+from connectors.directory.active_directory import ACCOUNT_DISABLE, SECONDS_1601_TO_1970
 from connectors.directory.options import DAY_S
 from connectors.directory.people import LdapEntry
 
@@ -27,12 +28,11 @@ STATES = {
     "ibm-pwdAccountLocked": ("true",),
 }
 # Ends as numbers, of which 0 means none: the seconds of one unit, and those from their beginning to 1970.
-ENDS = {SHADOW: (DAY_S, 0), "sambaKickoffTime": (1, 0), "accountExpires": (1e-7, 11_644_473_600)}
+ENDS = {SHADOW: (DAY_S, 0), "sambaKickoffTime": (1, 0), "accountExpires": (1e-7, SECONDS_1601_TO_1970)}
 ATTRIBUTES = (*DISABLED, *EXPIRES, *ENDS, SAMBA, CONTROL, *STATES)
 # RFC 4517, section 3.3.13: minutes and seconds may be missing, and the zone may be another one.
 _TIME = re.compile(r"([0-9]{10}(?:[0-9]{2}){0,2})(?:[.,][0-9]+)?(?:Z|([+-])([0-9]{2})([0-9]{2})?)")
 _DIGITS_MAX = 19
-_DISABLED_BIT = 2
 
 
 def is_enabled(entry: LdapEntry, now_s: float) -> bool:
@@ -55,7 +55,7 @@ def marks_of_others(entry: LdapEntry, now_s: float) -> tuple[str, ...]:
         name for name, (unit_s, before_s) in ENDS.items() if 0 < _number(entry, name) * unit_s <= now_s + before_s
     )
     states = tuple(name for name, barred in STATES.items() if entry.text(name).lower() in barred)
-    flags = (SAMBA,) * ("D" in entry.text(SAMBA)) + (CONTROL,) * bool(_number(entry, CONTROL) & _DISABLED_BIT)
+    flags = (SAMBA,) * ("D" in entry.text(SAMBA)) + (CONTROL,) * bool(_number(entry, CONTROL) & ACCOUNT_DISABLE)
     return ends + flags + states
 
 

@@ -67,12 +67,12 @@ def plan(
     def has_left(there: KnownUser) -> bool:
         return there.id not in wanted and (bool(there.left_ms) or examined is None or there.id in examined)
 
+    # A leaver's tokens pass on only if an operator has enabled the user.
     moved = {
         each.id: there
         for each in (wanted.values() if by_names else ())
         if each.id not in before and (there := by_name.get(each.user_id)) and has_left(there)
-        if not there.left_ms
-        or there.person.enabled  # a leaver's tokens pass on only if an operator has enabled the user
+        if not there.left_ms or there.person.enabled
     }
     for key, there in moved.items():
         before[key] = by_name[there.user_id] = replace(before.pop(there.id), id=key)
@@ -100,7 +100,7 @@ def plan(
                     departs = difference.enabled is False
                     welcome = each.welcome and becomes_reachable(there.person, difference)
                     yield Change(
-                        Action.CHANGE, each.id, each.user_id, difference, welcome, former, departs, False, former_id
+                        Action.CHANGE, each.id, each.user_id, difference, welcome, former, departs, former_id=former_id
                     )
             elif each.active:
                 yield Change(Action.ADD, each.id, each.user_id, each.person, each.welcome)

@@ -2,7 +2,6 @@
 
 import re
 import ssl
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from email.headerregistry import Address
 from ipaddress import ip_address
@@ -12,15 +11,13 @@ from connectors.configuration import load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
 from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import Letterhead, parse_address
-from connectors.mail.oauth import SECRET_BYTES_MAX, access_tokens
+from connectors.mail.oauth import access_tokens
+from connectors.mail.option_doubts import doubts_about_options
 from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLES, Templates, Text
-from watchword.garbled_text import lacks_letter
-from watchword.text_files import surplus_in
 
 MANUAL = "docs/mail.md"
-_LIST = re.compile(r"@[\w.-]+ ?[;,]")
 _NO_ADDRESS = tuple(
     (re.compile(pattern, re.IGNORECASE), cause)
     for pattern, cause in (
@@ -34,7 +31,6 @@ _NO_ADDRESS = tuple(
         (r"^[^<]*\s[^<]*@[^<]*$|<[^>]*$", "beside a name, the address needs < and > around it"),
     )
 )
-PORTAL_PAGE = "/enrol"
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -77,7 +73,6 @@ def load_configuration(path: Path) -> Configuration:
     own = base / options.templates if options.templates else None
     try:
         templates = Templates.load(own, options.language, known(options))
-        server = _server(options.server, base)
         url = _enrolment_url(options.enrolment)
         notices = _unused(base)
         if own:
@@ -86,42 +81,15 @@ def load_configuration(path: Path) -> Configuration:
         return Configuration(
             options,
             base / options.profile,
-            server,
+            _server(options.server, base),
             Letterhead(_address("sender", options.sender), _reply_to(options)),
             templates,
             url,
-            (*_doubts(options, templates, base), *notices),
+            (*doubts_about_options(options, templates, base), *notices),
         )
     except ConfigurationError as error:
         error.message = f"{path}: {error.message}"
         raise
-
-
-def _doubts(options: Options, templates: Templates, base: Path) -> Iterator[str]:
-    """Options that can be used, but are probably not what the operator means."""
-    for name, text in {"sender": options.sender, **known(options)}.items():
-        if lacks_letter(text):
-            yield f"{name} has a sign in place of a letter: type it again"
-    for name, text in (("sender", options.sender), ("reply_to", options.reply_to or "")):
-        if _LIST.search(text):
-            yield f"{name} has two addresses, and only the last counts"
-    if (url := options.enrolment.url) and ("#" in url or not url.partition("?")[0].endswith(PORTAL_PAGE)):
-        yield f"enrolment.url does not end with {PORTAL_PAGE}, and the portal takes links only at that page"
-    for option, secret in _secrets(options.server, base):
-        if found := surplus_in(secret.encode()):
-            yield f"{option}: the secret has {found}, which counts; correct that, unless it belongs to the secret"
-    if not templates.has_texts_in(language := options.language):
-        yield f"language: there are no texts in {language}, so mail is in English; {MANUAL} says how to add your own"
-
-
-def _secrets(options: ServerOptions, base: Path) -> Iterator[tuple[str, str]]:
-    """The options that name a file with one line, and that line."""
-    named = {"password": options.password}
-    if oauth := options.oauth:
-        named |= {"oauth.client_secret": oauth.client_secret, "oauth.refresh_token": oauth.refresh_token}
-    for name, spec in named.items():
-        if spec:
-            yield f"server.{name}", read_secret(spec, base, f"server.{name}", SECRET_BYTES_MAX)
 
 
 def _unused(base: Path) -> tuple[str, ...]:

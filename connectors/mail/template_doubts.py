@@ -42,7 +42,7 @@ _BEHIND_LINK: Final = re.compile(rf"{re.escape(EXAMPLE_LINK)}(?:[?/]?[\w-]|/)")
 _BEFORE_LINK: Final = re.compile(rf"(?:://|www\.|\w/){re.escape(EXAMPLE_LINK)}")
 SHOWN_PIN: Final = "274915"  # in previews, from which people copy their first templates
 _OF_PREVIEW: Final = re.compile(rf"(?<!\d){SHOWN_PIN}(?:123456)?(?!\d)|(?<=\w )anna(?=[,!])|https://mfa\.example\.org")
-_EXAMPLE_PIN: Final = "005316"
+PIN_WITH_ZEROS: Final = "005316"
 _EXAMPLE_TEXT: Final = "0000000"
 _PYTHON: Final = re.compile(r"\['\w+'[\],]|<(?:built-in method|generator|bound method) ")
 _ASKED_CHANGE: Final = re.compile(r"""["']([^"'\n]{1,40})["']\s+(?:not\s+)?in\s+changed\b""")
@@ -113,11 +113,11 @@ def unset_options(filled: Filled, names: Iterable[str]) -> Iterator[str]:
 
 def gaps_in_first_mail(filled: Filled, *, with_links: bool) -> Iterator[str]:
     """Of the body of `new-user`, whose PIN and link are often empty."""
-    if with_links and not all(EXAMPLE_LINK in filled(pin=pin, url=EXAMPLE_LINK) for pin in ("", _EXAMPLE_PIN)):
+    if with_links and not all(EXAMPLE_LINK in filled(pin=pin, url=EXAMPLE_LINK) for pin in ("", PIN_WITH_ZEROS)):
         yield "lacks the link, which people need if they can't be called: write {% if url %}{{ url }}{% endif %}"
     if not _TAG.sub("", filled(pin="", url="")).strip():
         yield "is empty for people who need no PIN and no link: write a text outside of {% if … %}"
-    for name, what, example in (("pin", "a PIN", _EXAMPLE_PIN), ("url", "a link", EXAMPLE_LINK)):
+    for name, what, example in (("pin", "a PIN", PIN_WITH_ZEROS), ("url", "a link", EXAMPLE_LINK)):
         if _needs(filled, name, example):
             yield f"speaks of {what} to people who get none: put {{% if {name} %}} and {{% endif %}} around that text"
 

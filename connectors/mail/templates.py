@@ -28,6 +28,7 @@ from connectors.languages import LANGUAGES, built_in, fallbacks
 from connectors.mail.line_breaks import with_line_breaks
 from connectors.mail.template_doubts import (
     EXAMPLE_LINK,
+    PIN_WITH_ZEROS,
     SHOWN_PIN,
     doubts_about_source,
     doubts_about_text,
@@ -57,10 +58,10 @@ KINDS: Final = tuple(SAMPLES)
 _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
     "new-user": [
         {"pin": pin, "url": url, "codes_alone": codes_alone}
-        for pin, url, codes_alone in product(("", "005316"), ("", EXAMPLE_LINK), (False, True))
+        for pin, url, codes_alone in product(("", PIN_WITH_ZEROS), ("", EXAMPLE_LINK), (False, True))
     ],
     "updated-user": [{"changed": ["pin"]}],
-    "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": "005316"}],
+    "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": PIN_WITH_ZEROS}],
 }
 TEXT_BLOCK: Final = "{% block text %}{% endblock %}"
 _HAS_TEXT: Final = re.compile(r"\{%[-+\s]*(?:block\s+text|extends|include)\b")

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from frontends.radius.errors import Discarded
+from watchword.keyboards import in_ascii
 
 DEFAULT_ENCODING = "cp1252"  # of Windows in Western Europe and America
 CodePlace = Literal["none", "end", "start"]
@@ -40,7 +41,7 @@ class Typed:
     @property
     def digits(self) -> str:
         """The text with ASCII digits, and without invisible characters, which are copied together with a code."""
-        return "".join(map(_as_digit, self.text))
+        return in_ascii("".join(each for each in self.text if not _is_invisible(each)))
 
     @property
     def passcode(self) -> str:
@@ -80,11 +81,6 @@ def address_of(raw: bytes) -> str:
 
 def _is_invisible(character: str) -> bool:
     return unicodedata.category(character) == "Cf" and character not in JOINERS
-
-
-def _as_digit(character: str) -> str:
-    digit = unicodedata.decimal(character, None)
-    return ("" if _is_invisible(character) else character) if digit is None else str(digit)
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,10 +4,12 @@ import subprocess
 import sys
 from types import SimpleNamespace
 
+from connectors.directory.approval import new_waiting
 from connectors.directory.people import Person
 from connectors.directory.plan import Action, Change
 from connectors.directory.run import Comparison
-from tools.people.directory_view import print_comparison
+from connectors.directory.run_state import Memory
+from tools.people.directory_view import print_comparison, status_document, status_lines
 
 PROGRAM = """
 import sys
@@ -36,3 +38,9 @@ def test_an_account_that_the_directory_has_disabled_is_counted_as_disabled() -> 
     document, summary = answers
     assert summary == "3 people compared: disable 2, change 1"
     assert [each["action"] for each in document["changes"]] == ["disable", "change", "change"]
+
+
+def test_before_an_approval_the_status_warns_of_tokens_that_would_be_lost() -> None:
+    memory = Memory(waiting=new_waiting(["1", "2"], 0), replaced=2)
+    *_, lost, advice, _approve = status_lines(status_document(memory, "", running=False))
+    assert (lost.startswith("2 of them"), "plan --same-people" in advice) == (True, True)

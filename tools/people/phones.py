@@ -8,7 +8,8 @@ import typer
 
 from tools.connectors import ConfigOption, connectors, missing_library, until_stopped
 from tools.output import ExitCode
-from tools.people.users import ALWAYS_ALLOWED, Method, UserArgument, users
+from tools.people.person_options import ALWAYS_ALLOWED, Method
+from tools.people.users import UserArgument, users
 from tools.prompt import confirmed, is_interactive
 from tools.session import Session, command, group
 from tools.times import moment, seconds_option

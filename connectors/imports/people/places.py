@@ -38,11 +38,7 @@ class Places:
     """What says where people work: addresses, names of countries and cities, and colleagues' numbers with a `+`."""
 
     def __init__(self, table: Table) -> None:
-        self._headings = {
-            place: quoted(heading)
-            for place, heading in enumerate(table.headings)
-            if not table.columns[place] and "phone" in table.columns and _PLACE.search(heading)
-        }
+        self._headings = _columns_of_places(table)
         self._others = {
             place: quoted(heading)
             for place, heading in enumerate(table.headings)
@@ -50,7 +46,7 @@ class Places:
             and folded(heading) not in COUNTRY
             and (place in self._headings or not (NAME_HEADING.search(heading) or _ORIGIN.search(heading)))
         }
-        self._has_countries = "country_code" in table.columns or not COUNTRY.isdisjoint(map(folded, table.unused))
+        self._has_countries = _has_countries(table)
         self._sheet = table.source.sheet
         forms = Counter(
             _grouping(cell) for row in table.first_rows() if (cell := row.cells.get("phone")) and not _code_of(cell)
@@ -99,19 +95,31 @@ class Places:
 
 def note_on_places(table: Table, country: str) -> str:
     """For people who work in several places, of which some aren't known here; "" if no number depends on that."""
-    if "phone" not in table.columns or "country_code" in table.columns or COUNTRY & {*map(folded, table.unused)}:
-        return ""
-    rows = [row for row in table.first_rows() if not _code_of(cell := row.cells["phone"]) and e164(cell, country)]
-    for place, heading in enumerate(table.headings):
-        if not table.columns[place] and _PLACE.search(heading) and not _ORIGIN.search(heading):
-            places = {row.all_cells[place].strip() for row in table.first_rows()} - {""}
-            unknown = (row.all_cells[place].strip() for row in rows)
-            if len(places) > 1 and any(
-                each and not _DIGIT.search(each) and not country_at(each, may_be_code=True) for each in unknown
-            ):
-                how = f"if {quoted(heading)} has places abroad, {_ASK}"
-                return f"phone: numbers without a + are taken as those of {country}; {how}"
+    rows = table.first_rows()
+    for place, heading in () if _has_countries(table) else _columns_of_places(table).items():
+        at_home = (row for row in rows if not _code_of(cell := row.cells["phone"]) and e164(cell, country))
+        names = (name for row in at_home if (name := row.all_cells[place].strip()) and not _DIGIT.search(name))
+        are_several = len({row.all_cells[place].strip() for row in rows} - {""}) > 1
+        if (
+            are_several
+            and not _ORIGIN.search(heading)
+            and any(not country_at(name, may_be_code=True) for name in names)
+        ):
+            return f"phone: numbers without a + are taken as those of {country}; if {heading} has places abroad, {_ASK}"
     return ""
+
+
+def _columns_of_places(table: Table) -> dict[int, str]:
+    """The unused columns that say where people work, with their quoted headings; none in a table without numbers."""
+    return {
+        place: quoted(heading)
+        for place, heading in enumerate(table.headings)
+        if not table.columns[place] and "phone" in table.columns and _PLACE.search(heading)
+    }
+
+
+def _has_countries(table: Table) -> bool:
+    return "country_code" in table.columns or not COUNTRY.isdisjoint(map(folded, table.unused))
 
 
 @lru_cache(maxsize=1_000)

@@ -46,13 +46,14 @@ def check_unused(table: Table, country: str, *, has_mail: bool = False) -> None:
     used = {*table.columns, "mail"} if has_mail else {*table.columns}
     if not used.isdisjoint(("enabled", "disabled", "account_control")):
         used |= {"enabled", "disabled"}
+    last, semicolon, _ = table.headings[-1].partition(";")
+    if semicolon and table.source.separator == "," and not table.columns[-1] and any(known.columns([last])):
+        raise FileRefused(
+            f"a semicolon stands behind the heading {quoted(last)}, and others have commas",
+            advice="a spreadsheet had the table in one column; delete the column that was added beside it",
+        )
     found: dict[str, str] = {}
     for place, (heading, column) in enumerate(zip(table.headings, table.columns, strict=True)):
-        if not column and ";" in heading and any(known.columns([heading.partition(";")[0]])):
-            raise FileRefused(
-                f"a semicolon stands behind the heading {quoted(heading.partition(';')[0])}, and others have commas",
-                advice="a spreadsheet had the table in one column; delete the column that was added beside it",
-            )
         if not column and not OF_OTHERS.search(heading) and not any(known.columns([heading])):
             values = [value for row in rows if (value := row.all_cells[place].strip())]
             if (name := meant(heading, values, country, there)) and name not in used:

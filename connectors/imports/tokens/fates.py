@@ -82,9 +82,8 @@ _FOUND: Final = re.compile(
 )
 _IN_NAME: Final = re.compile(r"^(lost|stolen|broken|returned|verloren|defekt)$|\(([^()]*)\)$", re.IGNORECASE)
 _WORD: Final = re.compile(r"[^\W\d_]+")
-_PLACEHOLDER: Final = re.compile(
-    r"(?:user(?:name)?|upn)@(?:your-?)?(?:domain|tenant)\.\w+"
-)  # in makers' lists for Entra ID
+# What makers write in place of a user, in their lists for Entra ID.
+_PLACEHOLDER: Final = re.compile(r"(?:user(?:name)?|upn)@(?:your-?)?(?:domain|tenant)\.\w+")
 _SEVERAL: Final = re.compile(r"tokens|fobs|keys|jetons|(?:ene|te) token|:\s*$", re.IGNORECASE)
 TITLE_WORDS_MAX: Final = 4
 CHARACTERS_MAX: Final = 500  # at the beginning of a text

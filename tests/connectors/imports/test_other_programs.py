@@ -137,6 +137,7 @@ def test_mistakes_with_powershell_are_named(tmp_path: Path, data: bytes, cause: 
 def test_a_column_beside_a_table_that_excel_had_in_one_column() -> None:
     with pytest.raises(FileRefused, match='a semicolon stands behind the heading "enabled"'):
         read("user,mail,enabled;Bemerkung\neva,eva@x.test,yes;\ntom,tom@x.test,no;\n")
+    assert only("user\tPhone; old\neva\t\n").user_id == "eva"
 
 
 def test_the_empty_cells_of_a_pivot_table() -> None:
