@@ -54,12 +54,20 @@ def proven(packet: AuthPacket, data: bytes) -> AuthPacket:
 
 
 class Gateway:
-    """A RADIUS client with one UDP port."""
+    """A RADIUS client with one UDP port. Like a real one, it hears only the servers that it has asked.
+
+    The kernel hands out ports again, and programs of other tests may still be sending to the last owner.
+    """
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self._socket.bind(("127.0.0.1", 0))
         self._socket.setblocking(False)
+        self._asked: set[int] = set()
+
+    @property
+    def port(self) -> int:
+        return self._socket.getsockname()[1]
 
     def __enter__(self) -> Self:
         return self
@@ -70,11 +78,15 @@ class Gateway:
         self._socket.close()
 
     async def send(self, data: bytes, port: int) -> None:
+        self._asked.add(port)
         await asyncio.get_running_loop().sock_sendto(self._socket, data, ("127.0.0.1", port))
 
     async def receive(self) -> bytes:
         async with asyncio.timeout(WAIT_S):
-            return await asyncio.get_running_loop().sock_recv(self._socket, 8192)
+            while True:
+                data, (_, port) = await asyncio.get_running_loop().sock_recvfrom(self._socket, 8192)
+                if port in self._asked:
+                    return data
 
     async def exchange(self, data: bytes, *ports: int) -> bytes:
         """Send a packet to the servers in turn until one answers, as gateways do."""

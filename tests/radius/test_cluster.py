@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -222,10 +223,10 @@ async def test_500_gateways_get_their_answers_while_the_leader_dies(site: Site) 
         packet = access_request(f"user-{number}", code(0))
         if number >= GATEWAYS // 2:
             await dying.wait()
-        with Gateway() as gateway:
-            answer = await gateway.exchange(packet.RequestPacket(), *site.ports)
-            begun.set()
-            return proven(packet, answer).code
+        # Open to the end: the second server's answer must not reach another gateway that got the same port.
+        answer = await gateways.enter_context(Gateway()).exchange(packet.RequestPacket(), *site.ports)
+        begun.set()
+        return proven(packet, answer).code
 
     async def kill() -> None:
         await begun.wait()
@@ -233,7 +234,8 @@ async def test_500_gateways_get_their_answers_while_the_leader_dies(site: Site) 
         await asyncio.to_thread(site.cluster.kill, leader)
 
     leader = await site.cluster.leader()
-    *answers, _ = await asyncio.gather(*map(sign_in, range(GATEWAYS)), kill())
+    with ExitStack() as gateways:
+        *answers, _ = await asyncio.gather(*map(sign_in, range(GATEWAYS)), kill())
     assert answers == [ACCEPT if f"user-{number}" in people else REJECT for number in range(GATEWAYS)]
     with Gateway() as gateway:
         assert (await gateway.sign_in(site.ports[0], "user-0", code(0))).code == REJECT, "used twice"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import secrets
+from contextlib import ExitStack
 from ipaddress import ip_address
 from pathlib import Path
 
@@ -32,14 +33,21 @@ async def test_500_gateways_at_a_time_each_send_twice_and_are_asked_about_once(t
 
         async def sign_in(number: int) -> None:
             packet = access_request(users[number], f"{number:06}" if number % 2 else "wrong")
-            with Gateway() as gateway:
-                data = packet.RequestPacket()
-                first = await gateway.exchange(data, running.port)
-                assert await gateway.exchange(data, running.port) == first
-                assert proven(packet, first).code == (ACCEPT if number % 2 else REJECT)
+            gateway, data = gateways.enter_context(Gateway()), packet.RequestPacket()
+            first = await gateway.exchange(data, running.port)
+            assert await gateway.exchange(data, running.port) == first
+            assert proven(packet, first).code == (ACCEPT if number % 2 else REJECT)
 
-        await asyncio.gather(*map(sign_in, range(CLIENTS)))
+        with ExitStack() as gateways:
+            await asyncio.gather(*map(sign_in, range(CLIENTS)))
         assert len(running.cluster.asked) == CLIENTS
+
+
+async def test_the_gateway_of_these_tests_ignores_packets_for_the_last_owner_of_its_port(tmp_path: Path) -> None:
+    async with serving(tmp_path, client(), FakeCluster(codes={"755224"})) as running:
+        with Gateway() as gateway, Gateway() as stranger:
+            await stranger.send(b"BYE sip:127.0.0.1 SIP/2.0", gateway.port)
+            assert (await gateway.sign_in(running.port, "alice", "755224")).code == ACCEPT
 
 
 async def test_a_packet_repeated_during_its_request_is_one_request(tmp_path: Path) -> None:

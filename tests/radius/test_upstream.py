@@ -23,7 +23,17 @@ from frontends.radius.options import UpstreamOptions
 from frontends.radius.sign_in import SignIn
 from frontends.radius.typed import Typed
 from frontends.radius.upstream import Upstream
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, REPLY_MESSAGE, SECRET, STATE, Gateway, access_request
+from tests.radius.asking import (
+    ACCEPT,
+    CHALLENGE,
+    REJECT,
+    REPLY_MESSAGE,
+    SECRET,
+    STATE,
+    Gateway,
+    access_request,
+    free_udp_ports,
+)
 from tests.radius.freeradius import ANSWER, CLASSES, PASSWORD, FreeRadius
 from tests.radius.in_process import UNAVAILABLE, FakeCluster, client, configured, serving
 
@@ -114,8 +124,8 @@ async def test_an_upstream_challenge_comes_before_the_code(tmp_path: Path, free:
 async def test_a_response_goes_only_to_the_server_that_sent_the_challenge() -> None:
     """Another upstream server may not know the State, and would reject the response."""
     with socket(AF_INET, SOCK_DGRAM) as other, socket(AF_INET, SOCK_DGRAM) as asking:
-        for each in (other, asking):
-            each.bind(("127.0.0.1", 0))
+        for port, each in enumerate((other, asking), free_udp_ports()):
+            each.bind(("127.0.0.1", port))
             each.setblocking(False)
         servers = tuple(Address(ip_address("127.0.0.1"), each.getsockname()[1]) for each in (other, asking))
         options = UpstreamOptions(servers=("-",), secret="file:-", timeout_s=0.1)
