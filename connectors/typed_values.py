@@ -24,10 +24,19 @@ _NO_NAME: Final = re.compile(r"[<>,;:]|^'.*'$")
 
 
 class Typed(NamedTuple):
-    """`note`: what the operator should check; empty if there is nothing."""
+    """`note`: what the operator should check; empty if there is nothing. `is_tidied`: it only names the new form."""
 
     value: str
     note: str = ""
+    is_tidied: bool = False
+
+    @property
+    def is_doubtful(self) -> bool:
+        return bool(self.note) and not self.is_tidied
+
+
+def _tidied(value: str, text: str) -> Typed:
+    return Typed(value) if value == text else Typed(value, f"taken as {value}", is_tidied=True)
 
 
 def typed_phone(text: str) -> Typed:
@@ -58,14 +67,13 @@ def typed_mail(text: str) -> Typed:
         return Typed(address, "its domain has no dot; is it complete?")
     if "#ext#@" in address.lower():
         return Typed(address, "this is the name of a guest in Entra ID, and gets no mail")
-    return Typed(address, "" if address == text else f"taken as {address}")
+    return _tidied(address, text)
 
 
 def typed_language(text: str) -> Typed:
     if meant := COUNTRIES_OF_LANGUAGES.get(text.upper()) or ("en" if text == "UK" else ""):
         return Typed(text, f"this is also a country's code, but counts as a language's; do you mean {meant}?")
-    tag = tag_of(text).replace("_", "-")
-    return Typed(tag, "" if tag == text else f"taken as {tag}")
+    return _tidied(tag_of(text).replace("_", "-"), text)
 
 
 def typed_group(text: str) -> Typed:

@@ -1,4 +1,4 @@
-"""What can be done for a person, and needs something typed first: a reason, a code, a number."""
+"""What can be done for a person, and needs something typed first: a reason, a code, a serial number."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -8,21 +8,16 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from connectors.typed_values import READERS
 from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
 from frontends.console.remedies import PERSON
-from frontends.console.words import METHODS
 from frontends.pins import without_separators
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
-from watchword.v1 import people_pb2 as people
 
 # How long a bypass may work, and a block may last. Nobody on the phone needs other times.
 BYPASS_S: Final = {300: said("5 minutes"), 3_600: said("1 hour"), 28_800: said("8 hours"), 86_400: said("1 day")}
 BLOCK_S: Final = {3_600: said("1 hour"), 86_400: said("1 day"), 604_800: said("7 days"), 7_776_000: said("90 days")}
-PUT_ID_MAX: Final = 56  # characters; the cluster adds the position of each change
-FIELDS: Final = ("phone", "backup_phone", "mail", "group")
 
 
 class Field(NamedTuple):
@@ -80,7 +75,6 @@ class PersonForms:
         return (
             *self.console.route(f"{PERSON}/bypass", self.console_bypass, self.console_bypass_given),
             *self.console.route(f"{PERSON}/block", self.console_block, self.console_block_sent),
-            *self.console.route(f"{PERSON}/change", self.console_change_person, self.console_person_changed),
             *self.console.route(f"{PERSON}/{{asked}}", self.console_ask, self.console_answered),
         )
 
@@ -117,36 +111,6 @@ class PersonForms:
             user, reason, seconds=chosen(form, BLOCK_S), request_id=self.console.request_id(form, "block", user)
         )
         return self.to_person(staff, user, "blocked")
-
-    @signed_in
-    async def console_change_person(self, request: Request, staff: Staff) -> Response:
-        found = (await staff.client.get_user(request.query_params.get("user", ""))).user
-        return self.console.page("change-person", staff, user=found.user_id, found=found, methods=METHODS)
-
-    @signed_in
-    async def console_person_changed(self, request: Request, staff: Staff) -> Response:
-        """Only what differs is changed, so that the directory's connector keeps the rest."""
-        form = await form_of(request)
-        user = form.get("user", "")
-        before = (await staff.client.get_user(user)).user.person
-        person = people.Person()
-        for name in FIELDS:
-            if name in form and (value := form[name].strip()) != getattr(before, name):
-                try:
-                    setattr(person, name, READERS[name](value).value)
-                except ValueError:
-                    return self.console.back(staff.visit, "not_saved")
-        method = form.get("method", "")
-        if method.isdecimal() and int(method[:3]) in METHODS and int(method[:3]) != before.method:
-            person.method = people.Method.ValueType(int(method[:3]))
-        change = people.PersonChange(user_id=user, presence=people.PRESENCE_EXISTING, person=person)
-        request_id = self.console.request_id(form, "change", user)[:PUT_ID_MAX]
-        (refusal,) = await staff.client.put_people([change], request_id=request_id)
-        if isinstance(refusal, errors.InvalidArgument):
-            return self.console.back(staff.visit, "not_saved")
-        if refusal is not None:
-            raise refusal
-        return self.to_person(staff, user, "person_changed")
 
     @signed_in
     async def console_ask(self, request: Request, staff: Staff) -> Response:

@@ -12,6 +12,7 @@ from frontends.console.overview import Overview
 from frontends.console.pages import START, Console
 from frontends.console.people import PeoplePages
 from frontends.console.person import PersonPage
+from frontends.console.person_change import PersonChange
 from frontends.console.person_forms import PersonForms
 from frontends.console.reports import Reports
 from frontends.console.settings import SettingsPages
@@ -27,6 +28,7 @@ PARTS: Final = (
     SignIn,
     Overview,
     PersonPage,
+    PersonChange,
     PersonForms,
     PeoplePages,
     SignInPages,

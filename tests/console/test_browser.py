@@ -105,6 +105,12 @@ def test_no_page_has_a_barrier_or_breaks_the_policy(desk: Desk) -> None:
         for name, path in PAGES.items():
             page.goto(f"{BASE}/console{path}")
             look(page, f"console-{name}")
+        page.goto(f"{BASE}/console{PAGES['change']}")
+        page.fill("#phone", "0170 1234567")
+        page.fill("#mail", "anna@example")
+        page.keyboard.press("Enter")
+        page.get_by_role("alert").wait_for()
+        look(page, "console-change-refused")
         assert said == []
 
 

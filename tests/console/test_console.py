@@ -32,21 +32,6 @@ MARKUP = '"><script>alert(1)</script><b>&'
 PAGES = ("", "/people", "/sign-ins", "/reports", "/mail", "/phones", "/directory", "/settings", "/person?user=anna")
 
 
-@pytest.fixture
-def cluster() -> FakeConsoleCluster:
-    return FakeConsoleCluster(codes={CODE}, people={"anna": explained("anna", LOCKED), "bert": explained("bert")})
-
-
-@pytest.fixture
-def now_s() -> list[float]:
-    return [NOW_MS / 1000]
-
-
-@pytest.fixture
-def site(tmp_path: Path, cluster: FakeConsoleCluster, now_s: list[float]) -> Web:
-    return web(tmp_path, "posts_per_second = 10000\n[console]\n", cluster, now_s=lambda: now_s[0])
-
-
 def signed_in(site: Web, role: int = administration.ROLE_HELPDESK) -> Visitor:
     assert isinstance(site.cluster, FakeConsoleCluster)
     site.cluster.role = role

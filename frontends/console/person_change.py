@@ -1,0 +1,115 @@
+"""The form for a person's phones, mail address, group and method. Nothing doubtful is saved without a second look."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from connectors.typed_values import READERS
+from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.remedies import PERSON
+from frontends.console.words import METHODS
+from frontends.web.forms import form_of
+from frontends.web.languages import said
+from watchword import errors
+from watchword.v1 import administration_pb2 as administration
+from watchword.v1 import people_pb2 as people
+
+PUT_ID_MAX: Final = 56  # characters; the cluster adds the position of each change
+
+
+class Objections(NamedTuple):
+    """What a field says about a value that can't be saved, and about one that can."""
+
+    wrong: str
+    doubtful: str
+
+
+_PHONE: Final = Objections(
+    said("Type one whole number, and begin with + and the country."),
+    said("This number does not seem to exist. If it is right, save again."),
+)
+FIELDS: Final = {
+    "phone": _PHONE,
+    "backup_phone": _PHONE,
+    "mail": Objections(
+        said("Type one address, such as user@example.org."),
+        said("Mail may not arrive at this address. If it is right, save again."),
+    ),
+    "group": Objections(
+        said("A group can’t have this name."),
+        said("This name has unusual signs. Between two groups, type a semicolon. If it is right, save again."),
+    ),
+}
+
+
+class Entry(NamedTuple):
+    """What a field holds. `is_doubtful`: it is saved if the form comes back with the same value."""
+
+    value: str
+    objection: str = ""
+    is_doubtful: bool = False
+
+
+def entry_of(name: str, form: Mapping[str, str], before: str) -> Entry:
+    """What the form's field `name` means. A stored value is not questioned."""
+    text = form.get(name, before).strip()
+    if text == before.strip():
+        return Entry(before)
+    try:
+        typed = READERS[name](text)
+    except ValueError:
+        return Entry(text, FIELDS[name].wrong)
+    if not typed.is_doubtful:
+        return Entry(typed.value)
+    was_shown = form.get(f"{name}_questioned") == typed.value
+    return Entry(typed.value, "" if was_shown else FIELDS[name].doubtful, is_doubtful=True)
+
+
+@dataclass(frozen=True, slots=True)
+class PersonChange:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return (*self.console.route(f"{PERSON}/change", self.console_change_person, self.console_person_changed),)
+
+    @signed_in
+    async def console_change_person(self, request: Request, staff: Staff) -> Response:
+        found = (await staff.client.get_user(request.query_params.get("user", ""))).user
+        entries = {name: Entry(getattr(found.person, name)) for name in FIELDS}
+        return self._form(staff, found, entries, found.person.method)
+
+    @signed_in
+    async def console_person_changed(self, request: Request, staff: Staff) -> Response:
+        """Only what differs is changed, so that the directory's connector keeps the rest."""
+        form = await form_of(request)
+        user = form.get("user", "")
+        found = (await staff.client.get_user(user)).user
+        entries = {name: entry_of(name, form, getattr(found.person, name)) for name in FIELDS}
+        method = next((each for each in METHODS if str(each) == form.get("method")), found.person.method)
+        if any(each.objection for each in entries.values()):
+            return self._form(staff, found, entries, method, "not_saved")
+        person = people.Person(method=None if method == found.person.method else people.Method.ValueType(method))
+        for name, entry in entries.items():
+            if entry.value != getattr(found.person, name):
+                setattr(person, name, entry.value)
+        change = people.PersonChange(user_id=user, presence=people.PRESENCE_EXISTING, person=person)
+        request_id = self.console.request_id(form, "change", user)[:PUT_ID_MAX]
+        (refusal,) = await staff.client.put_people([change], request_id=request_id)
+        if isinstance(refusal, errors.InvalidArgument):
+            return self._form(staff, found, entries, method, "not_saved")
+        if refusal is not None:
+            raise refusal
+        return self.console.go(address(PERSON, user=user), staff.visit.but(next="", notice="person_changed"))
+
+    def _form(
+        self, staff: Staff, found: administration.User, entries: Mapping[str, Entry], method: int, notice: str = ""
+    ) -> Response:
+        """After a refusal, the page itself is the answer: it still has what was typed, and no cookie needs to."""
+        staff = Staff(staff.visit.but(notice=notice or staff.visit.notice), staff.client, staff.clock)
+        return self.console.page(
+            "change-person", staff, user=found.user_id, found=found, entries=entries, methods=METHODS, method=method
+        )

@@ -1,0 +1,80 @@
+"""What the helpdesk types and pastes into the form for a person's phones and mail address."""
+
+import html
+import re
+
+import httpx
+import pytest
+
+from frontends.console.notices import DONE, WRONG
+from frontends.console.person_change import FIELDS
+from tests.console.fake import FakeConsoleCluster
+from tests.console.test_console import MARKUP, signed_in
+from tests.portal.test_portal import alert
+from tests.web.in_process import Web
+from watchword.v1 import people_pb2 as people
+
+CHANGE = "/console/person/change"
+
+
+def fields(page: httpx.Response) -> dict[str, str]:
+    """What a browser would send."""
+    form = page.text.partition(f'action="{CHANGE}"')[2].partition("</form>")[0]
+    found = re.findall(r'<input [^>]*?name="(\w+)"[^>]*?value="([^"]*)"', form)
+    return {name: html.unescape(value) for name, value in found}
+
+
+def saved(site: Web) -> list[people.Person]:
+    assert isinstance(site.cluster, FakeConsoleCluster)
+    return [call[1] for call in site.cluster.calls if call[0] == "put_people"]
+
+
+@pytest.mark.parametrize(
+    ("name", "typed", "meant"),
+    [
+        ("phone", "\u202a+49 (0)170 1234567\u202c", "+491701234567"),
+        ("backup_phone", "0049 30 1234567 ext. 12", "+49301234567x12"),
+        ("mail", "Sales <sales@example.org>;", "sales@example.org"),
+        ("mail", "", ""),
+        ("group", "Field\u00a0staff ", "Field staff"),
+    ],
+)
+def test_a_pasted_value_is_cleaned_and_nothing_else_changes(site: Web, name: str, typed: str, meant: str) -> None:
+    visitor = signed_in(site)
+    form = fields(visitor.get(f"{CHANGE}?user=anna"))
+    assert alert(visitor.post(CHANGE, **{**form, name: typed})) == DONE["person_changed"]
+    assert saved(site) == [people.Person(**{name: meant})]
+
+
+@pytest.mark.parametrize(("name", "typed"), [("phone", "0170 1234567"), ("mail", "a@x.org b@x.org"), ("mail", MARKUP)])
+def test_a_wrong_value_is_named_at_its_field_and_all_that_was_typed_stays(site: Web, name: str, typed: str) -> None:
+    visitor = signed_in(site)
+    page = visitor.post(CHANGE, user="anna", group="Field", method=str(people.METHOD_APP), **{name: typed})
+    assert alert(page) == WRONG["not_saved"]
+    assert f'id="{name}-objection">{FIELDS[name].wrong}<' in page.text
+    assert (fields(page)[name], fields(page)["group"]) == (typed, "Field")
+    assert f'value="{people.METHOD_APP}" selected' in page.text
+    assert alert(visitor.post(CHANGE, **fields(page))) == WRONG["not_saved"]
+    assert saved(site) == []
+
+
+@pytest.mark.parametrize(
+    ("name", "typed", "other"),
+    [("phone", "+4917012345", "+4917012346"), ("mail", "anna@example", "anna@corp"), ("group", "A, B", "A, C")],
+)
+def test_a_doubtful_value_is_saved_when_it_is_sent_again(site: Web, name: str, typed: str, other: str) -> None:
+    visitor = signed_in(site)
+    page = visitor.post(CHANGE, user="anna", **{name: other})
+    page = visitor.post(CHANGE, **{**fields(page), name: typed})  # another one is questioned anew
+    assert FIELDS[name].doubtful in page.text
+    assert saved(site) == []
+    assert alert(visitor.post(CHANGE, **fields(page))) == DONE["person_changed"]
+    assert saved(site) == [people.Person(**{name: typed})]
+
+
+def test_a_stored_value_is_not_questioned(site: Web, cluster: FakeConsoleCluster) -> None:
+    cluster.people["anna"].user.person.mail = "anna@localhost"
+    visitor = signed_in(site)
+    form = fields(visitor.get(f"{CHANGE}?user=anna"))
+    assert alert(visitor.post(CHANGE, **form, method=str(people.METHOD_APP))) == DONE["person_changed"]
+    assert saved(site) == [people.Person(method=people.METHOD_APP)]
