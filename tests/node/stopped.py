@@ -107,12 +107,11 @@ def write_copy(
     )
 
 
-def stopped_node(directory: Path, nodes: int = 3) -> Stopped:
+def stopped_node(directory: Path, nodes: int = 3, host: str = "127.0.0.1") -> Stopped:
     """Creates `node-1`, the first node of a cluster, without entries."""
     directory.chmod(0o700)
     new = [
-        bootstrap.NewNode(f"node-{n}", Address("127.0.0.1", 7400 + n), Address("127.0.0.1", 7500 + n))
-        for n in range(1, nodes + 1)
+        bootstrap.NewNode(f"node-{n}", Address(host, 7400 + n), Address(host, 7500 + n)) for n in range(1, nodes + 1)
     ]
     cluster = bootstrap.new_cluster(new, {"op": (Role.OPERATOR,), "vpn": (Role.FRONTEND,)}, os.urandom, NOW)
     member_id = next(iter(cluster.members))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,7 @@ from frontends.radius import packets
 from frontends.radius.errors import Discarded
 from frontends.radius.first_factor import DirectoryCheck, Person, Refused
 from frontends.radius.typed import Typed
+from tests.connectors.directory.openldap import BASE, READER_PASSWORD, Slapd
 from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, STATE, Gateway, access_request
 from tests.radius.freeradius import PASSWORD
 from tests.radius.in_process import FakeCluster, client, serving
@@ -76,6 +78,13 @@ async def test_the_directory_itself_takes_no_text_that_libldap_would_cut_off(lda
     assert await checked.check("alice", PASSWORD) == RightPassword()
     for password in ("", "\0", f"{PASSWORD}\0"):
         assert await checked.check("alice", password) == RefusedPassword()
+
+
+async def test_a_directory_that_demands_tls_is_named_as_the_cause(tmp_path: Path) -> None:
+    with closing(Slapd(tmp_path, "")) as strict:
+        options = LdapOptions(servers=(strict.url,), bind_as=f"cn={{user}},{BASE}", allow_plain=True)
+        with pytest.raises(NoDecision, match="it demands TLS"):
+            await Directory(options, LdapAccess(strict.ca_file)).check("watchword", READER_PASSWORD)
 
 
 async def test_startls_and_names_with_commas(ldap: OpenLdap) -> None:

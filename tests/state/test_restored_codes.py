@@ -7,6 +7,7 @@ jump, and TOTP tokens whose clocks run at the right speed.
 
 from dataclasses import dataclass, field, replace
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -14,7 +15,7 @@ from cluster.state.apply import State
 from cluster.state.commands import AddToken, ResyncToken, UnlockUser
 from cluster.state.records import Settings, TokenType
 from cluster.state.restored_state import COUNTER_JUMP, Options
-from cluster.state.results import Code, Decision
+from cluster.state.results import Code, Decision, Reason
 from factors.otp import Algorithm, Otp, code_at
 from tests.state.fixtures import Driver, new_state, reloaded
 from tests.state.people import Desk
@@ -170,3 +171,21 @@ def test_a_clock_between_two_steps_ahead_is_covered_though_it_was_never_seen_bef
         act(person, ("totp", wait_s))
     assert len(person.used) == 2
     assert not accepted_again(backup, person, person.driver.now_ms, [30, 30], Options())
+
+
+@pytest.mark.parametrize("lost", range(COUNTER_JUMP + 1))
+def test_who_presses_five_times_between_tries_gets_in_without_a_failure(lost: int) -> None:
+    """What docs/restore.md tells people, however many of their sign-ins were lost."""
+    person = new_person(0)
+    backup = reloaded(person.driver.state)
+    for _ in range(lost):
+        person.show(person.hotp())
+    again = restore(backup, person.driver.now_ms).driver
+    for _ in range(COUNTER_JUMP // 5 + 1):
+        result = again.verify(USER, person.hotp())
+        if result.decision is Decision.ACCEPT:
+            return
+        assert result.reason is Reason.RESTORED
+        for _ in range(5):
+            person.hotp()
+    pytest.fail("the person does not get in")

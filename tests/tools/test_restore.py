@@ -141,6 +141,13 @@ def test_a_node_is_called_as_the_one_that_had_its_address(node: Stopped, kek: Pa
     assert (configuration.options.name, str(configuration.client)) == ("node-3", "127.0.0.1:7403")
 
 
+def test_capitals_in_the_address_name_the_same_node(tmp_path: Path, kek: Path, bare: Path, watchword: Run) -> None:
+    (tmp_path / "old").mkdir()
+    node = stopped_node(tmp_path / "old", host="localhost")
+    assert watchword(node.directory, "--dir", bare, "--kek", kek, "--address", "LocalHost:7403")[0] == 0
+    assert load_configuration(bare / "watchword.toml").options.name == "node-3"
+
+
 def test_a_name_without_a_known_address(node: Stopped, kek: Path, bare: Path, watchword: Run) -> None:
     code, told = watchword(node.directory, "--dir", bare.with_name("other"), "--kek", kek)
     assert (code, told["field"]) == (2, "address")
