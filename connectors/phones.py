@@ -42,7 +42,7 @@ _BESIDE: Final = re.compile(
 )
 _EXTENSION: Final = re.compile(
     r"(.*\d[\s)]*?)[\s,;(-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
-    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|mellék|dahili"
+    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|p\.|mellék|dahili"
     r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses, in the contacts of phones
     r"[\s:.]*(\d+)\)?",
     re.IGNORECASE | re.DOTALL,
@@ -50,7 +50,9 @@ _EXTENSION: Final = re.compile(
 # Teams and Skype for Business repeat the last digits of a direct line, for calls within the firm.
 _REPEATED: Final = re.compile(r"(\d{3,6});ext=\1$", re.IGNORECASE)
 _LIST_OF_ONE: Final = re.compile(r"""\[["']([^"']+)["']\]""")  # as programs write businessPhones of Entra ID
-_DIRECT: Final = re.compile(r"\d[\s,;/()-]*(?:durchwahl|dw)\b", re.IGNORECASE)  # dialled as a part of the number
+_DIRECT: Final = re.compile(
+    r"\d[\s,;/()-]*(?:durchwahl|dw|klappe|kl)\b", re.IGNORECASE
+)  # dialled as a part of the number
 _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
 _DIGIT_ALONE: Final = re.compile(r"(?<=\d{4})\s\d$")  # perhaps a footnote
 _EXPONENT: Final = re.compile(r"[+-]?\d+(?:[.,]\d+)?\s*E\s*\+?\d+", re.IGNORECASE)

@@ -86,7 +86,9 @@ def parse_listen(texts: Iterable[str]) -> tuple[Address, ...]:
 def read_secret(spec: str, base: Path, option: str, bytes_min: int = SECRET_BYTES_MIN) -> bytes:
     """The one line in the file that `file:PATH` or `credential:NAME` names. Raises ConfigurationError."""
     data = text_files.secret_of(read_private(spec, base, option, 4 * (SECRET_BYTES_MAX + 4)))
-    if not bytes_min <= len(data) <= SECRET_BYTES_MAX or b"\n" in data:
+    if b"\n" in data:
+        raise ConfigurationError(f"{option}: {private_path(spec, base, option)} must hold one line; remove the others")
+    if not bytes_min <= len(data) <= SECRET_BYTES_MAX:
         raise ConfigurationError(
             f"{option}: {private_path(spec, base, option)} must hold one line of {bytes_min} to"
             f" {SECRET_BYTES_MAX} bytes" + ("; `openssl rand -base64 32` makes one" if bytes_min > 1 else "")

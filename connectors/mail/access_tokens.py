@@ -140,6 +140,8 @@ def _refused(server: str, status: int, answer: _Answer) -> MailServerUnavailable
     what = ", ".join(filter(None, (str(status), error, number[0] if number else "")))
     otherwise = "it is not ready, and is asked again later" if _is_busy(status) else "correct server.oauth"
     advice = _MICROSOFT_ADVICE.get(number[0] if number else "") or _ADVICE.get(error, otherwise)
+    if "iat and exp" in answer.error_description:  # Google's words for a request that is signed for another time
+        advice = "set this machine's clock"
     return MailServerUnavailable(f"{server} gives no access token ({what})", advice=advice)
 
 

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+from connectors.alphabets import MIXED_SCRIPTS
 from connectors.configuration import read_secret
 from connectors.mail.oauth import SECRET_BYTES_MAX
 from connectors.mail.options import Options, ServerOptions
@@ -26,6 +27,8 @@ def doubts_about_options(options: Options, templates: Templates, base: Path) -> 
     for name, text in (("sender", options.sender), ("reply_to", options.reply_to)):
         if _LIST.search(text):
             yield f"{name} has two addresses, and only the last counts"
+        if MIXED_SCRIPTS.search(text.rpartition("<")[2]):
+            yield f"{name} has Latin letters beside others that look like them: type its address again"
     if (url := options.enrolment.url) and ("#" in url or not url.partition("?")[0].endswith(PORTAL_PAGE)):
         yield f"enrolment.url does not end with {PORTAL_PAGE}, and the portal takes links only at that page"
     for option, secret in _secrets(options.server, base):

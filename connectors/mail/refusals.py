@@ -58,6 +58,7 @@ _SERVERS: Final = (
 _WAITS: Final = (
     ("server.user may not use the sender's mailbox", re.compile("mailbox logon failure", re.IGNORECASE)),
     ("it limits how much may be sent", re.compile(r"sending (?:limit|quota)|rate limit|daily limit", re.IGNORECASE)),
+    ("the sender's own mailbox is full", re.compile(r"Submission\.Exception:QuotaExceeded")),
     ("it wants a second try (greylisting)", re.compile(r"gr[ae]y.?list", re.IGNORECASE)),
     (
         "the mailbox is full",

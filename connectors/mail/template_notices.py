@@ -101,4 +101,6 @@ def _file_advice(path: Path, own: Path) -> str:
         return f"put it directly into the folder of its language, such as {own / 'de'}"
     if ending == "html":
         return f"it needs {kind}.txt beside it"
+    if ending in ("rtf", "doc", "docx", "odt", "msg", "oft"):
+        return f"save it as plain text, with the name {kind}.txt"
     return f"rename it to {kind}.txt or {kind}.html"

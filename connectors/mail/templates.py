@@ -8,6 +8,7 @@ A folder of a language has a `.txt` file for each kind of mail (`new-user`, `enr
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from difflib import get_close_matches
 from functools import partial
 from itertools import product
 from pathlib import Path
@@ -53,6 +54,7 @@ SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
     "initial-pin": {"pin": SHOWN_PIN, "codes_alone": False},
     "choose-pin": {"url": EXAMPLE_LINK},
 }
+LIKENESS_MIN: Final = 0.8  # of a mistyped name of a value
 KINDS: Final = tuple(SAMPLES)
 # Further examples: every branch of a template is tried before any mail is sent, and a PIN may begin with zeros.
 _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
@@ -259,6 +261,9 @@ def _fill(template: Template, values: Mapping[str, Any]) -> str:
     try:
         return template.render(values)
     except (TemplateError, TypeError, ValueError, ArithmeticError, LookupError) as error:
+        unknown = re.match(r"'(\w+)' is undefined", str(error))
+        alike = get_close_matches(unknown[1], values, 1, LIKENESS_MIN) if unknown else []
         raise ConfigurationError(
-            f"{template.filename}: the template can't be filled in: {error}", advice="correct it"
+            f"{template.filename}: the template can't be filled in: {error}",
+            advice=f"write {alike[0]}, if you mean that" if alike else "correct it",
         ) from None

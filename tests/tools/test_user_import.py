@@ -74,6 +74,19 @@ def test_an_error_about_columns_ends_with_a_command_to_copy(watchword: Run) -> N
     assert err.strip().endswith("--column 'user=Kürzel' --country DE --dry-run")
 
 
+def test_a_country_that_the_command_to_copy_adds_is_named_as_a_guess(watchword: Run) -> None:
+    rows = "".join(f"k{number};0171 2233{number};user{number}@firma.de\n" for number in range(100, 110))
+    _, _, err = watchword(f"Kürzel;Handy;E-Mail\n{rows}")
+    assert "and numbers without a + are of DE, run:" in err
+    assert err.strip().endswith("--country DE")
+
+
+def test_a_notice_that_rows_are_missing_is_passed_on(watchword: Run) -> None:
+    notice = "Exported data exceeded the allowed volume. Some data may have been omitted."
+    code, _, err = watchword(f"login,mail\nanna,anna@x.test\nben,ben@x.test\n{notice}\n")
+    assert (code, "line 4: left out" in err, "the list is not complete" in err) == (0, True, True)
+
+
 def test_the_country_of_the_addresses_is_proposed(watchword: Run) -> None:
     rows = "".join(f"user{number};0171 2233{number};user{number}@firma.de\n" for number in range(100, 110))
     code, _, err = watchword(f"login;phone;mail\n{rows}")

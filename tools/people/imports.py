@@ -193,7 +193,7 @@ async def import_users(
     doubts = table.doubts_about_form + work.notes + understood.notes + work.doubts
     document = outcome_document(outcome, notes.problems) | {"file": table.description, "doubts": doubts}
     rows = {"people": understood.documents} if dry_run else {}
-    return answer(session.output, outcome, document | rows, dry_run=dry_run)
+    return answer(session.output, outcome, document | rows, dry_run=dry_run, partial=partial)
 
 
 @contextmanager
@@ -229,7 +229,10 @@ def _finished_command(
                 if otherwise or "user" not in error.columns
                 else f'people sign in with "{error.columns["user"]}"'
             )
-            error.advice = f"{otherwise}if {guess}, run: {written(proposed(file, reading, error))}"
+            proposal = proposed(file, reading, error)
+            if proposal.country != reading.country:
+                guess += f", and numbers without a + are of {proposal.country}"
+            error.advice = f"{otherwise}if {guess}, run: {written(proposal)}"
         raise
     except EncodingUnclear as error:
         if not reading.country:
@@ -329,17 +332,17 @@ def outcome_document(outcome: "Outcome", problems: list["Problem"]) -> dict[str,
     return {"rows": outcome.rows, "wrong": outcome.wrong, "done": outcome.done, "problems": wrong}
 
 
-def answer(output: "Output", outcome: "Outcome", document: dict[str, Any], *, dry_run: bool) -> ExitCode:
-    output.answer(document, _outcome_line(outcome, dry_run=dry_run))
+def answer(output: "Output", outcome: "Outcome", document: dict[str, Any], *, dry_run: bool, partial: bool) -> ExitCode:
+    output.answer(document, _outcome_line(outcome, dry_run=dry_run, partial=partial))
     is_complete = outcome.done == outcome.rows or (dry_run and not outcome.wrong)
     return ExitCode.OK if is_complete else ExitCode.REJECTED
 
 
-def _outcome_line(outcome: "Outcome", *, dry_run: bool) -> str:
+def _outcome_line(outcome: "Outcome", *, dry_run: bool, partial: bool) -> str:
     if dry_run:
         return f"{outcome.rows:,} rows, {outcome.wrong:,} of them wrong; nothing was changed"
     if outcome.wrong and not outcome.done:
-        others = "; --partial imports the others" if outcome.wrong < outcome.rows else ""
+        others = "; --partial imports the others" if outcome.wrong < outcome.rows and not partial else ""
         return f"nothing was changed: {outcome.wrong:,} of {outcome.rows:,} rows are wrong{others}"
     if outcome.rows and not outcome.done:
         return "nothing was changed"

@@ -180,7 +180,7 @@ async def import_tokens(
     with _finished_command(session, file, opening, options):
         found = tokens_of(session, file, encoding, opening, kek)
     outcome, document = await _add(session, file, found, assigned, domain, partial=partial, dry_run=dry_run, yes=yes)
-    return answer(session.output, outcome, document, dry_run=dry_run)
+    return answer(session.output, outcome, document, dry_run=dry_run, partial=partial)
 
 
 def _assignments(

@@ -15,7 +15,7 @@ from connectors.imports.tables.cells import MARK, MarkedText, is_ditto, plain_na
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.headings import folded
-from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, LANGUAGES
+from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, LANGUAGES, is_unknown
 from connectors.mail_addresses import mail_address
 from watchword.names import is_visible
 from watchword.v1 import people_pb2 as people
@@ -51,6 +51,8 @@ def _language(cell: str) -> str:
     tag = COUNTRIES_OF_LANGUAGES.get(tag) or LANGUAGES.get(tag.casefold(), tag)
     if not _LANGUAGE.fullmatch(tag) or len(tag) > LANGUAGE_CHARACTERS_MAX:
         raise ValueError("this is no language tag like de or pt-BR")
+    if is_unknown(tag):
+        raise ValueError("no language has this code, but perhaps a country; write the language's, such as de or es")
     return tag
 
 

@@ -48,6 +48,8 @@ _NUMBER: Final = re.compile(r"[\d.,\s]*")
 _COUNT: Final = re.compile(rf"{_NUMBER.pattern}|\d+ [^\W\d]+")  # such as 24 members
 _FRACTION: Final = re.compile(r"\d+[.,]\d+")
 _REMARK: Final = re.compile(r"(?=.*\s).*\d.*|\S+(?:\s+\S+){2,}")  # several words, such as "Page 1 of 2"
+# What Power BI, ServiceNow and others write below an export that has reached their limit.
+_INCOMPLETE: Final = re.compile(r"been omitted|truncated|export stopped|limit (?:reached|exceeded)", re.IGNORECASE)
 _TITLE_CELLS_MAX: Final = 2
 _MANY: Final = 10
 _GROUP_DIGITS: Final = 3
@@ -266,6 +268,8 @@ class _Usual:
         if _stands_alone(row.cells):
             if count is not None and name == str(count):
                 return f"the number of rows; {_FILL}"
+            if " " in name and _INCOMPLETE.search(name):
+                return "a notice that the list is not complete; export all of it, and import that too"
             if self._is_remark(row):
                 return f"a remark, or the title of a section; {_FILL}"
         return ""

@@ -44,7 +44,7 @@ _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
     r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|eindtotaal|zwischensumme|delsumma|mezisoučet"
     r"|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
-    r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|aantal|suma|summa|liczba|razem"
+    r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|nbval|aantal|suma|summa|liczba|razem"
     r"|trailer|(?-i:TRL)|contagem|recuento|conteggio|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο"
     r"|ogółem|łącznie|(?:celkový )?součet|spolu|végösszeg|ukupno|skupaj|totalt|totalsumma|i alt|kaikki yhteensä"
     r"|kopā|iš viso|genel toplam|общий итог|всього|разом|общо"
@@ -117,6 +117,10 @@ _HEX: Final = re.compile("X'((?:[0-9a-f]{2})+)'", re.IGNORECASE)  # csvde's form
 _ESCAPE: Final = re.compile("_x(00(?:0[9ABD]|2[07DE]|40|5F|[A-F][0-9A-F]))_", re.IGNORECASE)
 
 STRUCK_OUT: Final = "#struck out"  # in place of a workbook's text that has a line through it
+_NO_VALUES: Final = {
+    STRUCK_OUT: "this is struck out; delete it, or remove the line through it",
+    "Loading...": "Google Sheets had not finished this formula; wait for it, and save the file again",
+}
 
 _KEPT: Final = re.compile(r'="(\+?[\d ()/.-]+)"')  # a number as a formula, so that Excel keeps its zeros
 
@@ -287,8 +291,8 @@ def cell_error(cell: str) -> str:
         return ""
     if cell.startswith("=") and not _KEPT.fullmatch(cell):
         return "this is a formula; save the file with values"
-    if cell == STRUCK_OUT:
-        return "this is struck out; delete it, or remove the line through it"
+    if cell in _NO_VALUES:
+        return _NO_VALUES[cell]
     if cell.startswith(("#", "Err:")) and _ERROR.fullmatch(cell):
         if not cell.strip("#"):
             return "this is an error of the spreadsheet: its column was too narrow; widen it, and copy it again"

@@ -10,7 +10,7 @@ from connectors.imports.tables.cells import EMPTY, cell_error, is_empty, plain
 from connectors.imports.tables.printed import ROW_COUNT
 
 REPLACED: Final = "\ufffd"
-_ERRORS_BEGIN: Final = ("=", "#", "Err:", " ")
+_ERRORS_BEGIN: Final = ("=", "#", "Err:", "Loading...", " ")
 # Below the header or the last row, as database programs print it; and what old programs write behind the last one.
 RULE: Final = re.compile(r"[-=_+*`\s]{3,}|`{3}\w*|[\s\0\x1a\ufeff]*")
 _NOT_COPIED: Final = re.compile(r"[^\0\s]\0{4}")

@@ -6,7 +6,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from connectors.imports.problem_list import LineList, lines_in_words
-from connectors.imports.tokens.found import ALGORITHMS, NO_COUNTER, USUAL_SECRET_BYTES, FoundToken
+from connectors.imports.tokens.found import (
+    ALGORITHMS,
+    ENCODED_TWICE,
+    NO_COUNTER,
+    USUAL_SECRET_BYTES,
+    FoundToken,
+    is_encoded_twice,
+)
 from watchword.errors import one_line
 from watchword.names import normalised_name
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
@@ -53,6 +60,8 @@ def questions_on(tokens: Sequence[FoundToken]) -> list[str]:
     for each in tokens:
         if len(each.secret) != usual.get(each.algorithm, len(each.secret)):
             found.add(each.line, "these secrets are shorter or longer than most; is a part missing, or too much?")
+        if is_encoded_twice(each.secret):
+            found.add(each.line, f"the secret {ENCODED_TWICE}")
         if _ROUNDED.fullmatch(each.serial):
             found.add(each.line, "a spreadsheet seems to have rounded these serial numbers; are they on the tokens?")
         if are_named and any(each.remarks) and not _is_named_in_remark(each):

@@ -26,7 +26,7 @@ class Verdict(NamedTuple):
 EMPTY_CELLS: Final = frozenset({"", "-", *map(str.lower, EMPTY)})
 IN_STOCK: Final = frozenset(
     """unassigned, available, free, in stock, stock, frei, lager, auf lager, en stock, libre, libero, disponible,
-disponibile, ready to deploy, ledig, voorraad""".replace("\n", " ").split(", ")
+disponibile, in magazzino, en almacén, em estoque, ready to deploy, ledig, voorraad""".replace("\n", " ").split(", ")
 )
 IN_USE: Final = frozenset(
     (

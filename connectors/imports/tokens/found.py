@@ -31,6 +31,10 @@ PERIOD_S: Final = 30
 UNKNOWN: Final = -1  # a period that the file doesn't say
 SECRET_BYTES: Final = range(10, 129)
 COUNTERS: Final = range(2**63)
+ENCODED_TWICE: Final = (
+    "seems to be a text in base32 that a database has written in hexadecimal digits; export it as text"
+)
+_BASE32_TEXT: Final = re.compile(rb"[A-Z2-7]{16,}=*")
 USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
 NO_COUNTER: Final = (
     "no counter is given, so 0 is taken; tokens that were in use need `watchword token resync`, "
@@ -246,3 +250,8 @@ def _shared(
         for shared, others in again.items()
         if any(contents(token) != contents(first[shared]) for token in others)
     }
+
+
+def is_encoded_twice(secret: bytes) -> bool:
+    """Random bytes never look like this."""
+    return bool(_BASE32_TEXT.fullmatch(secret))

@@ -16,12 +16,14 @@ from connectors.imports.tokens.columns import COLUMNS
 from connectors.imports.tokens.fates import Fate, is_nobody
 from connectors.imports.tokens.found import (
     ALGORITHMS,
+    ENCODED_TWICE,
     TYPES,
     UNKNOWN,
     USUAL_SECRET_BYTES,
     FoundToken,
     Given,
     algorithm_of,
+    is_encoded_twice,
     settings_of,
 )
 from connectors.imports.tokens.headerless import COMMENT, serial_of_yubikey
@@ -261,6 +263,8 @@ def _token(row: Row, usual: _Usual, given: Given) -> FoundToken:
             )
         kind = TOKEN_TYPE_TOTP
     if len(secret) >= LONG_SECRET_BYTES and not (cells.get("algorithm") or given.algorithm):
+        if is_encoded_twice(secret):
+            raise ValueError(f"its secret {ENCODED_TWICE}, or else say --algorithm")
         raise ValueError(
             f"its secret has {len(secret)} bytes, so it may be for SHA256 or SHA512, or encrypted: "
             "ask its maker, and say --algorithm"

@@ -249,7 +249,9 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
         of_users = [is_filled for is_filled, has in zip(are_filled, have_users, strict=True) if has] or are_filled
         if is_for_enabled(heading) and all(cell.lower() in FLAGS for cell in cells):
             continue  # understood
-        if STATES.search(heading) or REMARKS.search(heading) or (value.lower() in IN_USE and not is_harmless):
+        if fate_in_cell(heading) and (no := next((cell for cell in cells if FLAGS.get(cell.lower()) is False), "")):
+            yield _Column(place, quoted(heading), no, is_open=True)  # however many are "Revoked"
+        elif STATES.search(heading) or REMARKS.search(heading) or (value.lower() in IN_USE and not is_harmless):
             # In a short list, the state that most tokens have may be an unknown word for lost ones.
             is_usual = 2 * count >= len(cells) and (count == len(cells) or count > FEW or not STATES.search(heading))
             yield _Column(place, quoted(heading), value if is_usual else "", is_open=True)

@@ -142,3 +142,9 @@ def test_a_column_beside_a_table_that_excel_had_in_one_column() -> None:
 
 def test_the_empty_cells_of_a_pivot_table() -> None:
     assert not only("user,group\nanna,(Blank)\n").person.HasField("group")
+
+
+def test_a_formula_that_was_not_finished_is_no_group() -> None:
+    (found,) = read("user,group\nanna,Loading...\n")
+    assert isinstance(found, Problem)
+    assert "had not finished this formula" in found.what

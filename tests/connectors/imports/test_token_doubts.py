@@ -239,3 +239,12 @@ def test_an_empty_cell_for_the_user_is_not_filled_from_the_uri(tmp_path: Path) -
 def test_a_row_without_any_digit_is_no_remark(tmp_path: Path) -> None:
     assert BASE32[0].isalpha()
     assert read(tmp_path / "list", f"user,secret\nanna,{BASE32[0]}\n").found == [FoundToken(2, SECRETS[0], "anna")]
+
+
+def test_a_secret_in_base32_that_was_written_in_hexadecimal_digits_is_named(tmp_path: Path) -> None:
+    long, short = (
+        read(tmp_path / "list", f"serial,secret,interval\n26001,{text.encode().hex()},30\n")
+        for text in (BASE32[0], BASE32[0][:16])
+    )
+    assert "export it as text" in long.found[0].what
+    assert "export it as text" in short.questions[0]

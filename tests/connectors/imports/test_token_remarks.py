@@ -127,3 +127,9 @@ def test_a_list_of_users_in_other_words(tmp_path: Path) -> None:
 @pytest.mark.parametrize("number", ["SN: T1", "S/N T1", "Serial no. T1", "t1"])
 def test_a_label_before_a_serial_number_is_left_out(tmp_path: Path, number: str) -> None:
     assert assigned(tmp_path / "who", f"{number},anna\nT2,ben\n", "T1") == "anna"
+
+
+def test_the_few_tokens_that_are_not_revoked_are_not_asked_about(tmp_path: Path) -> None:
+    found = read(tmp_path / "list", "Revoked", {3: "0"}, "1")
+    assert [each.line for each in found.found if not isinstance(each, Problem)] == [3]
+    assert not found.questions

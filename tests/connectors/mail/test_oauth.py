@@ -132,6 +132,7 @@ async def test_google_by_refresh_token_and_by_service_account(place: Path) -> No
             r"gives no access token \(401, invalid_client, AADSTS7000222\): .*client secret",
         ),
         ((400, {"error": "invalid_grant"}), "create the refresh token or the service account's key again"),
+        ((400, {"error": "invalid_grant", "error_description": "Check your iat and exp values"}), "machine's clock"),
         ((200, {"access_token": "a\r\nb"}), r"gives no access token \(200\)"),
         ((200, "<html>Sign in to the proxy, anna</html>"), "something else than a token, such as a web page"),
         ((403, "<html>Blocked for anna</html>"), r"a web page \(403\): .*web filter"),

@@ -60,6 +60,7 @@ def test_an_address_that_does_not_exist_is_final(code: int, text: str) -> None:
         (430, "4.2.0 STOREDRV; mailbox logon failure", "430 4.2.0: server.user may not use"),
         (550, "5.7.606 Access denied, banned sending IP", "550 5.7.606: it blocks"),
         (550, "5.4.5 Daily user sending limit exceeded", "550 5.4.5: it limits"),
+        (554, "5.2.2 mailbox full; STOREDRV.Submission.Exception:QuotaExceededException", "554 5.2.2: the sender's"),
         (552, "5.2.2 Mailbox full", "552 5.2.2"),
         (550, "Requested action not taken: mailbox unavailable", "550"),
         (554, "Transaction failed", "554"),

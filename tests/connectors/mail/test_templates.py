@@ -415,3 +415,21 @@ def test_the_template_of_the_manual_suits_everybody(tmp_path: Path) -> None:
 def test_a_value_as_programs_write_it_is_named(tmp_path: Path, text: str, what: str) -> None:
     write(tmp_path, "de/updated-user.txt", f"Subject: x\n\n{text}")
     assert [what in doubt for doubt in Templates.load(tmp_path, "en", KNOWN).doubts] == [True]
+
+
+def test_a_mistyped_value_gets_the_right_name(tmp_path: Path) -> None:
+    write(tmp_path, "en/enrolment.txt", "Subject: {{ organization }}\n\n{{ link }}")
+    with pytest.raises(ConfigurationError, match="write organisation"):
+        Templates.load(tmp_path, "en", KNOWN)
+
+
+def test_a_file_of_a_word_processor_is_not_to_be_renamed(tmp_path: Path) -> None:
+    write(tmp_path, "en/new-user.rtf", "")
+    (notice,) = template_notices(tmp_path, Templates.load(tmp_path, "en", KNOWN).files, "en")
+    assert notice.endswith("save it as plain text, with the name new-user.txt")
+
+
+def test_a_senders_address_with_a_cyrillic_letter_is_named(tmp_path: Path) -> None:
+    options = 'profile = "a"\nsender = "it@\u0441orp.test"\n[server]\nhost = "x.test"\n'
+    (tmp_path / "mail.toml").write_text(options)
+    assert "type its address again" in "".join(load_configuration(tmp_path / "mail.toml").notices)
