@@ -42,8 +42,8 @@ _BESIDE: Final = re.compile(
 )
 _EXTENSION: Final = re.compile(
     r"(.*\d[\s)]*?)[\s,;(-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
-    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|p\.|mellék|dahili"
-    r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses, in the contacts of phones
+    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|p\.(?= ?\d{1,4}$)|mellék|dahili"
+    r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses; before more digits, p. is privat or portable
     r"[\s:.]*(\d+)\)?",
     re.IGNORECASE | re.DOTALL,
 )

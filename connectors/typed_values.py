@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from connectors.imports.tables.cells import plain_name, plain_text, user_name
-from connectors.language_names import COUNTRIES_OF_LANGUAGES, is_unknown, tag_of
+from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
 from connectors.mail_addresses import mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
 from watchword.garbled_text import lacks_letter, ungarbled
@@ -73,6 +73,8 @@ def typed_mail(text: str) -> Typed:
 def typed_language(text: str) -> Typed:
     if meant := COUNTRIES_OF_LANGUAGES.get(text.upper()) or ("en" if text == "UK" else ""):
         return Typed(text, f"this is also a country's code, but counts as a language's; do you mean {meant}?")
+    if text in COUNTRIES_WITH_SEVERAL:
+        return Typed(text, "this is also the code of a country with several languages, but counts as a language's")
     tag = tag_of(text).replace("_", "-")
     return Typed(tag, "no language has this code; is it a country's?") if is_unknown(tag) else _tidied(tag, text)
 

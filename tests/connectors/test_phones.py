@@ -159,3 +159,8 @@ def test_an_italian_landline_that_a_spreadsheet_has_made_a_mobile_number() -> No
     with pytest.raises(NoPhoneNumber, match="lost its 0"):
         phone_number("341234567", "IT")
     assert [phone_number(text, "IT") for text in ("3412345678", "335 123456")] == ["+393412345678", "+39335123456"]
+
+
+def test_a_private_number_behind_another_one_is_no_extension() -> None:
+    with pytest.raises(NoPhoneNumber):
+        phone_number("+41 44 668 18 00 P. 0791234567", "CH")

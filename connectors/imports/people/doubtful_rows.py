@@ -99,7 +99,11 @@ class DoubtfulRows:
             for place, cells in enumerate(columns)
             if table.columns[place] in ("", "mail") and _MOST * sum(map(bool, cells)) >= (_MOST - 1) * len(cells) > 1
         ]
-        self._has_named_mail = 2 * sum(_is_named(mail, names_of_all) for mail in mails) >= len(mails) > 1
+        users = [row.cells["user"] for row in rows]
+        has_names = 2 * sum(_is_named(mail, names_of_all) for mail in mails) >= len(mails)
+        # Of logins like jdoe, only the first letter is also in jane@.
+        self._has_initials = not has_names and 2 * sum(_ends_one(mail, users) for mail in mails) >= len(mails)
+        self._has_named_mail = (has_names or self._has_initials) and len(mails) > 1
         self._are_reached = 3 * sum(map(_is_reached, rows)) > len(rows) and not is_our_export(table)
         self._has_examples = 2 * sum(map(bool, map(_EXAMPLE.search, mails))) >= len(mails)
         if is_our_export(table):  # its users are of all kinds, so no form is the usual one
@@ -124,7 +128,7 @@ class DoubtfulRows:
             or any(is_no_person(cells[place], is_whole=place in self._forms) for place in self._names)
         ):
             yield NO_PERSON
-        elif self._has_named_mail and person.mail and not _is_own(person.mail, row, change.user_id):
+        elif self._has_named_mail and person.mail and not self._is_own(person.mail, row, change.user_id):
             yield OTHERS_MAIL
         elif self._are_reached and not (person.phone or person.backup_phone or person.mail):
             yield NOT_REACHED
@@ -150,6 +154,11 @@ class DoubtfulRows:
             yield "group: are these several groups? Then a semicolon belongs between them"
         if not person.HasField("enabled") or person.enabled:
             yield from self._states.about(row)
+
+    def _is_own(self, mail: str, row: Row, user: str) -> bool:
+        """Whether an address fits its row."""
+        has_initial = self._has_initials and mail[0].casefold() == user[:1].casefold()
+        return has_initial or _ends_one(mail, [user]) or _is_named(mail, _beginnings(row, user))
 
     def _is_odd_alone(self, name: str) -> bool:
         """Whether a name without other cells is doubtful. `anna.berg` among names like it only lacks her number."""
@@ -243,13 +252,10 @@ def _beginnings(row: Row, user: str = "") -> set[str]:
     return {word[:_SAME_LETTERS] for word in words if len(word) > 1} | {word[0] for word in words}
 
 
-def _is_own(mail: str, row: Row, user: str) -> bool:
-    """Whether an address fits its row: also jane.doe@ for the user jdoe."""
-    words = _WORD.findall(mail.partition("@")[0].casefold())
-    is_in_user = "@" not in user and any(
-        len(word) >= _SAME_LETTERS and user.casefold().endswith(word) for word in words
-    )
-    return is_in_user or _is_named(mail, _beginnings(row, user))
+def _ends_one(mail: str, users: Sequence[str]) -> bool:
+    """Whether a word of an address is the end of a user's name, as with jane.doe@ and jdoe."""
+    words = tuple(word for word in _WORD.findall(mail.partition("@")[0].casefold()) if len(word) >= _SAME_LETTERS)
+    return any("@" not in user and user.casefold().endswith(words) for user in users)
 
 
 def _is_named(mail: str, beginnings: set[str]) -> bool:

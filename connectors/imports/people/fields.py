@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final
 
@@ -11,7 +12,7 @@ from connectors.imports.people.values import (
     PIN_MODES,
     STATE_WORDS,
 )
-from connectors.imports.tables.cells import MARK, MarkedText, is_ditto, plain_name, plain_text, unformatted
+from connectors.imports.tables.cells import MARK, MarkedText, is_ditto, marked, plain_name, plain_text, unformatted
 from connectors.imports.tables.dates import dates_in
 from connectors.imports.tables.departure_words import says_left
 from connectors.imports.tables.headings import folded
@@ -45,6 +46,8 @@ def _mail(cell: str) -> str:
 
 @lru_cache
 def _language(cell: str) -> str:
+    if cell.startswith("'") and _LANGUAGE.fullmatch(cell[1:]) and len(cell[1:]) <= LANGUAGE_CHARACTERS_MAX:
+        return cell[1:]
     tag = plain_name(cell).rstrip(".").replace("_", "-")
     if tag in COUNTRIES_WITH_SEVERAL:
         raise ValueError("this country has several languages; write one, such as de or fr")
@@ -54,6 +57,14 @@ def _language(cell: str) -> str:
     if is_unknown(tag):
         raise ValueError("no language has this code, but perhaps a country; write the language's, such as de or es")
     return tag
+
+
+def language_cell(tag: str) -> str:
+    """A cell from which the same tag is read: marked, if it would be corrected or refused."""
+    with suppress(ValueError):
+        if not tag or _language(tag) == tag:
+            return marked(tag)
+    return f"'{tag}"
 
 
 @lru_cache(typed=True)  # a cell that is marked as text is of another type

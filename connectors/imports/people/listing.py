@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from connectors.imports.people.columns import COLUMNS
-from connectors.imports.people.fields import METHODS
+from connectors.imports.people.fields import METHODS, language_cell
 from connectors.imports.tables.cells import marked
 from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
 
@@ -33,7 +33,7 @@ def _cells(user: User) -> tuple[str, ...]:
         "notify": _flag(person.notify),
         "enabled": _flag(user.state == USER_STATE_ENABLED),
     }
-    return tuple(marked(found[name]) for name in COLUMNS)
+    return tuple((language_cell if name == "language" else marked)(found[name]) for name in COLUMNS)
 
 
 def _flag(value: bool) -> str:

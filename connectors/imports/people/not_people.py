@@ -253,7 +253,8 @@ _BEGINNING: Final = """
 samtals string varchar nvarchar integer kokku eof end ende
 sales sala salle guardia guest company kita werk hr front rear main upper lower central oben unten links rechts hinten
 vorne bar car driver post royal water plant pool fleet bank zoll auto casa chor new old red blue neu neue neuer neues
-alte alter nouveau nuovo nuevo novo nowy nový novi yeni x it edv sap vip tba tbc tbd pending
+alte alter nouveau nuovo nuevo novo nowy nový novi yeni x it edv sap vip tba tbc tbd pending requested folgt beantragt
+ausstehend offen volgt aangevraagd pendiente pendente
 """
 _PLACEHOLDERS: Final = frozenset(("john doe", "jane doe"))
 _SAMPLES: Final = frozenset(("jan kowalski", "mario rossi", "jan novak"))  # these are real people's names, too

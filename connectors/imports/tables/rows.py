@@ -20,7 +20,7 @@ _FAILURE: Final = re.compile(
 _BROKEN_OFF: Final = "this is a program's error message, so the export seems to have broken off; repeat it"
 _NUL_BYTES: Final = "it ends in NUL bytes, as where a file wasn't copied completely; take the file again"
 _OF_ROWS: Final = re.compile(r"\+\d|\d{6}|\w@\w|\b[A-Z][a-z]{0,3}\.\Z")  # a number, an address, or an end like Ltd.
-_SPECIAL: Final = re.compile(r"[^\n -~]|[\"'#=]|Err:|_x0")  # what may have to be corrected
+_SPECIAL: Final = re.compile(r"[^\n -~]|[\"'#=]|Err:|_x0|Loading\.")  # what may have to be corrected
 
 Cells = list[str]
 

@@ -357,6 +357,8 @@ def _header_in(head: Sequence[tuple[int, Cells]], headings: Headings) -> tuple[t
 def _no_header(head: Sequence[tuple[int, Cells]], headings: Headings) -> FileRefused:
     if any("pageHeaderEntry" in cells for _, cells in head):
         return FileRefused("this is the layout of Format-Table, without its data", advice="use Select-Object instead")
+    if any(cells == ["Length"] for _, cells in head):
+        return FileRefused("Export-Csv has written the lengths of texts, and not the texts", advice="use Set-Content")
     if any(_IN_WIDTHS.fullmatch("".join(cells)) for _, cells in head) or all(
         _SPACED.search("".join(row)) for _, row in head
     ):

@@ -230,7 +230,8 @@ def _is_special(cell: str, usual: str | None) -> bool:
         return False
     if usual is None:
         return fate_mentioned(cell) is not None or says_left(cell)
-    return (cell != usual and cell.lower() not in _NORMAL) or fate_mentioned(cell) is not None
+    is_usual = FLAGS.get(cell.lower(), cell) == FLAGS.get(usual.lower(), usual)
+    return (not is_usual and cell.lower() not in _NORMAL) or fate_mentioned(cell) is not None
 
 
 def _telling_columns(table: Table) -> Iterator[_Column]:
@@ -247,10 +248,11 @@ def _telling_columns(table: Table) -> Iterator[_Column]:
         is_harmless = is_harmless and not CHANGE_HEADING.search(heading)
         # What all tokens with a user have, such as the day when they were handed out, says nothing special.
         of_users = [is_filled for is_filled, has in zip(are_filled, have_users, strict=True) if has] or are_filled
-        if is_for_enabled(heading) and all(cell.lower() in FLAGS for cell in cells):
+        are_flags = all(cell.lower() in FLAGS for cell in cells)
+        if is_for_enabled(heading) and are_flags:
             continue  # understood
-        if fate_in_cell(heading) and (no := next((cell for cell in cells if FLAGS.get(cell.lower()) is False), "")):
-            yield _Column(place, quoted(heading), no, is_open=True)  # however many are "Revoked"
+        if are_flags and fate_in_cell(heading):
+            yield _Column(place, quoted(heading), "no", is_open=True)  # however many are "Revoked"
         elif STATES.search(heading) or REMARKS.search(heading) or (value.lower() in IN_USE and not is_harmless):
             # In a short list, the state that most tokens have may be an unknown word for lost ones.
             is_usual = 2 * count >= len(cells) and (count == len(cells) or count > FEW or not STATES.search(heading))

@@ -307,3 +307,10 @@ def test_a_person_whose_name_is_a_word_for_the_total() -> None:
 
 def test_the_decimals_of_other_numbers_make_the_last_one_no_short_one() -> None:
     assert doubtful("user,phone\nanna,491712345678.0\nben,491712345679.0\ncarl,491712345670\n") == {}
+
+
+@pytest.mark.parametrize("word", ["folgt", "inasubiri"])
+def test_a_word_in_place_of_a_login_that_is_still_to_come(word: str) -> None:
+    """In any language, since the other logins are like their addresses."""
+    people = "hmaier,h.maier@x.test\nkwolf,k.wolf@x.test\nmroth,m.roth@x.test\n"
+    assert list(doubtful(f"user,mail\n{people}{word},l.bauer@x.test\nmkelly,mary@x.test\n")) == [5]

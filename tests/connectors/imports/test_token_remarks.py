@@ -133,3 +133,4 @@ def test_the_few_tokens_that_are_not_revoked_are_not_asked_about(tmp_path: Path)
     found = read(tmp_path / "list", "Revoked", {3: "0"}, "1")
     assert [each.line for each in found.found if not isinstance(each, Problem)] == [3]
     assert not found.questions
+    assert not read(tmp_path / "list", "Lost", {2: "no", 5: "yes"}, "No").questions
