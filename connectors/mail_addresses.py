@@ -14,13 +14,17 @@ _MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE
 # Of several, as Exchange lists them.
 _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
 _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
+_BEHIND_NAME: Final = re.compile(r"[^@()\[\]]+ (?:\(([^\s()]+@[^\s()]+)\)|\[(mailto:[^\s\[\]]+)\]);?")  # in Outlook
 _OF_ACCESS: Final = re.compile(r"^\[?([^#\[\]]*)(?:#|\]\()mailto:\1[#)]$")  # a link with its text; also in Markdown
-_LINKED: Final = re.compile(r"(?<![^\s<])([^\s<>]+) ?<(?:mailto:)?\1>")  # the same, as Outlook writes it
+_LINKED: Final = re.compile(r"(?<![^\s<])'?([^\s<>]+)'? ?<(?:mailto:)?\1>")  # the same, as Outlook writes it
 _BREAK: Final = re.compile(r"<br ?/?>", re.IGNORECASE)
 _LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)
 _BEFORE: Final = re.compile(r"[^\w+=-]")  # such as a bullet, or %20
 # Codes for characters in links, mails and Excel files.
 _CODED: Final = re.compile(r"%(?:[23][0-9A-F]|40|C[2-5])|=(?:3D|C[2-5]=)|&#\d|_x0[0-9A-F]{3}_")
+_MISTYPED: Final = re.compile(
+    r"\.(?:con|cmo|ocm|comm|vom|xom|ogr|nte|dee)$|@(?:gmial|gamil|gmai|gmal|gnail|hotmial|hotmal|outlok|yaho|yahooo)\."
+)
 _AROUND_MAIL: Final = ' \t\u00a0"“”„<>()[];,.'
 
 
@@ -54,6 +58,8 @@ def mail_address(text: str) -> str:
 def _address_in(text: str) -> str:
     """The address, without what is around it. Raises ValueError if there are two."""
     text = _LABEL.sub("", _OF_ACCESS.sub(r"\1", text))
+    if len(text) <= _TEXT_CHARACTERS_MAX and (behind := _BEHIND_NAME.fullmatch(text.strip())):
+        text = behind[1] or behind[2]
     if "<" in text and len(text) <= _TEXT_CHARACTERS_MAX:
         text = _LINKED.sub(r"\1", _BREAK.sub(" ", text)).strip(" \"';,")
         if named := _NAMED_MAIL.fullmatch(text.rstrip(".)]")):
@@ -64,3 +70,13 @@ def _address_in(text: str) -> str:
     if address.count("@") > 1:
         raise ValueError("are these two addresses? Write one")
     return address
+
+
+def doubt_about_mail(address: str) -> str:
+    """Why mail to a valid address will hardly arrive; "" if there is no reason."""
+    address = address.lower()
+    if "#ext#@" in address:
+        return "this is the name of a guest in Entra ID, and gets no mail; write the guest's own address"
+    if address.startswith("imceaex-"):
+        return "Outlook has made this of a mailbox that it no longer finds; write the person's own address"
+    return "its domain seems to be mistyped; is it right?" if _MISTYPED.search(address) else ""

@@ -49,6 +49,9 @@ _EXTENSION: Final = re.compile(
 )
 # Teams and Skype for Business repeat the last digits of a direct line, for calls within the firm.
 _REPEATED: Final = re.compile(r"(\d{3,6});ext=\1$", re.IGNORECASE)
+_LINKED: Final = re.compile(r"([^<>]*[^<> ]) ?<tel:([^<>]+)>")  # a number with its link, as Outlook writes it
+_PLUS_FOR_ZERO: Final = re.compile(r"\+1\d\d[ /-]\d")  # 0151 23456789 would be in Texas
+_SWITCHBOARD: Final = re.compile(r"\d-0 ?\(?-\d{1,5}\)?$")  # as in German letters: 123456-0 (-12)
 _LIST_OF_ONE: Final = re.compile(r"""\[["']([^"']+)["']\]""")  # as programs write businessPhones of Entra ID
 _DIRECT: Final = re.compile(
     r"\d[\s,;/()-]*(?:durchwahl|dw|klappe|kl)\b", re.IGNORECASE
@@ -90,6 +93,10 @@ def phone_number(text: str, country: str) -> str:
 
     `country`: the country (ISO 3166, such as "DE") of numbers without a country code; "" for none.
     """
+    if _PLUS_FOR_ZERO.match(text):
+        raise NoPhoneNumber("does the + stand for a 0? Then write the country's code behind it, and otherwise +1 alone")
+    if _SWITCHBOARD.search(text):
+        raise NoPhoneNumber("does the last part take the place of the -0? Write all digits as they are dialled")
     if _USUAL.fullmatch(text) and text[-2] != " ":  # for speed
         digits = text.replace(" ", "").replace("-", "")
         if len(digits) <= USUAL_CHARACTERS_MAX and _is_plainly_valid(digits):
@@ -97,6 +104,8 @@ def phone_number(text: str, country: str) -> str:
     if len(text) > CHARACTERS_MAX:
         raise NoPhoneNumber(f"this is no phone number; {_how(country)}")
     text = _INVISIBLE.sub("", text).translate(_WIDE).strip(" \t\n\r\"',;")
+    if (linked := _LINKED.fullmatch(text)) and _digits(linked[1]) == _digits(linked[2].replace("%20", "")):
+        text = linked[1]
     if listed := _LIST_OF_ONE.fullmatch(text):
         text = listed[1]
     if text.endswith("+") and "+" not in text[:-1]:

@@ -7,9 +7,9 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from connectors.imports.tables.cells import plain_name, plain_text, user_name
+from connectors.imports.tables.cells import plain, plain_name, plain_text, user_name
 from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
-from connectors.mail_addresses import mail_address
+from connectors.mail_addresses import doubt_about_mail, mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
 from watchword.garbled_text import lacks_letter, ungarbled
 from watchword.names import normalised_name
@@ -58,22 +58,22 @@ def typed_mail(text: str) -> Typed:
     if not text:
         return Typed("")
     try:
-        address = mail_address(plain_name(text))
+        address = mail_address(plain_name(plain(text)))
     except ValueError as error:
         if not _BARE_ADDRESS.fullmatch(text):
             raise
         return Typed(text, f"kept, but look at it: {error}")
     if "." not in address.partition("@")[2]:
         return Typed(address, "its domain has no dot; is it complete?")
-    if "#ext#@" in address.lower():
-        return Typed(address, "this is the name of a guest in Entra ID, and gets no mail")
+    if doubt := doubt_about_mail(address):
+        return Typed(address, doubt)
     return _tidied(address, text)
 
 
 def typed_language(text: str) -> Typed:
     if meant := COUNTRIES_OF_LANGUAGES.get(text.upper()) or ("en" if text == "UK" else ""):
         return Typed(text, f"this is also a country's code, but counts as a language's; do you mean {meant}?")
-    if text in COUNTRIES_WITH_SEVERAL:
+    if text.upper() in COUNTRIES_WITH_SEVERAL:
         return Typed(text, "this is also the code of a country with several languages, but counts as a language's")
     tag = tag_of(text).replace("_", "-")
     return Typed(tag, "no language has this code; is it a country's?") if is_unknown(tag) else _tidied(tag, text)
@@ -90,6 +90,11 @@ def typed_group(text: str) -> Typed:
     if "," in name:
         return Typed(name, "a comma is a part of a group's name; between several groups, write a semicolon")
     return Typed(name, doubt_about_text(name))
+
+
+def typed_serial(text: str) -> str:
+    """Without the line ends and invisible characters that lists and mails put around it."""
+    return plain(text)
 
 
 def doubt_about_text(text: str) -> str:

@@ -29,7 +29,7 @@ class Objections(NamedTuple):
 
 
 _PHONE: Final = Objections(
-    said("Type one whole number, and begin with + and the country."),
+    said("Type one whole number, and begin with + and the country. Before an extension, type x."),
     said("This number does not seem to exist. If it is right, save again."),
 )
 FIELDS: Final = {
@@ -47,26 +47,31 @@ FIELDS: Final = {
 
 
 class Entry(NamedTuple):
-    """What a field holds. `is_doubtful`: it is saved if the form comes back with the same value."""
+    """What a field holds. `before`: what it held when the form was opened.
+
+    `is_doubtful`: it is saved if the form comes back with the same value.
+    """
 
     value: str
+    before: str
     objection: str = ""
     is_doubtful: bool = False
 
 
-def entry_of(name: str, form: Mapping[str, str], before: str) -> Entry:
-    """What the form's field `name` means. A stored value is not questioned."""
+def entry_of(name: str, form: Mapping[str, str]) -> Entry:
+    """What the form's field `name` means. A value that was left as it is, is not questioned."""
+    before = form.get(f"{name}_before", "")
     text = form.get(name, before).strip()
     if text == before.strip():
-        return Entry(before)
+        return Entry(before, before)
     try:
         typed = READERS[name](text)
     except ValueError:
-        return Entry(text, FIELDS[name].wrong)
+        return Entry(text, before, FIELDS[name].wrong)
     if not typed.is_doubtful:
-        return Entry(typed.value)
+        return Entry(typed.value, before)
     was_shown = form.get(f"{name}_questioned") == typed.value
-    return Entry(typed.value, "" if was_shown else FIELDS[name].doubtful, is_doubtful=True)
+    return Entry(typed.value, before, "" if was_shown else FIELDS[name].doubtful, is_doubtful=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,37 +84,42 @@ class PersonChange:
     @signed_in
     async def console_change_person(self, request: Request, staff: Staff) -> Response:
         found = (await staff.client.get_user(request.query_params.get("user", ""))).user
-        entries = {name: Entry(getattr(found.person, name)) for name in FIELDS}
-        return self._form(staff, found, entries, found.person.method)
+        values = {name: str(getattr(found.person, name)) for name in (*FIELDS, "method")}
+        return self._form(staff, found, {name: Entry(value, value) for name, value in values.items()})
 
     @signed_in
     async def console_person_changed(self, request: Request, staff: Staff) -> Response:
-        """Only what differs is changed, so that the directory's connector keeps the rest."""
+        """Only what was changed in the form is saved.
+
+        So the directory's connector keeps the rest, and a number that somebody has removed meanwhile stays removed.
+        """
         form = await form_of(request)
         user = form.get("user", "")
         found = (await staff.client.get_user(user)).user
-        entries = {name: entry_of(name, form, getattr(found.person, name)) for name in FIELDS}
-        method = next((each for each in METHODS if str(each) == form.get("method")), found.person.method)
-        if any(each.objection for each in entries.values()):
-            return self._form(staff, found, entries, method, "not_saved")
-        person = people.Person(method=None if method == found.person.method else people.Method.ValueType(method))
+        entries = {name: entry_of(name, form) for name in FIELDS}
+        person = people.Person()
         for name, entry in entries.items():
-            if entry.value != getattr(found.person, name):
+            if entry.value != entry.before:
                 setattr(person, name, entry.value)
+        method = entries["method"] = Entry(form.get("method", ""), form.get("method_before", ""))
+        if method.value != method.before and method.value in map(str, METHODS):
+            person.method = people.Method.ValueType(int(method.value))
+        if any(each.objection for each in entries.values()):
+            return self._form(staff, found, entries, "not_saved")
         change = people.PersonChange(user_id=user, presence=people.PRESENCE_EXISTING, person=person)
         request_id = self.console.request_id(form, "change", user)[:PUT_ID_MAX]
         (refusal,) = await staff.client.put_people([change], request_id=request_id)
         if isinstance(refusal, errors.InvalidArgument):
-            return self._form(staff, found, entries, method, "not_saved")
+            return self._form(staff, found, entries, "not_saved")
         if refusal is not None:
             raise refusal
         return self.console.go(address(PERSON, user=user), staff.visit.but(next="", notice="person_changed"))
 
     def _form(
-        self, staff: Staff, found: administration.User, entries: Mapping[str, Entry], method: int, notice: str = ""
+        self, staff: Staff, found: administration.User, entries: Mapping[str, Entry], notice: str = ""
     ) -> Response:
         """After a refusal, the page itself is the answer: it still has what was typed, and no cookie needs to."""
         staff = Staff(staff.visit.but(notice=notice or staff.visit.notice), staff.client, staff.clock)
         return self.console.page(
-            "change-person", staff, user=found.user_id, found=found, entries=entries, methods=METHODS, method=method
+            "change-person", staff, user=found.user_id, found=found, entries=entries, methods=METHODS
         )

@@ -8,6 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from connectors.typed_values import typed_serial
 from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
 from frontends.console.remedies import PERSON
 from frontends.pins import without_separators
@@ -136,7 +137,7 @@ class PersonForms:
                 case "confirm":
                     await client.confirm_token(token, typed["code"], request_id=request_id)
                 case "give-token":
-                    await client.assign_token(form["serial"].strip(), user, request_id=request_id)
+                    await client.assign_token(typed_serial(form["serial"]), user, request_id=request_id)
         except (errors.InvalidArgument, errors.FailedPrecondition) as error:
             if error.reason not in {"INVALID_FIELD", "INVALID_ARGUMENT", "CODE_NOT_ACCEPTED"}:
                 raise

@@ -35,6 +35,7 @@ def saved(site: Web) -> list[people.Person]:
         ("phone", "\u202a+49 (0)170 1234567\u202c", "+491701234567"),
         ("backup_phone", "0049 30 1234567 ext. 12", "+49301234567x12"),
         ("mail", "Sales <sales@example.org>;", "sales@example.org"),
+        ("mail", "sales@example.org\u200b", "sales@example.org"),
         ("mail", "", ""),
         ("group", "Field\u00a0staff ", "Field staff"),
     ],
@@ -78,3 +79,15 @@ def test_a_stored_value_is_not_questioned(site: Web, cluster: FakeConsoleCluster
     form = fields(visitor.get(f"{CHANGE}?user=anna"))
     assert alert(visitor.post(CHANGE, **form, method=str(people.METHOD_APP))) == DONE["person_changed"]
     assert saved(site) == [people.Person(method=people.METHOD_APP)]
+
+
+def test_what_a_colleague_has_changed_meanwhile_stays(site: Web, cluster: FakeConsoleCluster) -> None:
+    """Such as the number of a lost phone, which was removed. Also if the form is refused first."""
+    person = cluster.people["anna"].user.person
+    person.method = people.METHOD_PHONE_CALL
+    visitor = signed_in(site)
+    form = {**fields(visitor.get(f"{CHANGE}?user=anna")), "method": str(person.method)}
+    person.phone, person.method = "", people.METHOD_APP
+    form |= fields(visitor.post(CHANGE, **{**form, "mail": "wrong"}))
+    assert alert(visitor.post(CHANGE, **{**form, "mail": "sales@example.org"})) == DONE["person_changed"]
+    assert saved(site) == [people.Person(mail="sales@example.org")]

@@ -33,7 +33,22 @@ def _accepting(node: FakeNode) -> None:
             ("mail", [text], "anna@example.org", "taken as")
             for text in ("SMTP:anna@example.org;", "Berg, Anna <anna@example.org>; ", "'anna@example.org'")
         ),
+        *(
+            ("mail", [f"{before}anna@example.org{behind}"], "anna@example.org", "taken as")
+            for before, behind in (
+                ("Anna (", ")"),
+                ("Anna [mailto:", "]"),
+                ("'", "' <anna@example.org>"),
+                ("", "\u200b"),
+            )
+        ),
         ("mail", ["anna@example"], "anna@example", "no dot"),
+        ("mail", ["anna@gmail.con"], "anna@gmail.con", "mistyped"),
+        ("mail", ["IMCEAEX-_o=Corp_cn=anna@x.test"], "IMCEAEX-_o=Corp_cn=anna@x.test", "no longer finds"),
+        ("phone", ["+49 170 1234567 <tel:+49%20170%201234567>"], "+491701234567", ""),
+        ("phone", ["+151 23456789"], "+15123456789", "stand for a 0"),
+        ("phone", ["+49 89 123456-0 (-12)"], "+4989123456012", "place of the -0"),
+        ("language", ["ch"], "ch", "several languages"),
         ("mail", [""], "", ""),
         ("language", ["German"], "de", "taken as de"),
         ("language", ["uk"], "uk", ""),
@@ -65,6 +80,8 @@ def test_what_is_stored(watchword: Run, node: FakeNode, field: str, typed: list[
     "option",
     [
         "--phone=0171 2345678",
+        "--phone=+49 170 1234567 <tel:+491701234568>",
+        "--mail=anna@x.test (ben@x.test)",
         "--group=--welcome",
         "--mail=anna@example,de",
         "--mail=sip:a@x.test",
@@ -100,3 +117,16 @@ def test_a_name_that_nobody_types(watchword: Run, name: str, note: str) -> None:
 def test_a_program_gets_the_notes(watchword: Run) -> None:
     (doubt,) = json.loads(watchword("user", "add", "anna", "--phone", "+49 49 170 1234567", "--json")[1])["doubts"]
     assert "twice" in doubt
+
+
+def test_the_methods_that_are_left_are_named(watchword: Run, node: FakeNode) -> None:
+    person = people.Person(allowed=people.Methods(methods=[people.METHOD_TEXT_MESSAGE]))
+    node.answers["GetUser"] = [administration.GetUserResponse(user=administration.User(person=person))]
+    assert watchword("user", "set", "anna", "--allow", "text-message")[1].endswith("are now: text-message\n")
+
+
+@pytest.mark.parametrize("typed", ["2600900000401\r", "\u00a02600900000401", "\u202a2600900000401\u202c"])
+def test_a_pasted_serial_number(watchword: Run, node: FakeNode, typed: str) -> None:
+    node.answers["AssignToken"] = [administration.AssignTokenResponse()]
+    assert watchword("token", "assign", typed, "anna")[0] == 0
+    assert node.asked("AssignToken")[0].serial == "2600900000401"

@@ -49,8 +49,8 @@ AllowOption = Annotated[
     list[Method] | None,
     typer.Option(
         "--allow",
-        help="A further method that the person may use; once for each. Codes of tokens are always allowed, and"
-        " oath-token alone removes the others.",
+        help="A further method that the person may use; once for each, since they replace the former ones. Codes of"
+        " tokens are always allowed, and oath-token alone removes the others.",
         show_default=False,
     ),
 ]

@@ -231,8 +231,10 @@ async def assign(session: Session, serial: SerialArgument, user: UserArgument) -
 
     For example: watchword token assign 2600900000401 alice
     """
+    from connectors.typed_values import typed_serial
+
     async with session.client() as client:
-        token = await client.assign_token(serial, user)
+        token = await client.assign_token(typed_serial(serial), user)
     document = token_document(token)
     session.output.answer(
         {name: document[name] for name in ("token_id", "serial", "user_id", "state")},
@@ -251,8 +253,10 @@ async def unassign(session: Session, serial: SerialArgument) -> ExitCode:
 
     With --json: {"token_id", "serial", "unassigned"}
     """
+    from connectors.typed_values import typed_serial
+
     async with session.client() as client:
-        token = await client.unassign_token(serial)
+        token = await client.unassign_token(typed_serial(serial))
     document = {"token_id": token.token_id, "serial": token.serial, "unassigned": True}
     session.output.answer(document, f"nobody has token {token.serial} now")
     return ExitCode.OK

@@ -138,7 +138,9 @@ async def set_(
     async with session.client() as client:
         await put_person(client, user, person, PRESENCE_EXISTING, follow_source=follow_directory)
         found = (await client.get_user(user)).user
-    return _answer(session, person_document(found.person, found.source), notes, f"changed {user}")
+    document = person_document(found.person, found.source)
+    now = f"; further methods are now: {', '.join(document['allowed']) or 'none'}" if allow else ""
+    return _answer(session, document, notes, f"changed {user}{now}")
 
 
 def _answer(session: Session, document: Mapping[str, Any], notes: Sequence[str], *lines: str) -> ExitCode:

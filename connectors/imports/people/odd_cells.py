@@ -12,7 +12,7 @@ from connectors.imports.people.columns import is_our_export
 from connectors.imports.tables.cells import WITH_DECIMALS, MarkedText
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
-from connectors.mail_addresses import mail_address
+from connectors.mail_addresses import doubt_about_mail, mail_address
 
 LIKE_DOMAIN: Final = "mail: the domain is almost that of others; is the address complete, and spelt right?"
 LIKE_NAME: Final = "the name and the address are the same in most rows, and almost the same here; are both right?"
@@ -80,8 +80,8 @@ class OddCells:
             yield "mail: few mailboxes have accents or other scripts before the @; is the address spelt so?"
         if "/" in mail:
             yield "mail: there is a slash in the address; does it stand for two?"
-        if "#ext#@" in mail.lower():
-            yield "mail: this is the name of a guest in Entra ID, and gets no mail; write the guest's own address"
+        if doubt := doubt_about_mail(mail):
+            yield f"mail: {doubt}"
         if _is_rounded(user) and not isinstance(row.cells["user"], MarkedText):
             yield "user: a spreadsheet seems to have rounded these numbers; if so, take the file from before"
         if is_last and self._column and (digits := self._digits(row)):
