@@ -14,7 +14,7 @@ _MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE
 # Of several, as Exchange lists them.
 _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
 _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
-_BEHIND_NAME: Final = re.compile(r"[^@()\[\]]+ (?:\(([^\s()]+@[^\s()]+)\)|\[(mailto:[^\s\[\]]+)\]);?")  # in Outlook
+_BEHIND_NAME: Final = re.compile(r"[^@\[\]]+ \[(mailto:[^\s\[\]]+)\];?")  # as Outlook quotes a sender
 _OF_ACCESS: Final = re.compile(r"^\[?([^#\[\]]*)(?:#|\]\()mailto:\1[#)]$")  # a link with its text; also in Markdown
 _LINKED: Final = re.compile(r"(?<![^\s<])'?([^\s<>]+)'? ?<(?:mailto:)?\1>")  # the same, as Outlook writes it
 _BREAK: Final = re.compile(r"<br ?/?>", re.IGNORECASE)
@@ -59,7 +59,7 @@ def _address_in(text: str) -> str:
     """The address, without what is around it. Raises ValueError if there are two."""
     text = _LABEL.sub("", _OF_ACCESS.sub(r"\1", text))
     if len(text) <= _TEXT_CHARACTERS_MAX and (behind := _BEHIND_NAME.fullmatch(text.strip())):
-        text = behind[1] or behind[2]
+        text = behind[1]
     if "<" in text and len(text) <= _TEXT_CHARACTERS_MAX:
         text = _LINKED.sub(r"\1", _BREAK.sub(" ", text)).strip(" \"';,")
         if named := _NAMED_MAIL.fullmatch(text.rstrip(".)]")):

@@ -42,7 +42,7 @@ _BESIDE: Final = re.compile(
 )
 _EXTENSION: Final = re.compile(
     r"(.*\d[\s)]*?)[\s,;(-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
-    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|p\.(?= ?\d{1,4}$)|mellék|dahili"
+    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|p\.(?=[\s:.]*\d{1,5}\)?$)|mellék|dahili"
     r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses; before more digits, p. is privat or portable
     r"[\s:.]*(\d+)\)?",
     re.IGNORECASE | re.DOTALL,
@@ -93,11 +93,7 @@ def phone_number(text: str, country: str) -> str:
 
     `country`: the country (ISO 3166, such as "DE") of numbers without a country code; "" for none.
     """
-    if _PLUS_FOR_ZERO.match(text):
-        raise NoPhoneNumber("does the + stand for a 0? Then write the country's code behind it, and otherwise +1 alone")
-    if _SWITCHBOARD.search(text):
-        raise NoPhoneNumber("does the last part take the place of the -0? Write all digits as they are dialled")
-    if _USUAL.fullmatch(text) and text[-2] != " ":  # for speed
+    if _USUAL.fullmatch(text) and text[-2] != " " and not _misleading(text):  # for speed
         digits = text.replace(" ", "").replace("-", "")
         if len(digits) <= USUAL_CHARACTERS_MAX and _is_plainly_valid(digits):
             return digits
@@ -115,8 +111,8 @@ def phone_number(text: str, country: str) -> str:
             "a spreadsheet has shortened this number; take the file from before, and open its column as text"
         )
     text = _BESIDE.sub("", text[label.end() :] if (label := _LABEL.match(text)) else text)
-    if _DIRECT.search(text):
-        raise NoPhoneNumber("a Durchwahl is a part of the number: write all digits as they are dialled from outside")
+    if why := _misleading(text):
+        raise NoPhoneNumber(why)
     extension = ""
     if found := _EXTENSION.fullmatch(text := _REPEATED.sub(r"\1", text)):
         text, extension = found[1], _digits(found[2])
@@ -136,6 +132,17 @@ def phone_number(text: str, country: str) -> str:
     _check_end(number, text, country)
     written = _e164(number)
     return f"{written}x{extension}" if extension else written
+
+
+def _misleading(text: str) -> str:
+    """Why the digits of a text may be another number than the one that is meant; "" if they are not."""
+    if _PLUS_FOR_ZERO.match(text):
+        return "does the + stand for a 0? Then write the country's code behind it, and otherwise +1 alone"
+    if _SWITCHBOARD.search(text):
+        return "does the last part take the place of the -0? Write all digits as they are dialled"
+    if _DIRECT.search(text):
+        return "a Durchwahl is a part of the number: write all digits as they are dialled from outside"
+    return ""
 
 
 def _without_decimals(text: str, country: str) -> str:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from connectors.imports.tables.cells import plain, plain_name, plain_text, user_name
+from connectors.imports.tables.cells import plain_name, plain_text, trimmed, user_name
 from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
 from connectors.mail_addresses import doubt_about_mail, mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
@@ -16,6 +16,8 @@ from watchword.names import normalised_name
 
 _BETWEEN_DIGITS: Final = re.compile(r"[\s()/.-]")
 _BARE_ADDRESS: Final = re.compile(r"[^\s@<>,;:?]+@[^\s@<>,;:?]+")
+# As Outlook shows a contact. In a list, such a cell may be a remark with somebody else's address.
+_BEHIND_NAME: Final = re.compile(r"[^@()]+\(([^\s()@]+@[^\s()@]+)\);?")
 _OF_DIRECTORY: Final = re.compile(r"cn=|[\w.-]+\\", re.IGNORECASE)
 _HTML_CODE: Final = re.compile(r"&#?\w+;")
 _STORABLE: Final = re.compile(r"\+[1-9][0-9]{6,14}(?:x[0-9,*#@]+)?")
@@ -57,8 +59,9 @@ def typed_mail(text: str) -> Typed:
     """Raises ValueError."""
     if not text:
         return Typed("")
+    behind = _BEHIND_NAME.fullmatch(trimmed(text))
     try:
-        address = mail_address(plain_name(plain(text)))
+        address = mail_address(plain_name(behind[1] if behind else trimmed(text)))
     except ValueError as error:
         if not _BARE_ADDRESS.fullmatch(text):
             raise
@@ -94,7 +97,7 @@ def typed_group(text: str) -> Typed:
 
 def typed_serial(text: str) -> str:
     """Without the line ends and invisible characters that lists and mails put around it."""
-    return plain(text)
+    return trimmed(text)
 
 
 def doubt_about_text(text: str) -> str:

@@ -58,9 +58,9 @@ class Entry(NamedTuple):
     is_doubtful: bool = False
 
 
-def entry_of(name: str, form: Mapping[str, str]) -> Entry:
+def entry_of(name: str, form: Mapping[str, str], stored: str) -> Entry:
     """What the form's field `name` means. A value that was left as it is, is not questioned."""
-    before = form.get(f"{name}_before", "")
+    before = form.get(f"{name}_before", stored)
     text = form.get(name, before).strip()
     if text == before.strip():
         return Entry(before, before)
@@ -96,12 +96,12 @@ class PersonChange:
         form = await form_of(request)
         user = form.get("user", "")
         found = (await staff.client.get_user(user)).user
-        entries = {name: entry_of(name, form) for name in FIELDS}
+        entries = {name: entry_of(name, form, getattr(found.person, name)) for name in FIELDS}
         person = people.Person()
         for name, entry in entries.items():
             if entry.value != entry.before:
                 setattr(person, name, entry.value)
-        method = entries["method"] = Entry(form.get("method", ""), form.get("method_before", ""))
+        method = entries["method"] = Entry(form.get("method", ""), form.get("method_before", str(found.person.method)))
         if method.value != method.before and method.value in map(str, METHODS):
             person.method = people.Method.ValueType(int(method.value))
         if any(each.objection for each in entries.values()):

@@ -51,6 +51,7 @@ from connectors.phones import NoPhoneNumber, e164, phone_number
         ("01.23.45.67.00", "FR", "+33123456700"),
         ("030 12345678 App. １２", "DE", "+493012345678x12"),
         ("01 42 68 53 00 p. 215", "FR", "+33142685300x215"),
+        ("01 42 68 53 00 (p.\u00a0215)", "FR", "+33142685300x215"),
         ("+1 212 555 0143,,204", "", "+12125550143x204"),
         ("tel:+14258828010;ext=8010", "", "+14258828010"),
         ("tel:+14258828000;ext=8010", "", "+14258828000x8010"),
@@ -161,6 +162,9 @@ def test_an_italian_landline_that_a_spreadsheet_has_made_a_mobile_number() -> No
     assert [phone_number(text, "IT") for text in ("3412345678", "335 123456")] == ["+393412345678", "+39335123456"]
 
 
-def test_a_private_number_behind_another_one_is_no_extension() -> None:
+@pytest.mark.parametrize(
+    "text", ["+41 44 668 18 00 P. 0791234567", "+151 23456789", "Tel. +151 23456789", "+49 89 123456-0 (-12) "]
+)
+def test_digits_that_would_be_another_number(text: str) -> None:
     with pytest.raises(NoPhoneNumber):
-        phone_number("+41 44 668 18 00 P. 0791234567", "CH")
+        phone_number(text, "DE")

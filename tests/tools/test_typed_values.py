@@ -43,6 +43,7 @@ def _accepting(node: FakeNode) -> None:
             )
         ),
         ("mail", ["anna@example"], "anna@example", "no dot"),
+        ("mail", ["a_x005f_b@x.test"], "a_x005f_b@x.test", ""),
         ("mail", ["anna@gmail.con"], "anna@gmail.con", "mistyped"),
         ("mail", ["IMCEAEX-_o=Corp_cn=anna@x.test"], "IMCEAEX-_o=Corp_cn=anna@x.test", "no longer finds"),
         ("phone", ["+49 170 1234567 <tel:+49%20170%201234567>"], "+491701234567", ""),

@@ -6,6 +6,7 @@ A reader can't know that. So each row is compared with the first ones of its tab
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from string import digits
 from typing import Final
 from unicodedata import normalize
 
@@ -255,7 +256,7 @@ def _beginnings(row: Row, user: str = "") -> set[str]:
 def _ends_one(mail: str, users: Sequence[str]) -> bool:
     """Whether a word of an address is the end of a user's name, as with jane.doe@ and jdoe."""
     words = tuple(word for word in _WORD.findall(mail.partition("@")[0].casefold()) if len(word) >= _SAME_LETTERS)
-    return any("@" not in user and user.casefold().endswith(words) for user in users)
+    return any("@" not in user and user.casefold().rstrip(digits).endswith(words) for user in users)
 
 
 def _is_named(mail: str, beginnings: set[str]) -> bool:

@@ -9,7 +9,7 @@ from connectors.exponents import written_out
 
 # Whitespace, and what is invisible: byte-order marks, zero-width and directional characters, and NUL.
 _EDGES: Final = "\u00ad\ufeff\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\0"
-_EDGE: Final = re.compile(rf"^[\s{_EDGES}]+|[\s{_EDGES}]+$")
+_AROUND: Final = _EDGES + "".join(filter(str.isspace, map(chr, range(ord("\u3000") + 1))))
 _QUOTED: Final = re.compile(r"""[“”„‟«»"](.*)[“”„‟«»"]|'(.*)'""", re.DOTALL)
 # An apostrophe before a cell says that it is text. People type it before numbers, and our export writes it before what
 # a spreadsheet would change: formulas, long numbers and those with zeros at the beginning, dates, truth values.
@@ -135,6 +135,11 @@ class MarkedText(str):
     __slots__ = ()
 
 
+def trimmed(text: str) -> str:
+    """Without spaces and invisible characters around it."""
+    return text.strip(_AROUND)
+
+
 def plain(cell: str) -> str:
     """The cell without spaces, invisible characters and typographic quotation marks around it."""
     if "_x0" in cell and not cell.startswith("'"):
@@ -146,7 +151,7 @@ def plain(cell: str) -> str:
         return found.strip()
     if kept := _KEPT.fullmatch(cell):
         return MarkedText(kept[1])
-    cell = _EDGE.sub("", cell)
+    cell = trimmed(cell)
     if cell.startswith("'") and _is_markable(cell[1:]):
         return MarkedText(cell[1:])
     quoted = _QUOTED.fullmatch(cell)

@@ -313,4 +313,4 @@ def test_the_decimals_of_other_numbers_make_the_last_one_no_short_one() -> None:
 def test_a_word_in_place_of_a_login_that_is_still_to_come(word: str) -> None:
     """In any language, since the other logins are like their addresses."""
     people = "hmaier,h.maier@x.test\nkwolf,k.wolf@x.test\nmroth,m.roth@x.test\n"
-    assert list(doubtful(f"user,mail\n{people}{word},l.bauer@x.test\nmkelly,mary@x.test\n")) == [5]
+    assert list(doubtful(f"user,mail\n{people}{word},l.bauer@x.test\nmkelly,mary@x.test\nkwolf2,wolf2@x.test\n")) == [5]

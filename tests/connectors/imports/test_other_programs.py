@@ -161,3 +161,7 @@ def test_a_stored_language_comes_back_from_our_export_as_it_is(tag: str) -> None
 def test_texts_that_went_through_export_csv(above: str) -> None:
     with pytest.raises(FileRefused, match="the lengths of texts"):
         read(f'{above}"Length"\n"6"\n"7"\n')
+
+
+def test_a_remark_with_somebody_elses_address_is_no_address() -> None:
+    assert isinstance(read("user;mail\nanna;ask the manager (boss@x.test)\n")[0], Problem)
