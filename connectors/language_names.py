@@ -10,7 +10,7 @@ _LANGUAGES: Final = {
     "da": "dk dansk danish dänisch dan",
     "de": "d at deutsch german allemand tedesco alemán duits niemiecki saksa deu ger",
     "el": "gr ελληνικά greek griechisch gre ell",
-    "en": "e au gb nz uk us english englisch anglais inglese inglés engels angielski engelska englanti eng",
+    "en": "e au gb nz us english englisch anglais inglese inglés engels angielski engelska englanti eng",
     "es": "mx español spanish spanisch espagnol spagnolo spa",
     "et": "eesti estonian estnisch est",
     "fi": "suomi finnish finnisch finska fin",
@@ -39,8 +39,9 @@ _LANGUAGES: Final = {
     "zh": "cn 中文 chinese chinesisch chinois zho chi",
 }
 LANGUAGES: Final = {word: tag for tag, words in _LANGUAGES.items() for word in words.split()}
-# In capitals these are countries; in small letters languages that few people speak.
+# In capitals these are countries; in small letters they are languages.
 COUNTRIES_OF_LANGUAGES: Final = {
+    "UK": "en",
     "SE": "sv",
     "EE": "et",
     "SI": "sl",
@@ -68,8 +69,8 @@ _TWO_LETTERS: Final = frozenset(_CODES.split())
 
 
 def tag_of(option: str) -> str:
-    """The tag that an option such as `language = "German"` or `"dk"` means. Outside lists, uk is Ukrainian."""
-    return option if option.casefold() == "uk" else LANGUAGES.get(option.casefold(), option)
+    """The tag that an option such as `language = "German"` or `"dk"` means."""
+    return LANGUAGES.get(option.casefold(), option)
 
 
 def is_unknown(tag: str) -> bool:

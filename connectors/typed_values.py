@@ -19,7 +19,7 @@ _BARE_ADDRESS: Final = re.compile(r"[^\s@<>,;:?]+@[^\s@<>,;:?]+")
 # As Outlook shows a contact. In a list, such a cell may be a remark with somebody else's address.
 _BEHIND_NAME: Final = re.compile(r"[^@()]+\(([^\s()@]+@[^\s()@]+)\);?")
 _OF_DIRECTORY: Final = re.compile(r"cn=|[\w.-]+\\", re.IGNORECASE)
-_HTML_CODE: Final = re.compile(r"&#?\w+;")
+_HTML_CODE: Final = re.compile(r"&(?:#\w+|\w{2,});")
 _STORABLE: Final = re.compile(r"\+[1-9][0-9]{6,14}(?:x[0-9,*#@]+)?")
 _WORD_PROCESSOR: Final = re.compile("[–—“”„‘«»]|^[\"']|[\"']$")
 _NO_NAME: Final = re.compile(r"[<>,;:]|^'.*'$")
@@ -74,7 +74,7 @@ def typed_mail(text: str) -> Typed:
 
 
 def typed_language(text: str) -> Typed:
-    if meant := COUNTRIES_OF_LANGUAGES.get(text.upper()) or ("en" if text == "UK" else ""):
+    if meant := COUNTRIES_OF_LANGUAGES.get(text.upper()):
         return Typed(text, f"this is also a country's code, but counts as a language's; do you mean {meant}?")
     if text.upper() in COUNTRIES_WITH_SEVERAL:
         return Typed(text, "this is also the code of a country with several languages, but counts as a language's")

@@ -52,7 +52,7 @@ def _accepting(node: FakeNode) -> None:
         ("language", ["ch"], "ch", "several languages"),
         ("mail", [""], "", ""),
         ("language", ["German"], "de", "taken as de"),
-        ("language", ["uk"], "uk", ""),
+        ("language", ["uk"], "uk", "do you mean en"),
         ("group", ["Staff", "VPN\u00a0Users "], "VPN Users", "only the last"),
         ("phone", ["+49 30 1234567 / 68"], "+4930123456768", "two numbers"),
         ("mail", ["anna@उदाहरण.भारत"], "anna@उदाहरण.भारत", "look at it"),

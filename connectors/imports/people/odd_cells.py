@@ -12,6 +12,7 @@ from connectors.imports.people.columns import is_our_export
 from connectors.imports.tables.cells import WITH_DECIMALS, MarkedText
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
+from connectors.language_names import COUNTRIES_OF_LANGUAGES
 from connectors.mail_addresses import doubt_about_mail, mail_address
 
 LIKE_DOMAIN: Final = "mail: the domain is almost that of others; is the address complete, and spelt right?"
@@ -41,7 +42,8 @@ class OddCells:
     """Compares rows with the first ones of their table."""
 
     def __init__(self, table: Table) -> None:
-        rows = [] if is_our_export(table) else table.first_rows()
+        self._is_ours = is_our_export(table)
+        rows = [] if self._is_ours else table.first_rows()
         mails = [(row.cells["user"], mail) for row in rows if (mail := _address(row))]
         domains = Counter(mail.rpartition("@")[2] for _, mail in mails)
         self._domains = frozenset(domain for domain, count in domains.items() if count > 1)
@@ -66,6 +68,9 @@ class OddCells:
             if shorter != longer and shorter in longer:
                 yield LIKE_NAME
         yield from self._about_list(user)
+        tag = "" if self._is_ours else row.cells.get("language", "")
+        if not tag.isupper() and (meant := COUNTRIES_OF_LANGUAGES.get(tag.upper())):
+            yield f"language: {tag} counts as a language, not as a country; otherwise say --value language:{tag}={meant}"
         if _MEASURE.search(f"{user} {mail}"):
             yield "a program seems to have written .0 behind a number in the name or the address; if so, remove it"
         if len(user) < self._digits_max and WITH_DECIMALS.fullmatch(row.cells["user"]):

@@ -174,8 +174,10 @@ class PhoneColumns:
             return phone_number(number, country)
         if direct_dial and (whole := e164(number, country)) and _is_mobile(whole):
             return whole
+        if direct_dial and number.endswith(f"-{direct_dial.removeprefix('-')}"):  # that column only repeats them
+            return phone_number(number, country)
         if direct_dial:
-            raise ValueError("its last digits are in another column; write the whole number into one")
+            raise ValueError("another column has its last digits; write the whole number here, and empty that one")
         return phone_number(f"{number} x{unformatted(_BEFORE_EXTENSION.sub('', extension))}", country)
 
     def _country_of(self, row: Row, number: str, country: str) -> str:

@@ -94,7 +94,7 @@ DITTO: Final = frozenset(form for word in _SAME_WORDS for form in (word, word.ca
 _LOST: Final = re.compile(r"[\w?]\?|\?\w|\w\"\w")
 # A letter in the form of web pages, mails, addresses and JSON; and a backslash that a program has doubled.
 _CODED: Final = re.compile(
-    r"&#?\w+;|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|%(?:20|40|5C)|=(?:20|0D|0A)|\\u[0-9a-fA-F]{4}|\w\\\\\w"
+    r"&(?:#\w+|\w{2,});|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|%(?:20|40|5C)|=(?:20|0D|0A)|\\u[0-9a-fA-F]{4}|\w\\\\\w"
 )
 _KIND: Final = re.compile(r"(?:System|Microsoft)\.[\w.`]+(?:\[.*\]|Collection)")
 # A name for signing in has none of these: they say something about it, or stand between two names.

@@ -314,3 +314,9 @@ def test_a_word_in_place_of_a_login_that_is_still_to_come(word: str) -> None:
     """In any language, since the other logins are like their addresses."""
     people = "hmaier,h.maier@x.test\nkwolf,k.wolf@x.test\nmroth,m.roth@x.test\n"
     assert list(doubtful(f"user,mail\n{people}{word},l.bauer@x.test\nmkelly,mary@x.test\nkwolf2,wolf2@x.test\n")) == [5]
+
+
+def test_a_language_whose_code_is_also_a_countrys_is_asked_about() -> None:
+    found = doubtful("user,language\nanna,de\nolena,uk\nben,UK\n")
+    assert list(found) == [3]
+    assert "--value language:uk=en" in found[3]

@@ -165,3 +165,8 @@ def test_texts_that_went_through_export_csv(above: str) -> None:
 
 def test_a_remark_with_somebody_elses_address_is_no_address() -> None:
     assert isinstance(read("user;mail\nanna;ask the manager (boss@x.test)\n")[0], Problem)
+
+
+def test_groups_with_an_ampersand_and_an_address_from_access() -> None:
+    person = only("user,group,mail\nanna,R&D;VPN,anna@x.test#http://anna@x.test#\n").person
+    assert (person.group, person.mail) == ("R&D;VPN", "anna@x.test")

@@ -354,7 +354,17 @@ def test_staff_numbers_whose_digits_are_grouped() -> None:
     ("cell", "language"),
     [
         *(("SE", "sv"), ("se", "se"), ("D", "de"), ("ruotsi", "sv"), ("CH", None), ("BR", "pt-BR"), ("magyar", "hu")),
-        *(("KR", "ko"), ("CN", "zh"), ("TW", "zh-TW"), ("PE", None), ("ph", None), ("TH", "TH"), ("gsw", "gsw")),
+        *(
+            ("uk", "uk"),
+            ("UK", "en"),
+            ("KR", "ko"),
+            ("CN", "zh"),
+            ("TW", "zh-TW"),
+            ("PE", None),
+            ("ph", None),
+            ("TH", "TH"),
+            ("gsw", "gsw"),
+        ),
     ],
 )
 def test_languages_as_people_write_them(cell: str, language: str | None) -> None:

@@ -21,6 +21,8 @@ from tests.connectors.imports.test_people import only, read
         ("Country Code,Phone,Extension", "Bavaria,0664 1234567,", None),
         ("countryCode,Phone,Extension", "40,0664 1234567,", None),  # Active Directory: Austria, not Romania
         ("Land,Telefon,Durchwahl", ",+49 30 1234567-0,123", None),
+        ("Land,Telefon,Durchwahl", ",030 1234567-12,12", "+4930123456712"),
+        ("Land,Telefon,Durchwahl", ",030 1234512,12", None),
         ("Land,Handy,Durchwahl", ",+49 170 1234567,123", "+491701234567"),
         ("Country Code,Phone (home),Extension", "49,30 1234567,12", "+49301234567"),
     ],
