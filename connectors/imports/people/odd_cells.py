@@ -70,7 +70,7 @@ class OddCells:
         yield from self._about_list(user)
         tag = "" if self._is_ours else row.cells.get("language", "")
         if not tag.isupper() and (meant := COUNTRIES_OF_LANGUAGES.get(tag.upper())):
-            yield f"language: {tag} counts as a language, not as a country; otherwise say --value language:{tag}={meant}"
+            yield f"language: {tag} is taken as a language; if it is a country, say --value language:{tag}={meant}"
         if _MEASURE.search(f"{user} {mail}"):
             yield "a program seems to have written .0 behind a number in the name or the address; if so, remove it"
         if len(user) < self._digits_max and WITH_DECIMALS.fullmatch(row.cells["user"]):
