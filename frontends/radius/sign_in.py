@@ -100,7 +100,7 @@ class SignIn:
         except AmbiguousName:
             return Rejected("not_in_directory")
         except errors.InvalidArgument:
-            return Rejected("not_to_be_asked")  # a name or passcode is too long, or has control characters
+            return Rejected("not_to_be_asked")  # a name or passcode is empty, too long, or has control characters
 
     @property
     def held(self) -> int:

@@ -18,9 +18,12 @@ CodePlace = Literal["none", "end", "start"]
 STATIC_CHALLENGE = b"SCRV1:"
 PUNCTUATION = dict.fromkeys(map(ord, ",.;:"))
 JOINERS = frozenset("\u200c\u200d")  # format characters that belong to some names
-DIGIT = rb"(?:[0-9]|\xef\xbc[\x90-\x99])"  # in UTF-8; also of full width, as East Asian keyboards type it
+# In UTF-8, of any keyboard: also Arabic, Persian and Indian digits, and those of full width.
+_OTHER_DIGITS = b"|".join(each.encode() for each in map(chr, range(0x80, 0x10000)) if each.isdecimal())
+DIGIT = rb"(?:[0-9]|(?=[\xd9-\xef])(?:%s))" % _OTHER_DIGITS
+GAP = rb"(?:[ -]|\xc2\xa0|\xe2\x80\xaf)"  # within a code; pages group its digits with spaces that don't break
 # A passcode beside a password: digits, or four and four characters of a recovery code or a bypass, after a PIN or not.
-BESIDE_COMMA = re.compile(rb"[0-9 -]{6,}|[0-9 -]*[0-9A-Za-z]{4}[ -][0-9A-Za-z]{4}")
+BESIDE_COMMA = re.compile(rb"(?:%s|%s){6,}|[0-9 -]*[0-9A-Za-z]{4}[ -][0-9A-Za-z]{4}" % (DIGIT, GAP))
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +121,7 @@ def split(raw: bytes, place: CodePlace, digits: int) -> Fields:
     if comma and (not code or BESIDE_COMMA.fullmatch(code)):
         return Fields(password if at_end else password.lstrip(b" "), code or None)
     half = digits // 2
-    pattern = rb"%s{%d}[ -]?%s{%d}" % (DIGIT, half, DIGIT, half)
+    pattern = rb"%s{%d}%s?%s{%d}" % (DIGIT, half, GAP, DIGIT, half)
     found = re.fullmatch(rb"(?s)(.*?) *(%s) *" % pattern if at_end else rb"(?s) *(%s) *(.*)" % pattern, raw)
     if found is None:
         return Fields(raw)
