@@ -108,7 +108,7 @@ def phone_number(text: str, country: str) -> str:
         text = f"+{text[:-1]}"  # as it is shown among Arabic or Hebrew words
     if _EXPONENT.fullmatch(text := written_out(text)):
         raise NoPhoneNumber(
-            "a spreadsheet has shortened this number; take the file from before, and open its column as text"
+            "a spreadsheet has shortened this number; type it, or open the file from before with its column as text"
         )
     text = _BESIDE.sub("", text[label.end() :] if (label := _LABEL.match(text)) else text)
     if why := _misleading(text):

@@ -28,7 +28,7 @@ _LAST_NAME: Final = re.compile("[hkrm](?:a|ä|ae|e|o)user$", re.IGNORECASE)  # s
 _ALIKE_DIGITS: Final = 4  # at their beginning: numbers of one network mostly have one length
 _ODD_APOSTROPHE: Final = re.compile(r"\w(?:''|`)\w")  # SQL and Entra ID double it
 _MEASURE: Final = re.compile(r"\d{3}\.0(?![\d.])")  # as in E100047.0, where a prefix was joined with it
-_LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=", re.IGNORECASE)
+_LABELLED: Final = re.compile(r"(?:mailto|smtp)[^\W\d_]{2}|\w*mail=|e-?mail-", re.IGNORECASE)
 # The number of a list's item, Markdown, a program's quotation marks, what is left of a no-break space; R's empty cell.
 # A space beside a dot, and an empty cell that a program has joined with another one.
 _ODD_NAME: Final = re.compile(

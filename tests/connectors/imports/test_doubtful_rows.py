@@ -320,3 +320,15 @@ def test_a_language_whose_code_is_also_a_countrys_is_asked_about() -> None:
     found = doubtful("user,language\nanna,de\nolena,uk\nben,UK\n")
     assert list(found) == [3]
     assert "--value language:uk=en" in found[3]
+
+
+@pytest.mark.parametrize(
+    ("name", "is_refused"),
+    [("\u0430.sokolov", True), ("orlov_\u0441", True), ("\u0430.соколов", False), ("иванова.it", False)],
+)
+def test_an_initial_that_only_looks_latin(name: str, is_refused: bool) -> None:
+    assert isinstance(read(f"user,group\n{name},a\n")[0], PersonRow) is not is_refused
+
+
+def test_a_label_that_is_joined_to_an_address() -> None:
+    assert "label" in doubtful("user,mail\njdoe,Email-jane.doe@x.test\n")[2]
