@@ -56,6 +56,8 @@ COUNTRIES_OF_LANGUAGES: Final = {
     "BO": "es",
     "LI": "de",
 }
+# Even in capitals these may be either.
+_ALSO_COUNTRIES: Final = {"AR": "es", "PA": "es", "CU": "es", "MY": "ms", "CY": "el", "AM": "hy", "TN": "ar"}
 COUNTRIES_WITH_SEVERAL: Final = frozenset(("BE", "CH", "LU", "CA", "ZA", "SG", "IN", "BA", "NG"))
 # All codes of two letters (ISO 639-1), with the former ones, which Java and older programs write.
 _CODES: Final = """
@@ -76,3 +78,8 @@ def tag_of(option: str) -> str:
 def is_unknown(tag: str) -> bool:
     """Whether a tag is two letters that no language has, such as a country's."""
     return len(tag) == len("de") and tag.lower() not in _TWO_LETTERS
+
+
+def language_of_country(tag: str) -> str:
+    """The language that is meant if a language's code was written for a country; "" if that is unlikely."""
+    return COUNTRIES_OF_LANGUAGES.get(tag.upper()) or _ALSO_COUNTRIES.get(tag, "")

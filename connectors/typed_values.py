@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from connectors.imports.tables.cells import plain_name, plain_text, trimmed, user_name
-from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
+from connectors.language_names import COUNTRIES_WITH_SEVERAL, is_unknown, language_of_country, tag_of
 from connectors.mail_addresses import doubt_about_mail, mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
 from watchword.garbled_text import lacks_letter, ungarbled
@@ -74,7 +74,7 @@ def typed_mail(text: str) -> Typed:
 
 
 def typed_language(text: str) -> Typed:
-    if meant := COUNTRIES_OF_LANGUAGES.get(text.upper()):
+    if meant := language_of_country(text):
         return Typed(text, f"this is also a country's code, but counts as a language's; do you mean {meant}?")
     if text.upper() in COUNTRIES_WITH_SEVERAL:
         return Typed(text, "this is also the code of a country with several languages, but counts as a language's")

@@ -12,7 +12,7 @@ from connectors.imports.people.columns import is_our_export
 from connectors.imports.tables.cells import WITH_DECIMALS, MarkedText
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
-from connectors.language_names import COUNTRIES_OF_LANGUAGES
+from connectors.language_names import COUNTRIES_OF_LANGUAGES, language_of_country
 from connectors.mail_addresses import doubt_about_mail, mail_address
 
 LIKE_DOMAIN: Final = "mail: the domain is almost that of others; is the address complete, and spelt right?"
@@ -69,7 +69,7 @@ class OddCells:
                 yield LIKE_NAME
         yield from self._about_list(user)
         tag = "" if self._is_ours else row.cells.get("language", "")
-        if not tag.isupper() and (meant := COUNTRIES_OF_LANGUAGES.get(tag.upper())):
+        if tag not in COUNTRIES_OF_LANGUAGES and (meant := language_of_country(tag)):
             yield f"language: {tag} is taken as a language; if it is a country, say --value language:{tag}={meant}"
         if _MEASURE.search(f"{user} {mail}"):
             yield "a program seems to have written .0 behind a number in the name or the address; if so, remove it"

@@ -317,8 +317,8 @@ def test_a_word_in_place_of_a_login_that_is_still_to_come(word: str) -> None:
 
 
 def test_a_language_whose_code_is_also_a_countrys_is_asked_about() -> None:
-    found = doubtful("user,language\nanna,de\nolena,uk\nben,UK\n")
-    assert list(found) == [3]
+    found = doubtful("user,language\nanna,de\nolena,uk\nben,UK\njuan,AR\nomar,ar\n")
+    assert list(found) == [3, 5]
     assert "--value language:uk=en" in found[3]
 
 
