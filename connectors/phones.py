@@ -42,7 +42,7 @@ _BESIDE: Final = re.compile(
 )
 _EXTENSION: Final = re.compile(
     r"(.*\d[\s)]*?)[\s,;(-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
-    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|p\.(?=[\s:.]*\d{1,5}\)?$)|mellék|dahili"
+    r"|ankn\.?|anknytning|tst\.?|lokal|klapka|[pr]\.(?=[\s:.]*\d{1,5}\)?$)|mellék|dahili"
     r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses; before more digits, p. is privat or portable
     r"[\s:.]*(\d+)\)?",
     re.IGNORECASE | re.DOTALL,

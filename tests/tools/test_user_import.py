@@ -81,6 +81,17 @@ def test_a_country_that_the_command_to_copy_adds_is_named_as_a_guess(watchword: 
     assert err.strip().endswith("--country DE")
 
 
+def test_full_names_in_place_of_logins_are_asked_about(watchword: Run) -> None:
+    _, _, err = watchword('user,mail\n"Berg, Anna",anna.berg@x.test\n"Tal, Ben",ben.tal@x.test\n', "--dry-run")
+    assert "has full names; do people type these" in err
+
+
+@pytest.mark.parametrize(("groups", "is_asked"), [("A,,,B,", True), ("A,A,,B,", False), (",A,,B,", False)])
+def test_groups_of_merged_cells(watchword: Run, groups: str, is_asked: bool) -> None:
+    rows = "".join(f"user{number},{group}\n" for number, group in enumerate(groups.split(",")))
+    assert ("only once for several" in watchword(f"user,group\n{rows}", "--dry-run")[2]) is is_asked
+
+
 def test_a_notice_that_rows_are_missing_is_passed_on(watchword: Run) -> None:
     notice = "Exported data exceeded the allowed volume. Some data may have been omitted."
     code, _, err = watchword(f"login,mail\nanna,anna@x.test\nben,ben@x.test\n{notice}\n")

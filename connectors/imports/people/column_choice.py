@@ -6,7 +6,7 @@ from typing import Final
 
 import phonenumbers
 
-from connectors.imports.people.columns import COLUMNS
+from connectors.imports.people.columns import COLUMNS, is_our_export
 from connectors.imports.tables.code_pages import country_in
 from connectors.imports.tables.heading_groups import groups_of
 from connectors.imports.tables.heading_words import HARMLESS_HEADING, NAME_HEADING
@@ -33,6 +33,10 @@ def doubts_about_columns(table: Table, named: Collection[str], country: str) -> 
     if "user" in used and 2 * sum(" " in cell for cell in cells[used["user"]]) > len(rows):
         logins = [place for place in unused if _are_logins(table.headings[place], cells[place], len(rows))]
         found += _advice(table, "user", used["user"], logins, "full names", "what people may type to sign in")
+        if not logins and not is_our_export(table):
+            found.append(
+                f"user: {quoted(table.headings[used['user']])} has full names; do people type these to sign in?"
+            )
     numbers = [cell for cell in cells[used["phone"]] if e164(cell, country)] if "phone" in used else []
     if numbers and not are_mobile(numbers, country):
         mobile = [

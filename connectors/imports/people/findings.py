@@ -55,6 +55,8 @@ class Findings:
         self._is_unfinished = table.is_unfinished
         self._rows = self._last_line = 0
         self._with_group = 0
+        self._last_group = ""
+        self._may_be_merged = True  # the first person has a group, and none is written twice in a row
         self._is_export = is_our_export(table)
         states = [
             f'"{heading}"'
@@ -87,7 +89,10 @@ class Findings:
     def add(self, people: Sequence[PersonRow]) -> None:
         self._rows += len(people)
         for each in people:
-            self._with_group += each.change.person.group != ""
+            group = each.change.person.group
+            self._may_be_merged &= group != self._last_group
+            self._last_group = group or self._last_group
+            self._with_group += group != ""
             for doubt in each.doubts:
                 self._doubts.add(each.line, doubt)
             self._has_others = self._has_others or NO_PERSON in each.doubts or NOT_REACHED in each.doubts
@@ -106,7 +111,8 @@ class Findings:
     def notes(self) -> list[str]:
         """What is left out, and who may not sign in."""
         others = self._rows - self._with_group
-        is_in_blocks = others > 2 * self._with_group > 0 and not self._is_export
+        are_many = others > 2 * self._with_group or (self._may_be_merged and 2 * others >= self._with_group)
+        is_in_blocks = are_many and self._with_group > 0 and not self._is_export
         group = f"group: {others:,} people have none; is it written only once for several?" if is_in_blocks else ""
         return [
             *filter(None, [self._chosen, self._unused.text(), self._without_mail, self._abroad, group]),

@@ -75,6 +75,8 @@ class OddCells:
             yield "a program seems to have written .0 behind a number in the name or the address; if so, remove it"
         if len(user) < self._digits_max and WITH_DECIMALS.fullmatch(row.cells["user"]):
             yield LOST_ZEROS
+        elif user.isdecimal() and any(cell[:1] == "0" and cell.lstrip("0") == user for cell in row.all_cells):
+            yield "user: another column has these numbers with zeros at the beginning; do people type them?"
         if "İ" in user:
             yield "user: İ is not the same as i or I in a name; is this how these people type theirs?"
         if _LABELLED.match(mail):

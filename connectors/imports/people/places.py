@@ -70,7 +70,11 @@ class Places:
                 return
         for country, what in () if self._has_countries else self._countries(row, person, title):
             is_other = country and phonenumbers.country_code_for_region(country) not in (0, _code_of(person.phone))
-            if is_other and e164(cell, country) not in (None, person.phone):
+            # A spreadsheet's format for phone numbers groups the digits of all countries alike.
+            if is_other and (e164(cell, country) or e164("".join(_DIGITS.findall(cell)), country)) not in (
+                None,
+                person.phone,
+            ):
                 yield f"phone: these may be numbers of {country}, as {what} says; if so, {_ASK}"
                 return
 

@@ -44,7 +44,8 @@ _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = (
     r"(?:(?:grand |sub-?|sous-)?tota(?:ls?|le|al)|eindtotaal|zwischensumme|delsumma|mezisoučet"
     r"|total g[eé]n[eé]ral|total geral|sum|summe|(?:gesamt|teil)?ergebnis"
-    r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|nbval|aantal|suma|summa|liczba|razem"
+    r"|gesamt(?:summe|zahl)?|insgesamt|anzahl|count|number of|somme|nombre|aantal|suma|summa|liczba|razem"
+    r"|headcount|nbval"
     r"|trailer|(?-i:TRL)|contagem|recuento|conteggio|celkem|összesen|toplam|antal|antall|yhteensä|итог|итого|всего|σύνολο"
     r"|ogółem|łącznie|(?:celkový )?součet|spolu|végösszeg|ukupno|skupaj|totalt|totalsumma|i alt|kaikki yhteensä"
     r"|kopā|iš viso|genel toplam|общий итог|всього|разом|общо"

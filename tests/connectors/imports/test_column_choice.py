@@ -29,7 +29,8 @@ def test_better_columns_are_named() -> None:
 def test_good_columns_are_not_doubted() -> None:
     """Also if a list has private numbers, those of others, or last names beside full ones."""
     text = "user;Nachname;Telefon;Handy privat;Handy Chef\nAnna Berg;Berg;030 23125010;0171 2233441;0171 2233449\n"
-    assert not doubts(f"{text}Otto Tal;Tal;030 23125011;0171 2233442;0171 2233449\n")
+    (doubt,) = doubts(f"{text}Otto Tal;Tal;030 23125011;0171 2233442;0171 2233449\n")
+    assert doubt == 'user: "user" has full names; do people type these to sign in?'
     assert not doubts("user;Kennung;Telefon;Fax\naberg;x1;0171 2233441;030 23125010\notal;x2;0171 2233442;\n")
 
 

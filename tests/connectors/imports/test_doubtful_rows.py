@@ -332,3 +332,18 @@ def test_an_initial_that_only_looks_latin(name: str, is_refused: bool) -> None:
 
 def test_a_label_that_is_joined_to_an_address() -> None:
     assert "label" in doubtful("user,mail\njdoe,Email-jane.doe@x.test\n")[2]
+
+
+def test_zeros_that_only_another_column_has_kept() -> None:
+    assert "with zeros at the beginning" in doubtful("user,Personalnummer\n42,00042\n43,00043\n")[2]
+
+
+def test_a_last_number_that_is_shorter_than_those_of_a_like_network() -> None:
+    """Also if it is valid: a German mobile number without its last digit often is."""
+    assert "is it complete" in doubtful("user,phone\nanna,+49 176 23456789\nben,+49 171 2345678\n")[3]
+
+
+def test_a_number_from_abroad_that_a_spreadsheet_has_grouped_like_the_others() -> None:
+    reading = Reading(country="US")
+    _, abroad = read("user,mobile,location\namy,(202) 555-0143,Washington\nraj,(984) 523-4567,Bengaluru\n", reading)
+    assert "numbers of IN" in abroad.doubts[0]
