@@ -56,7 +56,8 @@ _LIST_OF_ONE: Final = re.compile(r"""\[["']([^"']+)["']\]""")  # as programs wri
 _DIRECT: Final = re.compile(
     r"\d[\s,;/()-]*(?:durchwahl|dw|klappe|kl)\b", re.IGNORECASE
 )  # dialled as a part of the number
-_LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$|([(\[]\d+[)\]])$")
+_LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$")
+_BRACKET: Final = re.compile(r"[(\[]")
 _DIGIT_ALONE: Final = re.compile(r"(?<=\d{4})\s\d$")  # perhaps a footnote
 _EXPONENT: Final = re.compile(r"[+-]?\d+(?:[.,]\d+)?\s*E\s*\+?\d+", re.IGNORECASE)
 _DECIMAL: Final = re.compile(r"(.*\d{6})[.,](\d{1,2})|(\+?[1-9]\d{6,})[.,](0+)", re.DOTALL)
@@ -254,7 +255,9 @@ def _check_end(number: PhoneNumber, text: str, country: str) -> None:
     if is_long and national.startswith(code) and _valid(f"+{national}", ""):
         raise NoPhoneNumber(f"is the country's code {code} in it twice, or a 0 before it? {HOW}")
     last = _LAST_DIGITS.search(text)
-    if last and (is_long or last[1]) and _is_number(text[: last.start()], country):
+    if any(_is_number(text[: found.start()], country) for found in _BRACKET.finditer(text, DIGITS_BEFORE_MIN)):
+        raise NoPhoneNumber("is that an extension in brackets? Then write x before it, and otherwise remove it")
+    if last and is_long and _is_number(text[: last.start()], country):
         raise NoPhoneNumber("does it end with an extension? Then write x before that, and otherwise no space")
     if (alone := _DIGIT_ALONE.search(text)) and _is_mobile(number) and _is_number(text[: alone.start()], country):
         raise NoPhoneNumber("does the last digit belong to the number? Then remove the space, and otherwise the digit")

@@ -164,7 +164,11 @@ def test_an_italian_landline_that_a_spreadsheet_has_made_a_mobile_number() -> No
 
 
 @pytest.mark.parametrize(
-    "text", ["+41 44 668 18 00 P. 0791234567", "+151 23456789", "Tel. +151 23456789", "+49 89 123456-0 (-12) "]
+    "text",
+    [
+        *("+41 44 668 18 00 P. 0791234567", "+151 23456789", "Tel. +151 23456789", "+49 89 123456-0 (-12) "),
+        *("030 234567 (8-12)", "+49 89 2123456 (-115)", "030 234567 [8.30]", "030 23456 (8-9) (1-2)"),
+    ],
 )
 def test_digits_that_would_be_another_number(text: str) -> None:
     with pytest.raises(NoPhoneNumber):
