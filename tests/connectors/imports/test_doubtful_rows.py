@@ -316,12 +316,6 @@ def test_a_word_in_place_of_a_login_that_is_still_to_come(word: str) -> None:
     assert list(doubtful(f"user,mail\n{people}{word},l.bauer@x.test\nmkelly,mary@x.test\nkwolf2,wolf2@x.test\n")) == [5]
 
 
-def test_a_language_whose_code_is_also_a_countrys_is_asked_about() -> None:
-    found = doubtful("user,language\nanna,de\nolena,uk\nben,UK\njuan,AR\nomar,ar\n")
-    assert list(found) == [3, 5]
-    assert "--value language:uk=en" in found[3]
-
-
 @pytest.mark.parametrize(
     ("name", "is_refused"),
     [("\u0430.sokolov", True), ("orlov_\u0441", True), ("\u0430.соколов", False), ("иванова.it", False)],

@@ -11,7 +11,6 @@ from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import read_table
 from tests.connectors.imports.test_people import only, read
 from watchword.v1 import people_pb2 as people
-from watchword.v1.administration_pb2 import User
 
 
 def test_exports_of_workday_and_microsoft_365() -> None:
@@ -149,12 +148,6 @@ def test_a_formula_that_was_not_finished_is_no_group() -> None:
     (found,) = read("user,group\nanna,Loading...\n")
     assert isinstance(found, Problem)
     assert "had not finished this formula" in found.what
-
-
-@pytest.mark.parametrize("tag", ["de", "pt-BR", "PE", "KR", "CH", "cn", "dk", "ger", "sh"])
-def test_a_stored_language_comes_back_from_our_export_as_it_is(tag: str) -> None:
-    user = User(user_id="anna", person=people.Person(language=tag))
-    assert only(listing.header().removeprefix("\ufeff") + listing.lines_of([user])).person.language == tag
 
 
 @pytest.mark.parametrize("above", ["", "#TYPE System.String\n"])

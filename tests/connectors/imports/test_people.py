@@ -351,28 +351,6 @@ def test_staff_numbers_whose_digits_are_grouped() -> None:
 
 
 @pytest.mark.parametrize(
-    ("cell", "language"),
-    [
-        *(("SE", "sv"), ("se", "se"), ("D", "de"), ("ruotsi", "sv"), ("CH", None), ("BR", "pt-BR"), ("magyar", "hu")),
-        *(
-            ("uk", "uk"),
-            ("UK", "en"),
-            ("KR", "ko"),
-            ("CN", "zh"),
-            ("TW", "zh-TW"),
-            ("PE", None),
-            ("ph", None),
-            ("TH", "TH"),
-            ("gsw", "gsw"),
-        ),
-    ],
-)
-def test_languages_as_people_write_them(cell: str, language: str | None) -> None:
-    (found,) = read(f"user,language\nanna,{cell}\n")
-    assert (found.change.person.language if isinstance(found, PersonRow) else None) == language
-
-
-@pytest.mark.parametrize(
     ("heading", "cell", "enabled"),
     [
         *(

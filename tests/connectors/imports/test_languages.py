@@ -1,0 +1,44 @@
+"""What people write into a column of languages: tags, names and countries."""
+
+import pytest
+
+from connectors.imports.people import listing
+from connectors.imports.people.reading import PersonRow
+from tests.connectors.imports.test_doubtful_rows import doubtful
+from tests.connectors.imports.test_people import only, read
+from watchword.v1 import people_pb2 as people
+from watchword.v1.administration_pb2 import User
+
+
+@pytest.mark.parametrize(
+    ("cell", "language"),
+    [
+        *(("SE", "sv"), ("se", "se"), ("D", "de"), ("ruotsi", "sv"), ("CH", None), ("BR", "pt-BR"), ("magyar", "hu")),
+        *(
+            ("uk", "uk"),
+            ("UK", "en"),
+            ("KR", "ko"),
+            ("CN", "zh"),
+            ("TW", "zh-TW"),
+            ("PE", None),
+            ("ph", None),
+            ("TH", "TH"),
+            ("gsw", "gsw"),
+        ),
+    ],
+)
+def test_languages_as_people_write_them(cell: str, language: str | None) -> None:
+    (found,) = read(f"user,language\nanna,{cell}\n")
+    assert (found.change.person.language if isinstance(found, PersonRow) else None) == language
+
+
+def test_a_language_whose_code_is_also_a_countrys_is_asked_about() -> None:
+    found = doubtful("user,language\nanna,de\nolena,uk\nben,UK\njuan,AR\nomar,ar\n")
+    assert list(found) == [3, 5]
+    assert "--value language:uk=en" in found[3]
+
+
+@pytest.mark.parametrize("tag", ["de", "pt-BR", "PE", "KR", "CH", "cn", "dk", "ger", "sh"])
+def test_a_stored_language_comes_back_from_our_export_as_it_is(tag: str) -> None:
+    user = User(user_id="anna", person=people.Person(language=tag))
+    assert only(listing.header().removeprefix("\ufeff") + listing.lines_of([user])).person.language == tag
