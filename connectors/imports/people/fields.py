@@ -117,6 +117,8 @@ def _pin_mode(cell: str) -> bool:
 def advice_on_words(name: str) -> str:
     """What to do about a word that is not known in a column."""
     known, example = (f"one of {', '.join(METHODS)}", "app") if name == "method" else ("yes or no", "no")
+    if name == "disabled":  # who copies the example lets nobody in
+        example = "yes"
     return f"write {known}, or say what the word means, such as --value {name}:WORD={example}"
 
 

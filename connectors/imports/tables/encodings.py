@@ -74,7 +74,7 @@ def encoding_of(head: bytes, pieces: Iterable[bytes], country: str = "") -> str 
             return "utf-8"
         for line in piece.splitlines(keepends=True):
             if not line.isascii():
-                if _is_utf8(line):
+                if _is_utf8(line) and not _is_by_chance(line.decode(), country):
                     return "utf-8"  # a few wrong bytes make their rows problems, and leave the others as they are
                 strange += line
         if len(strange) > SAMPLE_BYTES_MAX:
@@ -123,6 +123,13 @@ def _is_utf8(data: bytes) -> bool:
     except UnicodeDecodeError:
         return False
     return True
+
+
+def _is_by_chance(line: str, country: str) -> bool:
+    """Whether a line of a file that is no UTF-8 may only look like it: 转 in GBK is the Hebrew ת."""
+    letters = [letter for letter in line if not letter.isascii()]
+    is_lone = len(letters) == 1 and letters[0] > "\u052f"  # beyond Latin, Greek and Cyrillic
+    return max(letters) < "\u0800" and (is_lone or USUAL_IN.get(country) in EAST_ASIAN)  # two bytes each
 
 
 def _has_names(sample: bytes, encoding: str) -> bool:

@@ -7,6 +7,7 @@ import pytest
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.people import listing
 from connectors.imports.people.reading import PersonRow, Reading, headings_of
+from connectors.imports.tables.encodings import encoding_of
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import read_table
 from tests.connectors.imports.test_people import only, read
@@ -163,3 +164,14 @@ def test_a_remark_with_somebody_elses_address_is_no_address() -> None:
 def test_groups_with_an_ampersand_and_an_address_from_access() -> None:
     person = only("user,group,mail\nanna,R&D;VPN,anna@x.test#http://anna@x.test#\n").person
     assert (person.group, person.mail) == ("R&D;VPN", "anna@x.test")
+
+
+@pytest.mark.parametrize(("country", "found"), [("CN", "gbk"), ("", None)])
+def test_a_line_that_is_utf_8_by_chance(country: str, found: str | None) -> None:
+    data = "用户名,电话\r\nzhangwei,010-62345678转801\r\n".encode("gbk")
+    assert encoding_of(data, [data], country) == found
+
+
+def test_the_example_for_an_unknown_word_lets_nobody_in() -> None:
+    assert "disabled:WORD=yes" in read("user,disabled\nanna,-1\n")[0].what
+    assert "enabled:WORD=no" in read("user,enabled\nanna,-1\n")[0].what
