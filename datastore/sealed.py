@@ -196,8 +196,11 @@ class SealedReader:
             for chunk in self.chunks():
                 unpacker.feed(chunk)
                 encoded += chunk
-                if objects := list(unpacker):
-                    begin, end = end, unpacker.tell()
+                objects, begin = list[object](), end
+                for each in unpacker:
+                    objects.append(each)
+                    end = unpacker.tell()  # after the loop, it would count the beginning of the next object too
+                if objects:
                     yield objects, bytes(encoded[: end - begin])
                     del encoded[: end - begin]
         except (ValueError, TypeError, msgpack.UnpackException) as error:

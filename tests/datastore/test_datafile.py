@@ -25,7 +25,7 @@ from datastore.datafile import (
 from datastore.errors import Damaged, DatastoreError, ForeignFile, NewerFormat, StorageFailed, WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, new_kek
-from datastore.sealed import SealedWriter
+from datastore.sealed import CHUNK_BYTES, SealedReader, SealedWriter
 from tests.datastore.sample import IDENTITY, OTHER_CLUSTER, Random, flips
 from tests.simulation.memory_files import MemoryFile, MemoryFiles
 
@@ -66,6 +66,26 @@ async def test_what_was_written_is_read(records: list[Record], seed: int, keys: 
         assert list(reader.records()) == records
         assert reader.summary == written
     assert sum(written.counts.values()) == len(records)
+
+
+async def test_a_chunk_may_end_at_any_byte_of_the_last_records(
+    files: MemoryFiles, keys: KeyRing, randbytes: Random
+) -> None:
+    """Also within the closing record, which is no part of the digest."""
+    for size in range(CHUNK_BYTES - 600, CHUNK_BYTES):
+        records = [("tokens", b"", bytes(size)), *RECORDS]
+        written = write(files, keys, randbytes, records)
+        with read_data_file(files, PATH, keys, IDENTITY) as reader:
+            assert (list(reader.records()), reader.summary) == (records, written), size
+        files.remove(PATH)
+
+
+async def test_the_beginning_of_an_object_at_the_end_is_damage(
+    files: MemoryFiles, keys: KeyRing, randbytes: Random
+) -> None:
+    handmade(files, keys, randbytes, [1, msgpack.packb((1, 2, 3))[:-1]])
+    with SealedReader(files, PATH, keys, IDENTITY, "data") as reader, pytest.raises(Damaged, match="ends within"):
+        list(reader.objects(100))
 
 
 async def test_the_digest_depends_on_the_records_alone(files: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
