@@ -24,7 +24,7 @@ from watchword.v1 import settings_pb2
 
 pytestmark = pytest.mark.timeout(300)
 ANNA, BERT, CARL, DORA = (f"{name}@example.org" for name in ("anna", "bert", "carl", "dora"))
-PIN = "2581"
+PIN = "25819374"  # longer than the ports and sizes in logs
 LOOKS = [(390, "light"), (390, "dark"), (1200, "light"), (1200, "dark")]
 
 
@@ -193,7 +193,7 @@ def test_no_log_has_a_name_a_path_or_a_code(place: Place) -> None:
     assert place.programs[1].end() == 0
     logs = [*(each.output for each in place.programs), (place.certificate.parent / "haproxy.log").read_text()]
     assert "page_sent" in logs[1]
-    # Times and HAProxy's process id have the digits of a PIN now and then.
+    # Times and HAProxy's process id have the digits of a code now and then.
     text = re.sub(r'"time": "[^"]*"|\(\d+\)', "", "\n".join(logs))
     for each in (ANNA, DORA, "Anna", "/entra", PIN, code(0), code(1), "state", plugin_secret(place)):
         assert each not in text, re.findall(f".*{each}.*", text)
