@@ -15,9 +15,8 @@ _MAIL_BEGINS: Final = re.compile(r"(?:smtp:|mailto:|e-?mail:)\s*", re.IGNORECASE
 _PRIMARY: Final = re.compile(r"\bSMTP:([^\s+;,]+@[^\s+;,]+)(?:[+;,\s]+(?i:x500|sip|spo):|[+;,\s]+smtp:|$)")
 _NAMED_MAIL: Final = re.compile(r"[^<>@]*<([^<>]+)>")
 _BEHIND_NAME: Final = re.compile(r"[^@\[\]]+ \[(mailto:[^\s\[\]]+)\];?")  # as Outlook quotes a sender
-_OF_ACCESS: Final = re.compile(
-    r"^\[?([^#\[\]]*)(?:#|\]\()(?:mailto:|http://)\1[#)]$"
-)  # a link with its text; also in Markdown
+# A link with its text; also in Markdown.
+_OF_ACCESS: Final = re.compile(r"^\[?([^#\[\]]*)(?:#|\]\()(?:mailto:|http://)\1[#)]$")
 _LINKED: Final = re.compile(r"(?<![^\s<])'?([^\s<>]+)'? ?<(?:mailto:)?\1>")  # the same, as Outlook writes it
 _BREAK: Final = re.compile(r"<br ?/?>", re.IGNORECASE)
 _LABEL: Final = re.compile(r" \((?:work|office|business|dienstlich)\)$", re.IGNORECASE)

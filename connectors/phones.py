@@ -40,10 +40,11 @@ _BESIDE: Final = re.compile(
     r"|(?<=\d)\s*\(?\b(?:privat|private|perso|pro|home|work|office|dienstl(?:ich|\.)?|geschäftl(?:ich|\.)?)\)?$",
     re.IGNORECASE,
 )
+# p. (poste) and r. (ramal) count only before a few digits: before a whole number, p. means privat or portable.
 _EXTENSION: Final = re.compile(
     r"(.*\d[\s)]*?)[\s,;(-]*(?:;ext=|extension|extn?\.?|x|#|int\.?|app\.?|apparat|poste|anexo|ramal|interno|toestel|wew\.?|доб\.?"
     r"|ankn\.?|anknytning|tst\.?|lokal|klapka|[pr]\.(?=[\s:.]*\d{1,5}\)?$)|mellék|dahili"
-    r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses; before more digits, p. is privat or portable
+    r"|内線|分机|,,(?=\d{1,6}$))"  # the commas are pauses, in the contacts of phones
     r"[\s:.]*(\d+)\)?",
     re.IGNORECASE | re.DOTALL,
 )
@@ -53,9 +54,8 @@ _LINKED: Final = re.compile(r"([^<>]*[^<> ]) ?<tel:([^<>]+)>")  # a number with 
 _PLUS_FOR_ZERO: Final = re.compile(r"\+1\d\d[ /-]\d")  # 0151 23456789 would be in Texas
 _SWITCHBOARD: Final = re.compile(r"\d-0 ?\(?-\d{1,5}\)?$")  # as in German letters: 123456-0 (-12)
 _LIST_OF_ONE: Final = re.compile(r"""\[["']([^"']+)["']\]""")  # as programs write businessPhones of Entra ID
-_DIRECT: Final = re.compile(
-    r"\d[\s,;/()-]*(?:durchwahl|dw|klappe|kl)\b", re.IGNORECASE
-)  # dialled as a part of the number
+# Dialled as a part of the number.
+_DIRECT: Final = re.compile(r"\d[\s,;/()-]*(?:durchwahl|dw|klappe|kl)\b", re.IGNORECASE)
 _LAST_DIGITS: Final = re.compile(r"\s\d{1,4}$")
 _BRACKET: Final = re.compile(r"[(\[]")
 _DIGIT_ALONE: Final = re.compile(r"(?<=\d{4})\s\d$")  # perhaps a footnote

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from connectors.imports.tables.cells import plain_name, plain_text, trimmed, user_name
+from connectors.imports.tables.cells import HTML_CODE, plain_name, plain_text, trimmed, user_name
 from connectors.language_names import COUNTRIES_WITH_SEVERAL, is_unknown, language_of_country, tag_of
 from connectors.mail_addresses import doubt_about_mail, mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
@@ -16,10 +16,9 @@ from watchword.names import normalised_name
 
 _BETWEEN_DIGITS: Final = re.compile(r"[\s()/.-]")
 _BARE_ADDRESS: Final = re.compile(r"[^\s@<>,;:?]+@[^\s@<>,;:?]+")
-# As Outlook shows a contact. In a list, such a cell may be a remark with somebody else's address.
+# Outlook shows a contact as "Name (address)". Imports refuse this form: it may be "ask the manager (address)".
 _BEHIND_NAME: Final = re.compile(r"[^@()]+\(([^\s()@]+@[^\s()@]+)\);?")
 _OF_DIRECTORY: Final = re.compile(r"cn=|[\w.-]+\\", re.IGNORECASE)
-_HTML_CODE: Final = re.compile(r"&(?:#\w+|\w{2,});")
 _STORABLE: Final = re.compile(r"\+[1-9][0-9]{6,14}(?:x[0-9,*#@]+)?")
 _WORD_PROCESSOR: Final = re.compile("[–—“”„‘«»]|^[\"']|[\"']$")
 _NO_NAME: Final = re.compile(r"[<>,;:]|^'.*'$")
@@ -102,7 +101,7 @@ def typed_serial(text: str) -> str:
 
 def doubt_about_text(text: str) -> str:
     """Of a name that others will see as it is."""
-    if ungarbled(text) != text or lacks_letter(text) or _HTML_CODE.search(text):
+    if ungarbled(text) != text or lacks_letter(text) or HTML_CODE.search(text):
         return "a program seems to have changed a letter in it; is it right?"
     return "its quotation marks or long dashes are a part of the name" if _WORD_PROCESSOR.search(text) else ""
 

@@ -5,6 +5,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final
 
+from connectors.language_names import is_unknown, language_of_country, tag_of
 from connectors.mail.templates import KINDS
 
 SHOWN_MAX: Final = 10
@@ -14,32 +15,7 @@ _LANGUAGE: Final = re.compile(rf"([a-z]{{2}}|{_THREE_LETTERS})(-[a-z]{{4}})?(-[a
 _LEFT_OVER: Final = re.compile(
     r"(?:~|\.(?:bak|orig)|^thumbs\.db|^desktop\.ini)$", re.IGNORECASE
 )  # by editors, Explorer
-# Codes of countries that are no languages, and the language that is probably meant (ISO 639-1).
-_COUNTRIES: Final = {
-    **dict.fromkeys(("au", "ie", "nz"), "en"),
-    "br": "pt-BR",
-    "ee": "et",
-    "il": "he",
-    "kr": "ko",
-    "mx": "es",
-    "rs": "sr",
-    "si": "sl",
-    "tw": "zh-TW",
-    "vn": "vi",
-    "at": "de",
-    "ch": "de-CH, fr-CH or it-CH",
-    "cn": "zh",
-    "cz": "cs",
-    "dk": "da",
-    "gb": "en",
-    "gr": "el",
-    "jp": "ja",
-    "se": "sv",
-    "ua": "uk",
-    "us": "en",
-}
 _CYRILLIC: Final = {"uk": "Ukrainian", "be": "Belarusian"}  # also codes of countries
-_ALSO_LANGUAGES: Final = frozenset({*_CYRILLIC, "br", "ch", "ee", "ie", "kr", "se", "si", "tw"})  # such as Breton
 
 
 def template_notices(own: Path, read: Collection[Path], language: str) -> tuple[str, ...]:
@@ -66,7 +42,7 @@ def _use_of(path: Path) -> str:
     tag = path.name.lower().replace("_", "-")
     if not path.is_dir() or not any(path.iterdir()):
         return "is not used"
-    if tag in _ALSO_LANGUAGES:
+    if len(tag) == len("de") and not is_unknown(tag):  # such as br, which is Breton
         return "is used only for people of another language"
     return (
         f"is used only for people with the language {tag}" if "-" in tag and _LANGUAGE.fullmatch(tag) else "is not used"
@@ -79,8 +55,8 @@ def _folder_advice(path: Path, language: str) -> str:
         return "it is empty"
     if f"{language.lower()}-".startswith(f"{tag}-"):
         return ""
-    if tag in _COUNTRIES:
-        return f"the code of this language is {_COUNTRIES[tag]}; rename the folder"
+    if meant := _language_meant(tag):
+        return f"the code of this language is {meant}; rename the folder"
     if tag in _CYRILLIC and all(each.read_bytes().isascii() for each in path.glob("*.txt") if each.is_file()):
         return f"{tag} is the code of {_CYRILLIC[tag]}; rename the folder to the code of its language"
     parent, _, region = tag.partition("-")
@@ -89,6 +65,15 @@ def _folder_advice(path: Path, language: str) -> str:
     if not _LANGUAGE.fullmatch(tag) and any(path.glob("*.txt")):
         return "rename the folder to the language's code, such as de or pt-BR"
     return ""
+
+
+def _language_meant(tag: str) -> str:
+    """The language of a folder that has a country's code as its name; "" for other folders."""
+    if tag == "ch":
+        return "de-CH, fr-CH or it-CH"
+    if len(tag) != len("de") or tag in _CYRILLIC:
+        return ""
+    return language_of_country(tag) or ("" if tag_of(tag) == tag else tag_of(tag))
 
 
 def _file_advice(path: Path, own: Path) -> str:

@@ -1,7 +1,7 @@
 """The form for a person's phones, mail address, group and method. Nothing doubtful is saved without a second look."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from starlette.requests import Request
@@ -91,7 +91,8 @@ class PersonChange:
     async def console_person_changed(self, request: Request, staff: Staff) -> Response:
         """Only what was changed in the form is saved.
 
-        So the directory's connector keeps the rest, and a number that somebody has removed meanwhile stays removed.
+        The other fields still follow the directory. If a colleague removes a lost phone's number while the form is
+        open, saving the form does not store that number again.
         """
         form = await form_of(request)
         user = form.get("user", "")
@@ -118,8 +119,8 @@ class PersonChange:
     def _form(
         self, staff: Staff, found: administration.User, entries: Mapping[str, Entry], notice: str = ""
     ) -> Response:
-        """After a refusal, the page itself is the answer: it still has what was typed, and no cookie needs to."""
-        staff = Staff(staff.visit.but(notice=notice or staff.visit.notice), staff.client, staff.clock)
+        """After a refusal, the answer is this page and no redirect, so that it still has what was typed."""
+        staff = replace(staff, visit=staff.visit.but(notice=notice or staff.visit.notice))
         return self.console.page(
             "change-person", staff, user=found.user_id, found=found, entries=entries, methods=METHODS
         )

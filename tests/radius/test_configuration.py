@@ -12,6 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from frontends.errors import ConfigurationError
+from frontends.files import read_secret
 from frontends.names import full_name
 from frontends.password.access import ldap_access
 from frontends.password.options import LdapOptions
@@ -245,3 +246,10 @@ def test_an_ldap_ca_file_without_a_certificate_is_refused(tmp_path: Path) -> Non
     (tmp_path / "ca.pem").write_text("none")
     with pytest.raises(ConfigurationError, match=r"ldap\.ca_file: .* can't be used"):
         ldap_access(LdapOptions(servers=("ldaps://127.0.0.1",), bind_as="{user}", ca_file="ca.pem"), tmp_path)
+
+
+def test_a_secret_with_a_second_line_is_not_to_be_made_anew(tmp_path: Path) -> None:
+    (tmp_path / "secret").write_text("a secret of enough bytes\nfor the VPN\n")
+    (tmp_path / "secret").chmod(0o600)
+    with pytest.raises(ConfigurationError, match="one line; remove the others"):
+        read_secret("file:secret", tmp_path, "secret")

@@ -7,7 +7,9 @@ from functools import partial
 
 import pytest
 
+from connectors.imports.people.import_run import Outcome
 from tests.client.fake_cluster import FakeCluster, FakeNode
+from tools.people.imports import _outcome_line
 from watchword.v1 import people_pb2 as people
 
 Run = Callable[..., tuple[int, str, str]]
@@ -90,6 +92,12 @@ def test_full_names_in_place_of_logins_are_asked_about(watchword: Run) -> None:
 def test_groups_of_merged_cells(watchword: Run, groups: str, is_asked: bool) -> None:
     rows = "".join(f"user{number},{group}\n" for number, group in enumerate(groups.split(",")))
     assert ("only once for several" in watchword(f"user,group\n{rows}", "--dry-run")[2]) is is_asked
+
+
+@pytest.mark.parametrize("is_given", [False, True])
+def test_partial_is_not_advised_if_it_was_given(is_given: bool) -> None:
+    line = _outcome_line(Outcome(rows=3, wrong=1, done=0), dry_run=False, partial=is_given)
+    assert ("--partial" in line) is not is_given
 
 
 def test_a_notice_that_rows_are_missing_is_passed_on(watchword: Run) -> None:

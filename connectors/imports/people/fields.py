@@ -116,9 +116,9 @@ def _pin_mode(cell: str) -> bool:
 
 def advice_on_words(name: str) -> str:
     """What to do about a word that is not known in a column."""
-    known, example = (f"one of {', '.join(METHODS)}", "app") if name == "method" else ("yes or no", "no")
-    if name == "disabled":  # who copies the example lets nobody in
-        example = "yes"
+    # An operator may copy the example as it is, so it must not enable anybody.
+    safe = "yes" if name == "disabled" else "no"
+    known, example = (f"one of {', '.join(METHODS)}", "app") if name == "method" else ("yes or no", safe)
     return f"write {known}, or say what the word means, such as --value {name}:WORD={example}"
 
 

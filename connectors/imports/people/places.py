@@ -70,11 +70,7 @@ class Places:
                 return
         for country, what in () if self._has_countries else self._countries(row, person, title):
             is_other = country and phonenumbers.country_code_for_region(country) not in (0, _code_of(person.phone))
-            # A spreadsheet's format for phone numbers groups the digits of all countries alike.
-            if is_other and (e164(cell, country) or e164("".join(_DIGITS.findall(cell)), country)) not in (
-                None,
-                person.phone,
-            ):
+            if is_other and _number_in(country, cell) not in (None, person.phone):
                 yield f"phone: these may be numbers of {country}, as {what} says; if so, {_ASK}"
                 return
 
@@ -142,6 +138,11 @@ def country_at(place: str, *, may_be_code: bool = False) -> str:
         word for word in place[:_NAME_CHARACTERS_MAX].split()[1:] if len(word) > _CODE_LETTERS_MAX and word.istitle()
     )
     return next(filter(None, map(country_code, words)), "")  # as in Acme Danmark ApS
+
+
+def _number_in(country: str, cell: str) -> str | None:
+    """Also by its digits alone: a spreadsheet's format for phone numbers groups those of all countries alike."""
+    return e164(cell, country) or e164("".join(_DIGITS.findall(cell)), country)
 
 
 def _grouping(number: str) -> tuple[int, ...]:

@@ -93,9 +93,10 @@ _SAME_WORDS: Final = ("dito", "ditto", "dto.", "idem", "as above", "same as abov
 DITTO: Final = frozenset(form for word in _SAME_WORDS for form in (word, word.capitalize(), word.upper()))
 # A letter that a program didn't know became ?, as in m?ller. A list of values became the name of its kind.
 _LOST: Final = re.compile(r"[\w?]\?|\?\w|\w\"\w")
+HTML_CODE: Final = re.compile(r"&(?:#\w+|\w{2,});")  # such as &amp; but not R&D;
 # A letter in the form of web pages, mails, addresses and JSON; and a backslash that a program has doubled.
 _CODED: Final = re.compile(
-    r"&(?:#\w+|\w{2,});|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|%(?:20|40|5C)|=(?:20|0D|0A)|\\u[0-9a-fA-F]{4}|\w\\\\\w"
+    HTML_CODE.pattern + r"|[=%][C-F][0-9A-F][=%][89AB][0-9A-F]|%(?:20|40|5C)|=(?:20|0D|0A)|\\u[0-9a-fA-F]{4}|\w\\\\\w"
 )
 _KIND: Final = re.compile(r"(?:System|Microsoft)\.[\w.`]+(?:\[.*\]|Collection)")
 # A name for signing in has none of these: they say something about it, or stand between two names.

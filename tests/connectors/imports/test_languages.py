@@ -3,7 +3,8 @@
 import pytest
 
 from connectors.imports.people import listing
-from connectors.imports.people.reading import PersonRow
+from connectors.imports.people.decisions import Decisions
+from connectors.imports.people.reading import PersonRow, Reading
 from tests.connectors.imports.test_doubtful_rows import doubtful
 from tests.connectors.imports.test_people import only, read
 from watchword.v1 import people_pb2 as people
@@ -42,3 +43,8 @@ def test_a_language_whose_code_is_also_a_countrys_is_asked_about() -> None:
 def test_a_stored_language_comes_back_from_our_export_as_it_is(tag: str) -> None:
     user = User(user_id="anna", person=people.Person(language=tag))
     assert only(listing.header().removeprefix("\ufeff") + listing.lines_of([user])).person.language == tag
+
+
+def test_the_option_that_the_note_names_makes_a_country_of_a_code() -> None:
+    reading = Reading(decisions=Decisions.of(["language:uk=en"], [], []))
+    assert only("user,language\nben,uk\n", reading).person.language == "en"
