@@ -15,6 +15,7 @@ backups          sign-ins while a backup is made
 recovery         from a backup to a node that serves, by number of users
 people           sign-ins while a directory's connector adds people
 tokens           sign-ins while an import adds tokens
+users            sign-ins while an import adds users
 phones           50 calls at once, and sign-ins by code meanwhile
 peers            etcd and privacyIDEA beside our sign-ins
 pages            portal, console and Entra pages with 100,000 people, and sign-ins by code meanwhile
@@ -76,6 +77,7 @@ PARTS = (
     "recovery",
     "people",
     "tokens",
+    "users",
     "phones",
     "pages",
     "peers",
@@ -207,9 +209,10 @@ async def measure_people(directory: Path) -> dict[str, Any]:
     return {"people": await people.measure_new(directory / "people")}
 
 
-async def measure_tokens(directory: Path) -> dict[str, Any]:
-    print(f"  {people.TOKENS} tokens are imported, {people.PAIRS} periods with and without", flush=True)
-    return {"tokens": await people.measure_new(directory / "tokens", people.TOKENS, people.tokens_command)}
+async def measure_import(directory: Path, what: str) -> dict[str, float]:
+    count, command = people.IMPORTS[what]
+    print(f"  {count} {what} are imported, {people.PAIRS} periods with and without", flush=True)
+    return await people.measure_new(directory / what, count, command)
 
 
 async def measure_phones(directory: Path) -> dict[str, Any]:
@@ -265,8 +268,7 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await measure_recovery(directory)
     if "people" in parts:
         results |= await measure_people(directory)
-    if "tokens" in parts:
-        results |= await measure_tokens(directory)
+    results |= {what: await measure_import(directory, what) for what in people.IMPORTS if what in parts}
     if "phones" in parts:
         results |= await measure_phones(directory)
     if "pages" in parts:

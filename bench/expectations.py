@@ -110,8 +110,11 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
         ]
     if added := results.get("people"):
         found.append(Expectation("10,000 people are added: p99, of that without", added["p99_ratio"], P99_RATIO_MAX))
-    if tokens := results.get("tokens"):
-        found.append(Expectation("tokens are imported: p99, of that without", tokens["p99_ratio"], P99_RATIO_MAX))
+    for what in ("tokens", "users"):
+        if imported := results.get(what):
+            found.append(
+                Expectation(f"{what} are imported: p99, of that without", imported["p99_ratio"], P99_RATIO_MAX)
+            )
     if killed := results.get("leader_killed"):
         found.append(
             Expectation("leader killed: worst time without answers, s", killed["worst_s"], LEADER_KILLED_S_MAX)

@@ -1,4 +1,4 @@
-"""Sign-ins while the directory's connector adds people, or an import adds tokens.
+"""Sign-ins while the directory's connector adds people, or an import adds users or tokens.
 
 Each new person gets an initial PIN, which needs a slow hash, and a mail that waits to be sent.
 
@@ -32,6 +32,7 @@ from watchword.v1.people_pb2 import METHOD_PHONE_CALL, HeldLease
 
 PEOPLE = 900
 TOKENS = 9_000
+USERS = 18_000
 PAIRS = 3
 A_SECOND = 100.0
 PERIOD_S = 12.0
@@ -83,6 +84,19 @@ def tokens_command(cluster: ClusterUnderTest, number: int) -> list[str]:
     rows = [f"B{serial:08},{hashlib.sha256(b'%d' % serial).hexdigest()[:40]}" for serial in serials]
     file.write_text("\n".join(["serial,secret", *rows, ""]), encoding="ascii")
     return ["-m", "tools.main", "token", "import", str(file), "--profile", str(profile_file(cluster))]
+
+
+def users_command(cluster: ClusterUnderTest, number: int) -> list[str]:
+    """What adds the users of period `number`, from a list of staff."""
+    count = USERS // PAIRS
+    file = cluster.directory / f"users-{number}.csv"
+    numbers = range(number * count, (number + 1) * count)
+    rows = [f"staff{each},+491712{each + 123_456},staff{each}@example.com" for each in numbers]
+    file.write_text("\n".join(["user,phone,mail", *rows, ""]), encoding="ascii")
+    return ["-m", "tools.main", "user", "import", str(file), "--yes", "--profile", str(profile_file(cluster))]
+
+
+IMPORTS = {"tokens": (TOKENS, tokens_command), "users": (USERS, users_command)}
 
 
 async def measure_new(

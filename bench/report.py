@@ -45,6 +45,7 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
     yield from _recovery(results.get("recovery", {}))
     yield from _added(results.get("people", {}), "a directory's people")
     yield from _added(results.get("tokens", {}), "a file's tokens")
+    yield from _added(results.get("users", {}), "a file's users")
     yield from _phones(results.get("phones", {}))
     yield from _pages(results.get("pages", {}))
     yield from _overload(results.get("overload", {}))

@@ -26,6 +26,7 @@ from watchword.people_calls import CHANGES_MAX, Effect
 from watchword.v1.people_pb2 import HeldLease, PersonChange
 
 BATCH_BYTES_MAX: Final = 48 * 1024  # a request may have 64 KiB
+CHANGED_MAX: Final = 40  # in one call: sign-ins wait while a node applies it, and 100 would double their p99
 WELCOMED_MAX: Final = 20  # in one call: each person may get a PIN, and the node computes its slow hash during the call
 KEY_BYTES: Final = 16
 PROBLEMS_MAX: Final = 10_000
@@ -229,7 +230,7 @@ class PeopleImport:
         run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run
         rows = wrong = 0
         found = self._rows() if self._checked is None else self._checked.read()
-        for batch in _batches(found, WELCOMED_MAX if self._reading.welcome else CHANGES_MAX):
+        for batch in _batches(found, WELCOMED_MAX if self._reading.welcome else CHANGED_MAX):
             rows += len(batch.people) + len(batch.problems)
             wrong += len(batch.problems)
             if batch.first < checkpoint.line or not batch.people:

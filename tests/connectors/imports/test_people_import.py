@@ -13,7 +13,7 @@ from connectors.imports.errors import FileRefused, MailWaits, Problem
 from connectors.imports.pace import PAUSE_S_MAX
 from connectors.imports.people import duplicate_rows
 from connectors.imports.people.checkpoint import Checkpoint
-from connectors.imports.people.import_run import PROBLEMS_MAX, Outcome, PeopleImport
+from connectors.imports.people.import_run import CHANGED_MAX, PROBLEMS_MAX, Outcome, PeopleImport
 from connectors.imports.people.reading import Reading
 from connectors.imports.people.second_users import SECOND_USER
 from connectors.imports.tables.source import SourceFile
@@ -165,7 +165,7 @@ def test_duplicates_are_found_within_the_limit_on_memory(
 
 
 async def test_other_tasks_run_while_done_rows_are_skipped(tmp_path: Path) -> None:
-    path = written(tmp_path / "a.csv", *(f"u{number}" for number in range(450)))
+    path = written(tmp_path / "a.csv", *(f"u{number}" for number in range(4 * CHANGED_MAX + 1)))
     with pytest.raises(Unavailable):
         await run(path, Cluster(calls_max=4))
     turns = []
@@ -187,7 +187,7 @@ async def test_an_interrupted_import_continues_with_the_same_request_ids(tmp_pat
     stopped = Cluster(calls_max=2)
     with pytest.raises(Unavailable):
         await run(path, stopped)
-    assert len(stopped.users) == 200
+    assert len(stopped.users) == 2 * CHANGED_MAX
     assert len(stopped.unanswered) > len(set(stopped.unanswered)) == 1, "the same call, repeated"
     continued = Cluster()
     outcome, _ = await run(path, continued)
