@@ -24,6 +24,7 @@ from cluster.node.certificates.x509 import (
 from cluster.node.clock import system_wall_ms
 from cluster.state.names import CertificateIdentity, parse_identity
 from tests.end_to_end.running import WAIT_S, Cluster, Process, code, enrol
+from tests.node.shown_certificate import until_shown
 from watchword.client import Client
 from watchword.errors import NotAllowed, WatchwordError
 from watchword.profile import Profile, load_profile
@@ -192,7 +193,11 @@ async def renew(cluster: Cluster, number: int, times: int, root: Credential) -> 
     assert cluster.log(number).count('"certificate_renewed"') == times
     renewed = x509.load_pem_x509_certificate((directory / "node.pem").read_bytes())
     assert renewed.not_valid_before_utc.timestamp() * 1000 > system_wall_ms() - DAY_MS
-    assert await serial_shown(cluster, number) == renewed.serial_number
+    profile = cluster.profile
+    context = ssl.create_default_context(cafile=profile.ca_file)
+    context.load_cert_chain(profile.certificate_file, profile.key_file)
+    host, _, port = profile.endpoints[number - 1].rpartition(":")
+    await until_shown(host, int(port), context, (directory / "node.pem").read_bytes())
 
 
 def identity_in(pem: bytes) -> CertificateIdentity:
@@ -201,15 +206,3 @@ def identity_in(pem: bytes) -> CertificateIdentity:
     identity = parse_identity(uri)
     assert identity is not None
     return identity
-
-
-async def serial_shown(cluster: Cluster, number: int) -> int:
-    profile = cluster.profile
-    context = ssl.create_default_context(cafile=profile.ca_file)
-    context.load_cert_chain(profile.certificate_file, profile.key_file)
-    context.set_alpn_protocols(["h2"])
-    host, _, port = profile.endpoints[number - 1].rpartition(":")
-    _, writer = await asyncio.open_connection(host, int(port), ssl=context)
-    certificate = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
-    writer.close()
-    return x509.load_der_x509_certificate(certificate).serial_number

@@ -10,7 +10,6 @@ from typing import TypeAlias
 
 import grpc
 import pytest
-from cryptography import x509
 from grpc import aio
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
@@ -25,6 +24,7 @@ from cluster.services.health import Health
 from cluster.services.server import HEALTH_NAMES, build_server
 from cluster.state.names import Address
 from tests.node.credentials import TestCluster
+from tests.node.shown_certificate import until_shown
 from tests.services.certificates import CLUSTER_ID
 from tests.services.direct_node import DirectNode
 from watchword.client import Client
@@ -103,16 +103,6 @@ async def watched(port: ClientPort) -> AsyncIterator[Watch]:
         yield call
 
 
-async def serial_shown(port: ClientPort) -> int:
-    """The serial number of the certificate that a new connection sees."""
-    context = ssl.create_default_context(cadata=CLUSTER.root.chain_pem.decode())
-    context.set_alpn_protocols(["h2"])
-    _, writer = await asyncio.open_connection(*port._address, ssl=context)
-    certificate = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
-    writer.close()
-    return x509.load_der_x509_certificate(certificate).serial_number
-
-
 async def test_no_call_of_the_client_library_fails_while_the_certificate_changes(
     port: ClientPort, profile: Profile
 ) -> None:
@@ -137,7 +127,8 @@ async def test_no_call_of_the_client_library_fails_while_the_certificate_changes
             await port.change(tls, distrusted=False)
             while any(now == then for now, then in zip(answered, before, strict=True)):  # noqa: ASYNC110 - no event
                 await asyncio.sleep(0.01)
-        assert await serial_shown(port) == x509.load_pem_x509_certificate(tls.chain_pem).serial_number
+        context = ssl.create_default_context(cadata=CLUSTER.root.chain_pem.decode())
+        await until_shown(*port._address, context, tls.chain_pem)
         over.set()
 
 
