@@ -63,7 +63,7 @@ from bench import (
 )
 from bench.cluster_under_test import ClusterUnderTest
 from bench.expectations import expectations
-from bench.figures import median, medians
+from bench.figures import StolenTime, median, medians
 
 PARTS = (
     "headline",
@@ -247,7 +247,7 @@ async def measure_endurance(directory: Path, seconds: float) -> dict[str, Any]:
 
 async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any]:
     results: dict[str, Any] = {"machine": machine(), "at": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}
-    parts = options.only or PARTS
+    parts, stolen = options.only or PARTS, StolenTime()
     if "headline" in parts:
         results |= await measure_headline(directory, options.seconds)
     if "calls" in parts:
@@ -281,6 +281,7 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await measure_slow_disk(directory)
     if "endurance" in parts:
         results |= await measure_endurance(directory, options.endurance_seconds)
+    results["machine"]["stolen_share"] = stolen.share()
     results["expectations"] = [each.as_figures() for each in expectations(results)]
     return results
 

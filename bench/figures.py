@@ -50,6 +50,21 @@ def pace_ms() -> float:
     return (time.thread_time() - began) * 1e3
 
 
+class StolenTime:
+    """The processor time that a virtual machine wanted and its host gave to others, from now on."""
+
+    def __init__(self) -> None:
+        self._before = psutil.cpu_times()
+
+    def share(self) -> float:
+        """Of the time that the machine wanted."""
+        user, system, stolen = (
+            float(getattr(psutil.cpu_times(), name, 0) - getattr(self._before, name, 0))
+            for name in ("user", "system", "steal")
+        )
+        return stolen / (user + system + stolen) if stolen else 0.0
+
+
 class CpuMeter:
     """The processor time of some processes, in seconds."""
 

@@ -91,7 +91,7 @@ def users_command(cluster: ClusterUnderTest, number: int) -> list[str]:
     count = USERS // PAIRS
     file = cluster.directory / f"users-{number}.csv"
     numbers = range(number * count, (number + 1) * count)
-    rows = [f"staff{each},+491712{each + 123_456},staff{each}@example.com" for each in numbers]
+    rows = [f"anna{each},+491712{each + 123_456},anna{each}@example.com" for each in numbers]
     file.write_text("\n".join(["user,phone,mail", *rows, ""]), encoding="ascii")
     return ["-m", "tools.main", "user", "import", str(file), "--yes", "--profile", str(profile_file(cluster))]
 

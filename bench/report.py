@@ -20,6 +20,8 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
     machine = results["machine"]
     yield f"{machine['cpus']} cores ({machine['processor']}), Python {machine['python']}, grpcio {machine['grpcio']};"
     yield f"everything on this one machine; load average before: {machine['load_average_before']}"
+    if stolen := machine.get("stolen_share"):
+        yield f"the host withheld {stolen:.1%} of the processor time"
     if disk := results.get("disk"):
         yield f"\nfdatasync after 4 KiB:  p50 {disk['p50_ms']:.2f} ms  p99 {disk['p99_ms']:.2f} ms"
     yield from _headline(results.get("headline", {}))

@@ -126,8 +126,9 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             command = person_command(change, lease)
             before_ms = reads.get_person(self._gateway.state, command.user_id).phones_changed_ms
             result = Result(Code.STALE)
-            for _ in range(TRIES_MAX):
-                generated = await self._initial_pin(command)
+            for attempt in range(TRIES_MAX):
+                # Without a welcome, a PIN is so rarely needed that the state is left to ask for it.
+                generated = await self._initial_pin(command) if command.welcome or attempt else b""
                 left_s = until - asyncio.get_running_loop().time()
                 result = await self._gateway.answer(command, request_id, current_caller().identity, left_s, generated)
                 if result.code is not Code.STALE:

@@ -8,8 +8,11 @@ from typing import Final, TypeVar
 from watchword.errors import Unavailable
 
 RETRIES_S: Final = (1.0, 2.0, 4.0, 8.0, 15.0, 15.0, 15.0, 15.0, 15.0)  # a busy cluster may refuse calls for a while
+# In one call that changes the cluster. A sign-in waits while the nodes apply it, so p99 follows this number, and hardly
+# the pause. Besides, each person may get a PIN, whose slow hash the node computes during the call.
+CHANGED_MAX: Final = 20
 # After each batch, pause for this many times its duration, so that sign-ins have the cluster to themselves.
-PAUSE_FACTOR: Final = 1.0
+PAUSE_FACTOR: Final = 0.6
 PAUSE_S_MAX: Final = 2.0  # a batch can take minutes without using the cluster, for example without a quorum
 
 Answer = TypeVar("Answer")

@@ -48,10 +48,13 @@ class Checkpoint:
         return cls(path, of, stored.run, stored.line, stored.refused)
 
     def reach(self, line: int, refused: int = 0) -> None:
-        """Store the progress. `refused`: further refused rows. Raises OSError if the file can't be written."""
+        """`refused`: further refused rows."""
         self.line, self.refused = line, self.refused + refused
+
+    def store(self) -> None:
+        """Raises OSError if the file can't be written."""
         beside = self.path.with_name(f".{self.path.name}")
-        beside.write_text(json.dumps({"of": self.of, "run": self.run, "line": line, "refused": self.refused}))
+        beside.write_text(json.dumps({"of": self.of, "run": self.run, "line": self.line, "refused": self.refused}))
         os.replace(beside, self.path)
 
     def remove(self) -> None:

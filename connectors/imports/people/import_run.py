@@ -1,9 +1,11 @@
 """Imports the people in a file: checks the whole file first, then changes the cluster in batches."""
 
 import asyncio
+import math
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, partial
 from hashlib import sha256
@@ -11,7 +13,7 @@ from operator import attrgetter
 from typing import Final, Protocol, TypeVar
 
 from connectors.imports.errors import FileRefused, MailWaits, Problem
-from connectors.imports.pace import RETRIES_S, pause_s, with_retries
+from connectors.imports.pace import CHANGED_MAX, RETRIES_S, pause_s, with_retries
 from connectors.imports.people.checked_rows import CheckedRows
 from connectors.imports.people.checkpoint import Checkpoint
 from connectors.imports.people.columns import is_our_export
@@ -26,8 +28,9 @@ from watchword.people_calls import CHANGES_MAX, Effect
 from watchword.v1.people_pb2 import HeldLease, PersonChange
 
 BATCH_BYTES_MAX: Final = 48 * 1024  # a request may have 64 KiB
-CHANGED_MAX: Final = 40  # in one call: sign-ins wait while a node applies it, and 100 would double their p99
-WELCOMED_MAX: Final = 20  # in one call: each person may get a PIN, and the node computes its slow hash during the call
+# Storing the progress writes to the disk, which may be that of a node's journal. After a crash, the batches since then
+# are repeated under their request ids.
+STORED_EVERY_S: Final = 1.0
 KEY_BYTES: Final = 16
 PROBLEMS_MAX: Final = 10_000
 OUTBOX_FULL: Final = "LIMIT_REACHED"  # changes of people have no other limit
@@ -226,11 +229,19 @@ class PeopleImport:
             WatchwordError: the cluster is unavailable, or refuses the caller. The checkpoint has the progress.
         """
         _begin(checkpoint)
+        try:
+            return await self._change(cluster, checkpoint, lease)
+        finally:
+            with suppress(OSError):  # it must not hide why the import ends
+                checkpoint.store()
+
+    async def _change(self, cluster: Cluster, checkpoint: Checkpoint, lease: HeldLease | None) -> Outcome:
         # A request with another epoch needs another request id. Repeating a change that was made changes nothing.
         run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run
         rows = wrong = 0
+        store_at_s = -math.inf
         found = self._rows() if self._checked is None else self._checked.read()
-        for batch in _batches(found, WELCOMED_MAX if self._reading.welcome else CHANGED_MAX):
+        for batch in _batches(found, CHANGED_MAX):
             rows += len(batch.people) + len(batch.problems)
             wrong += len(batch.problems)
             if batch.first < checkpoint.line or not batch.people:
@@ -243,6 +254,9 @@ class PeopleImport:
             for problem in refused:
                 self._report(problem)
             checkpoint.reach(batch.first + 1, len(refused))
+            if begun_s >= store_at_s:
+                checkpoint.store()
+                store_at_s = begun_s + STORED_EVERY_S
             self._progress("importing", self._position())
             await self._sleep(0 if self._reading.welcome else pause_s(self._monotonic() - begun_s))
         wrong += checkpoint.refused
@@ -278,7 +292,7 @@ def _refusal(row: PersonRow, error: WatchwordError) -> Problem:
 
 def _begin(checkpoint: Checkpoint) -> None:
     try:
-        checkpoint.reach(checkpoint.line)
+        checkpoint.store()
     except OSError as error:
         raise FileRefused(
             f"the progress can't be written to {checkpoint.path.name} beside the file ({error.strerror})",

@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Final, Protocol
 
 from connectors.imports.errors import Problem
-from connectors.imports.pace import pause_s, with_retries
+from connectors.imports.pace import CHANGED_MAX, pause_s, with_retries
 from connectors.imports.people.import_run import BATCH_BYTES_MAX, Outcome
 from connectors.imports.tokens.assignments import Assignments
 from connectors.imports.tokens.found import (
@@ -101,7 +101,7 @@ async def import_tokens(
     async def put(requests: Sequence[AddTokenRequest], number: int) -> Answers:
         return await cluster.put_tokens(requests, request_id=f"{run}.{number}")
 
-    async for token, answer in _each(tokens, put, lambda done: progress("importing", done, len(tokens))):
+    async for token, answer in _each(tokens, CHANGED_MAX, put, lambda done: progress("importing", done, len(tokens))):
         if isinstance(answer, WatchwordError):
             report(_refusal(token, answer))
             wrong += 1
@@ -119,7 +119,7 @@ async def _addable(
     async def check(requests: Sequence[AddTokenRequest], _number: int) -> Answers:
         return await cluster.check_tokens(requests)
 
-    async for token, answer in _each(tokens, check, lambda done: progress("checking", done, len(tokens))):
+    async for token, answer in _each(tokens, TOKENS_MAX, check, lambda done: progress("checking", done, len(tokens))):
         if isinstance(answer, WatchwordError):
             report(_refusal(token, answer))
         elif answer.settings and (other := "; ".join(_differences(token, answer.settings))):
@@ -141,12 +141,13 @@ async def _addable(
 
 async def _each(
     tokens: Sequence[FoundToken],
+    most: int,
     call: Callable[[Sequence[AddTokenRequest], int], Awaitable[Answers]],
     progress: Callable[[int], None],
 ) -> AsyncIterator[tuple[FoundToken, StoredToken | WatchwordError]]:
     """Each token with its answer. The cluster gets them in batches, with pauses for sign-ins."""
     done = 0
-    for number, batch in enumerate(_batches(tokens)):
+    for number, batch in enumerate(_batches(tokens, most)):
         begun_s = time.monotonic()
         answers = await with_retries(functools.partial(call, [request for _, request in batch], number))
         for (token, _), answer in zip(batch, answers, strict=True):
@@ -156,13 +157,13 @@ async def _each(
         await asyncio.sleep(pause_s(time.monotonic() - begun_s))
 
 
-def _batches(tokens: Iterable[FoundToken]) -> Iterator[list[tuple[FoundToken, AddTokenRequest]]]:
+def _batches(tokens: Iterable[FoundToken], most: int) -> Iterator[list[tuple[FoundToken, AddTokenRequest]]]:
     batch: list[tuple[FoundToken, AddTokenRequest]] = []
     size = 0
     for token in tokens:
         request = _request(token)
         size += request.ByteSize()
-        if batch and (size > BATCH_BYTES_MAX or len(batch) == TOKENS_MAX):
+        if batch and (size > BATCH_BYTES_MAX or len(batch) == most):
             yield batch
             batch, size = [], request.ByteSize()
         batch.append((token, request))

@@ -103,7 +103,7 @@ def test_long_names_are_shortened(tmp_path: Path, name: str) -> None:
     for each in (name, "яяя.csv"):
         (tmp_path / each).write_text(each)
         claimed = folder.claim(each)
-        Checkpoint.beside(claimed, "").reach(1)
+        Checkpoint.beside(claimed, "").store()
         folder.finish(claimed, [], good=True, imported=state_of(claimed))
         done = tmp_path / "done" / claimed.name
         assert (done.read_text(), done.suffix) == (each, ".csv")

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from connectors.imports.errors import FileRefused, MailWaits, Problem
-from connectors.imports.pace import PAUSE_S_MAX
+from connectors.imports.pace import CHANGED_MAX, PAUSE_S_MAX
 from connectors.imports.people import duplicate_rows
 from connectors.imports.people.checkpoint import Checkpoint
-from connectors.imports.people.import_run import CHANGED_MAX, PROBLEMS_MAX, Outcome, PeopleImport
+from connectors.imports.people.import_run import PROBLEMS_MAX, Outcome, PeopleImport
 from connectors.imports.people.reading import Reading
 from connectors.imports.people.second_users import SECOND_USER
 from connectors.imports.tables.source import SourceFile
@@ -200,8 +200,23 @@ async def test_an_interrupted_import_continues_with_the_same_request_ids(tmp_pat
     assert not run_id & {request_id.partition(".")[0] for request_id in again.calls}
 
 
+async def test_progress_is_stored_once_a_second_for_the_case_of_a_crash(tmp_path: Path) -> None:
+    path = written(tmp_path / "a.csv", *(f"u{number}" for number in range(6 * CHANGED_MAX)))
+    stored = []
+
+    async def sleep(_seconds: float) -> None:
+        stored.append((Checkpoint.beside(path, "of").line - 3) / CHANGED_MAX)
+
+    with SourceFile(path) as source:
+        work = PeopleImport(
+            source, Reading(), print, lambda _what, _done: None, monotonic=lambda: len(stored) / 2, sleep=sleep
+        )
+        await work.change(Cluster(), Checkpoint.beside(path, "of"), None)
+    assert stored == [0, 0, 2, 2, 4, 4]
+
+
 async def test_the_pause_after_an_outage_is_short(tmp_path: Path) -> None:
-    """The pause is as long as the batch took, but not as long as an outage."""
+    """The pause grows with the time that the batch took, but is not as long as an outage."""
     path = written(tmp_path / "a.csv", "anna")
     times, pauses = iter([0.0, 300.0]), []
 
