@@ -105,9 +105,10 @@ class DoubtfulRows:
         # Of logins like jdoe, only the first letter is also in jane@.
         self._has_initials = not has_names and 2 * sum(_ends_one(mail, users) for mail in mails) >= len(mails)
         self._has_named_mail = (has_names or self._has_initials) and len(mails) > 1
-        self._are_reached = 3 * sum(map(_is_reached, rows)) > len(rows) and not is_our_export(table)
+        self._is_our_export = is_our_export(table)
+        self._are_reached = 3 * sum(map(_is_reached, rows)) > len(rows) and not self._is_our_export
         self._has_examples = 2 * sum(map(bool, map(_EXAMPLE.search, mails))) >= len(mails)
-        if is_our_export(table):  # its users are of all kinds, so no form is the usual one
+        if self._is_our_export:  # its users are of all kinds, so no form is the usual one
             self._has_words_as_names = True
             self._forms, self._usual, self._has_named_mail, self._is_more_than_names = {}, [], False, False
         self._odd = OddCells(table)
@@ -151,7 +152,7 @@ class DoubtfulRows:
             yield mark
         if _NO_GROUP.fullmatch(person.group):
             yield "group: this seems to stand for none; if so, say --value group:WORD=-"
-        if _SEVERAL.search(person.group):
+        if _SEVERAL.search(person.group) and not self._is_our_export:
             yield "group: are these several groups? Then a semicolon belongs between them"
         if not person.HasField("enabled") or person.enabled:
             yield from self._states.about(row)

@@ -18,7 +18,8 @@ _LINE: Final = re.compile(r"\s*(?=.*--)(?=.*[+|])[-+|:=\s]+")
 # Below the rows: their number, how long it took, and the program's prompt.
 ROW_COUNT: Final = re.compile(
     r"\s*(?:\(\d+ [^\W\d]+(?: [^\W\d]+)?\)|\d+ rows? (?:in set|selected|affected)\b.*|\d+ record\(s\) selected\.?"
-    r"|\d+ [^\W\d]+ (?:ausgewählt|sélectionn|selezionat|seleccionad)\w*\.?|Time: [\d.,]+ ?m?s\b.*)\s*"
+    r"|\d+ [^\W\d]+ (?:ausgewählt|sélectionn|selezionat|seleccionad)\w*\.?|Time: [\d.,]+ ?m?s\b.*"
+    r"|SQL> (?i:spool off|exit|quit);?)\s*"
 )
 _PROMPT: Final = re.compile(r"\s*(?:\w+(?: \[[^\]]*\])?(?:[-=][#>]|>)(?: .*)?|SELECT \d+|Bye)?\s*")
 

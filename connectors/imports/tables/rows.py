@@ -75,7 +75,9 @@ class RowReader:
         width = len(self._columns)
         if len(cells) == 1 < width:
             cells = unwrapped(cells, self._separator)
-        if RULE.fullmatch(text := "".join(cells)) or ROW_COUNT.fullmatch(text):
+        if RULE.fullmatch(text := "".join(cells)) or ROW_COUNT.fullmatch(
+            " ".join(cells) if self._separator == " " else text
+        ):
             return None
         if _FAILURE.match(text) or _NOT_COPIED.search(text):
             return Problem(line, _BROKEN_OFF if _FAILURE.match(text) else _NUL_BYTES)

@@ -64,6 +64,7 @@ _SPACED: Final = re.compile(r"^[^,;|\t]*\S {2,}\S")
 # An address or a number, which no heading has. A date is none.
 _PERSONAL: Final = re.compile(r"\S@\S|(?<![\d./-])(?!\d\d?[./-]\d\d?[./-]\d{4}\b|\d{4}-\d\d-\d\d\b)(?:\d[\s()/.-]*){7}")
 _VALUE: Final = re.compile(rf"{_PERSONAL.pattern}|[A-Za-z0-9+/=]{{16}}")  # or a secret
+_JOINED_WORDS: Final = re.compile(r"[a-z]*(?:[A-Z][a-z]+)*")  # as in PrimarySmtpAddress
 _SEPARATOR_LINE: Final = re.compile(r'"?sep=(.)"?\s*$', re.IGNORECASE)
 
 WithoutHeader = Callable[[Sequence[Cells]], Sequence[str]]
@@ -371,7 +372,11 @@ def _no_header(head: Sequence[tuple[int, Cells]], headings: Headings) -> FileRef
         return FileRefused("this is a list with one value on each line", advice="make a table of it, with headings")
     line, cells = max(head, key=lambda each: len([cell for cell in each[1] if cell.strip()]))
     needed = next(iter(headings.needed), next(iter(headings.known)))
-    if any(map(_VALUE.search, cells)) or all(map(str.isdigit, filter(None, cells))):
+    if len(cells) == 1 and headings.likeness(head[0][1][0].split(":")) > NOT_LIKE and ":" in cells[0].rstrip(": "):
+        return FileRefused("the columns seem to be separated by colons", advice="say --separator :")
+    if any(_VALUE.search(cell) and not _JOINED_WORDS.fullmatch(cell) for cell in cells) or all(
+        map(str.isdigit, filter(None, cells))
+    ):
         return FileRefused(
             "the file has no header",
             advice=f"write a heading above each column, such as {', '.join([*headings.known][:3])}",

@@ -14,7 +14,7 @@ from connectors.imports.tokens.found import FoundToken, settings_of
 _SECONDS: Final = r"[ -]?(?:s|secs?|sek|sec?onds?|sekund\w*|secondes?|secondi|seg|segundos?|сек\w*|秒|초)(?![^\W\d_])"
 _DIGITS: Final = (
     r"[ -]?(?:digits?|stellig\w*|stellen|ziffern|chiffres|cifre|dígitos|cyfr\w*|číslic\w*|桁|位"
-    r"|cijfer\w*|siffr\w*|sifre\w*|cifr[ae]s?\b|místn[éýá]\b|jegyű|haneli|значн\w*|цифр\w*|자리)"
+    r"|cijfer\w*|siffr\w*|sifre\w*|cifr[ae]s?\b|místn[éýá]\b|numero(?:a|i\w+)\b|jegyű|haneli|значн\w*|цифр\w*|자리)"
 )
 _OR: Final = r"(?: ?(?:[/,-]|or|oder|ou|o|and|und|et|y|e) ?\d+)?"  # as in "30 or 60 s"
 # As in "Time step: 60", and "OTP length = 8".
@@ -66,7 +66,7 @@ _OF_ANOTHER: Final = re.compile(
     r"|remplace|au lieu d[eu]|sostituisce|reemplaza|sustituye|substitui|vervangt)\b(?:(?! [-–] )[^,;:()])*",
     re.IGNORECASE,
 )
-_SEED: Final = re.compile(r"(?=\D*\d)[A-Za-z0-9+/=]{16}")
+_SEED: Final = re.compile(r"(?=[A-Za-z+/=]{0,128}\d)[A-Za-z0-9+/=]{16}|[A-Z]{32}")
 _WORD: Final = re.compile(r"\b[^\W\d_][a-zß-ÿ]+\b")
 _NAME_WORDS_MAX: Final = 5
 FILE_NAME: Final = "the file's name"
@@ -146,7 +146,7 @@ def titles_of(table: Table, file_name: str) -> Iterator[tuple[str, str]]:
             if table.header_line
             else cells[0].startswith("#") or not any(cells[1:]) or is_sentence(cells)
         )
-        if not is_title or any(map(_SEED.search, cells)):
+        if not is_title or (not table.header_line and any(map(_SEED.search, cells))):
             break
         yield f"line {line}", " ".join(cells)
     yield "the sheet's name", table.source.sheet

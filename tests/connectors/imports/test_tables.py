@@ -214,6 +214,8 @@ def test_other_columns_tell_the_country(tmp_path: Path, beside: str) -> None:
         (b"\n \n", "the file is empty"),
         (b"\n\nThe people\n\nKennung,Desk\nanna,x\n", "line 3 is a title; the header seems to be line 5"),
         (b"anna,+493012345678\n", "the file has no header"),
+        (b"Kennung,PrimarySmtpAddress\nanna,anna@x.test\n", "the header seems to be line 1"),
+        (b"user:phone\nanna:+493012345678\n", "say --separator :"),
         (b"Kennung,phone\nanna,1\n", 'no column for user: "Kennung", "phone": name it with --column user=HEADING'),
         (b"user,fone,mobile\n", None),
         (b"user,telephon\n", '"telephon", which may be meant for phone'),
@@ -305,3 +307,9 @@ def test_a_file_whose_end_was_never_copied(tmp_path: Path, end: bytes) -> None:
     with SourceFile(tmp_path / "list") as file:
         _, last = read_table(file, Headings({"user": (), "phone": ()})).rows()
     assert "NUL bytes" in last.what
+
+
+def test_a_spool_file_with_spaces_loses_only_its_last_lines(tmp_path: Path) -> None:
+    data = b"user phone\n---- -----\nanna +4930901820\nSQL> ben +4930901821\n\n2 rows selected.\n\nSQL> spool off\n"
+    anna, ben = read(tmp_path / "people.lst", data, Layout("space"))
+    assert (anna, "3 cells" in ben) == (("anna", "+4930901820"), True)

@@ -343,9 +343,11 @@ def test_a_second_date_for_all_tokens_is_asked_about(tmp_path: Path, headings: s
 
 
 @pytest.mark.parametrize("header", ["", "serial;secret;interval\n"])
-def test_a_title_that_is_not_understood_is_named(tmp_path: Path, header: str) -> None:
+@pytest.mark.parametrize("title", ["Pituus: 8 merkkiä", "Tunnuslukulaitteet, 8 merkkiä"])
+def test_a_title_that_is_not_understood_is_named(tmp_path: Path, header: str, title: str) -> None:
+    """A long word is no secret."""
     rows = "".join(f"100{number};{seed};30\n" for number, seed in enumerate(SEEDS))
-    found = read(tmp_path / "list", f"# Pituus: 8 numeroa\n{header}{rows}")
+    found = read(tmp_path / "list", f"# {title}\n{header}{rows}")
     assert found.doubts[-1].startswith("not understood: line 1; if that is about the codes")
 
 
