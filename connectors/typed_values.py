@@ -5,9 +5,10 @@ An operator may know better than a numbering plan, so what is only doubtful is k
 
 import re
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Final, NamedTuple
 
-from connectors.imports.tables.cells import HTML_CODE, plain_name, plain_text, trimmed, user_name
+from connectors.imports.tables.cells import HTML_CODE, plain_name, plain_text, trimmed, user_name, without_label
 from connectors.language_names import COUNTRIES_WITH_SEVERAL, is_unknown, language_of_country, tag_of
 from connectors.mail_addresses import doubt_about_mail, mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
@@ -95,8 +96,18 @@ def typed_group(text: str) -> Typed:
 
 
 def typed_serial(text: str) -> str:
-    """Without the line ends and invisible characters that lists and mails put around it."""
-    return trimmed(text)
+    """Without what labels, lists and mails put around it and between its groups."""
+    return "".join(without_label(plain_name(trimmed(text))).split())
+
+
+def typed_search(text: str) -> str:
+    """A whole number or address as it is stored; any other text as it is."""
+    with suppress(ValueError):
+        if "<" in text or text.lower().startswith("mailto:"):
+            return typed_mail(text).value
+        if "(0)" in text:
+            return typed_phone(text).value
+    return text
 
 
 def doubt_about_text(text: str) -> str:
@@ -115,8 +126,17 @@ READERS: Final[Mapping[str, Callable[[str], Typed]]] = {
 }
 
 
+def doubt_about_ends(name: str) -> str:
+    """Of a user's name that may have been copied with too much."""
+    if trimmed(name) == name:
+        return ""
+    return f"the name has a space or an invisible character at one end, so this is another user than {trimmed(name)}"
+
+
 def doubt_about_name(name: str) -> str:
     """Of a new user. The name stays as it is, since a script's next command has the same."""
+    if doubt := doubt_about_ends(name):
+        return doubt
     try:
         plain = user_name(name)
     except ValueError:
@@ -125,8 +145,4 @@ def doubt_about_name(name: str) -> str:
         return "İ is not the same as i or I in a name; is this how the person types it?"
     if _NO_NAME.search(name) or not plain:
         return "the name has signs that people hardly type to sign in; is it right?"
-    return (
-        ""
-        if normalised_name(plain) == normalised_name(name)
-        else f"the name has signs that keyboards lack; people type {plain}, which is another user"
-    )
+    return "" if normalised_name(plain) == normalised_name(name) else f"people type {plain}, which is another user"

@@ -12,6 +12,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from connectors.typed_values import typed_search
 from frontends.console.pages import Console, Staff, address, signed_in
 from frontends.console.person import CHANGES, is_explained, similar
 from frontends.console.remedies import PERSON
@@ -183,7 +184,7 @@ def meant(text: str, found: console.FindPeopleResponse) -> str:
 
 def request_of(text: str, group: str, state: str) -> console.FindPeopleRequest:
     """`state`: the number of a state, as the page's list has it."""
-    wanted = console.FindPeopleRequest(text=text.strip(), group=group, page_size=SHOWN)
+    wanted = console.FindPeopleRequest(text=typed_search(text.strip()), group=group, page_size=SHOWN)
     if state.isdecimal() and int(state[:3]) in STATES:
         wanted.states.append(console.PersonState.ValueType(int(state[:3])))
     return wanted

@@ -2,11 +2,13 @@
 
 import html
 import re
+from operator import itemgetter
 
 import httpx
 import pytest
 
 from frontends.console.notices import DONE, WRONG
+from frontends.console.people import request_of
 from frontends.console.person_change import FIELDS
 from tests.console.fake import FakeConsoleCluster
 from tests.console.test_console import MARKUP, signed_in
@@ -21,7 +23,9 @@ def fields(page: httpx.Response) -> dict[str, str]:
     """What a browser would send."""
     form = page.text.partition(f'action="{CHANGE}"')[2].partition("</form>")[0]
     found = re.findall(r'<input [^>]*?name="(\w+)"[^>]*?value="([^"]*)"', form)
-    return {name: html.unescape(value) for name, value in found}
+    options = re.findall(r'<option value="(\d)"( selected)?', form)
+    method = max(options, key=itemgetter(1))[0]  # the first one, if none is selected
+    return {"method": method} | {name: html.unescape(value) for name, value in found}
 
 
 def saved(site: Web) -> list[people.Person]:
@@ -77,7 +81,7 @@ def test_a_stored_value_is_not_questioned(site: Web, cluster: FakeConsoleCluster
     cluster.people["anna"].user.person.mail = "anna@localhost"
     visitor = signed_in(site)
     form = fields(visitor.get(f"{CHANGE}?user=anna"))
-    assert alert(visitor.post(CHANGE, **form, method=str(people.METHOD_APP))) == DONE["person_changed"]
+    assert alert(visitor.post(CHANGE, **{**form, "method": str(people.METHOD_APP)})) == DONE["person_changed"]
     assert saved(site) == [people.Person(method=people.METHOD_APP)]
 
 
@@ -91,3 +95,16 @@ def test_what_a_colleague_has_changed_meanwhile_stays(site: Web, cluster: FakeCo
     form |= fields(visitor.post(CHANGE, **{**form, "mail": "wrong"}))
     assert alert(visitor.post(CHANGE, **{**form, "mail": "sales@example.org"})) == DONE["person_changed"]
     assert saved(site) == [people.Person(mail="sales@example.org")]
+
+
+@pytest.mark.parametrize(
+    ("typed", "searched"),
+    [
+        ("+41 (0)79 412 34 56", "+41794123456"),
+        ('"Sales, North" <sales@example.org>', "sales@example.org"),
+        ("(0)79 412", "(0)79 412"),
+        ("<b>", "<b>"),
+    ],
+)
+def test_the_search_takes_what_the_form_takes(typed: str, searched: str) -> None:
+    assert request_of(typed, "", "").text == searched

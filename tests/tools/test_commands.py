@@ -13,7 +13,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from tests.client.fake_cluster import HANG, FakeCluster, FakeNode
 from tools.generate_reference.commands import command_contexts
 from tools.main import run
-from tools.people.tokens import secret_bytes
+from tools.people.typed_secret import typed_secret
 from watchword.errors import InvalidArgument
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
@@ -351,20 +351,20 @@ def test_token_add_takes_a_secret_and_its_parameters(watchword: Run, node: FakeN
     options = ("--type", "hotp", "--algorithm", "sha512", "--digits", "8", "--counter", "5", "--secret", "-")
     assert watchword("token", "add", "alice", *options, stdin=f" {SECRET[:5].lower()} {SECRET[5:]}== \n")[0] == 0
     [request] = node.asked("AddToken")
-    assert request.secret == secret_bytes(SECRET)
+    assert request.secret == typed_secret(SECRET).secret
     assert (request.type, request.algorithm) == (administration.TOKEN_TYPE_HOTP, administration.ALGORITHM_SHA512)
     assert (request.digits, request.counter) == (8, 5)
 
 
 @pytest.mark.parametrize("text", ["JBSW Y3DP", "jbswy3dp", "JBSWY3DP====", " J B S W Y 3 D P "])
 def test_padding_case_and_spaces_of_a_secret_are_ignored(text: str) -> None:
-    assert secret_bytes(text) == b"Hello"
+    assert typed_secret(text).secret == b"Hello"
 
 
 @pytest.mark.parametrize("text", ["JBSWY3D1", "é", "0", "A"])
 def test_invalid_base32_is_refused(text: str) -> None:
     with pytest.raises(InvalidArgument) as raised:
-        secret_bytes(text)
+        typed_secret(text)
     assert raised.value.__cause__ is None
 
 

@@ -1,5 +1,6 @@
 """`user add` and `user set` with values as people type and paste them."""
 
+import base64
 import json
 
 import pytest
@@ -103,6 +104,7 @@ def test_an_option_from_a_word_processor(watchword: Run) -> None:
     ("name", "note"),
     [
         ("d’angelo", "people type d'angelo"),
+        ("ines\u00a0", "invisible character at one end, so this is another user than ines"),
         ("ines;", "hardly type"),
         ("CORP\\jörg", ""),
         ("a.b@x.test", ""),
@@ -126,8 +128,59 @@ def test_the_methods_that_are_left_are_named(watchword: Run, node: FakeNode) -> 
     assert watchword("user", "set", "anna", "--allow", "text-message")[1].endswith("are now: text-message\n")
 
 
-@pytest.mark.parametrize("typed", ["2600900000401\r", "\u00a02600900000401", "\u202a2600900000401\u202c"])
+@pytest.mark.parametrize(
+    "typed",
+    ["2600900000401\r", "\u00a02600900000401", "\u202a2600900000401\u202c", "2600 9000 0040 1", "S/N: 2600900000401"],
+)
 def test_a_pasted_serial_number(watchword: Run, node: FakeNode, typed: str) -> None:
     node.answers["AssignToken"] = [administration.AssignTokenResponse()]
     assert watchword("token", "assign", typed, "anna")[0] == 0
     assert node.asked("AssignToken")[0].serial == "2600900000401"
+
+
+def test_a_serial_number_that_a_spreadsheet_shortened(watchword: Run) -> None:
+    code, _, err = watchword("token", "assign", "2.6009E+12", "anna")
+    assert (code, "a spreadsheet has shortened" in err) == (2, True)
+
+
+def test_a_change_of_a_name_with_a_space_is_noted(watchword: Run) -> None:
+    assert "another user than anna" in watchword("user", "set", "anna ", "--language", "de")[2]
+
+
+SEED = bytes(range(200, 220))
+WRITTEN = base64.b32encode(SEED).decode()
+
+
+@pytest.mark.parametrize(
+    ("typed", "secret", "note"),
+    [
+        (WRITTEN, SEED, ""),
+        (SEED.hex(" "), SEED, "taken as hexadecimal"),
+        ("ABCDEF23" * 4, base64.b32decode("ABCDEF23" * 4), ""),
+        (WRITTEN[:-1], SEED[:-1], "has 31 characters"),
+        (f"26472354\t{WRITTEN}", base64.b32decode("26472354") + SEED, "has 40 characters"),
+        (f"{WRITTEN[:16]}\n{WRITTEN[16:]}", SEED[:10], "does the secret go on"),
+        (base64.b32encode(SEED + SEED[:12]).decode(), SEED + SEED[:12], "--algorithm SHA256"),
+    ],
+)
+def test_a_copied_secret(watchword: Run, node: FakeNode, typed: str, secret: bytes, note: str) -> None:
+    node.answers["AddToken"] = [administration.AddTokenResponse()]
+    code, out, _ = watchword("token", "add", "anna", "--type=totp", "--secret=-", "--json", stdin=f"{typed}\n")
+    assert (code, node.asked("AddToken")[0].secret) == (0, secret)
+    doubts = json.loads(out).get("doubts", [])
+    assert [note in doubt for doubt in doubts] == [True] * bool(note)
+    assert note in watchword("token", "add", "anna", "--type=totp", "--secret=-", stdin=f"{typed}\n")[2]
+
+
+@pytest.mark.parametrize(
+    ("typed", "advice"),
+    [
+        (f"otpauth://totp/anna?secret={WRITTEN}", "a whole link"),
+        (base64.b64encode(SEED).decode(), "base64"),
+        (f"Secret {WRITTEN}", "none has 38 characters"),
+        (SEED.hex()[:-1], "the digits 2-7"),
+    ],
+)
+def test_what_is_no_secret_is_named(watchword: Run, typed: str, advice: str) -> None:
+    code, _, err = watchword("token", "add", "anna", "--type=totp", "--secret", typed)
+    assert (code, advice in err, typed[-12:] in err) == (2, True, False)

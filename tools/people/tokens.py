@@ -1,7 +1,6 @@
 """`watchword token …`: the authenticators of users."""
 
-import base64
-import binascii
+import re
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
 
@@ -9,8 +8,9 @@ import typer
 
 from tools.output import ExitCode, is_terminal
 from tools.people.token_view import COLUMNS, CORE, token_document, token_row
+from tools.people.typed_secret import typed_secret
 from tools.people.users import UserArgument
-from tools.prompt import secret_argument
+from tools.prompt import STANDARD_INPUT, secret_argument
 from tools.session import Session, command, group
 from tools.times import seconds_option
 from watchword.errors import InvalidArgument
@@ -47,17 +47,6 @@ def register(app: typer.Typer) -> None:
     app.add_typer(tokens)
 
 
-def secret_bytes(text: str) -> bytes:
-    """The bytes of a base32 text, whatever its case, spaces and padding. An error does not repeat the text."""
-    letters = "".join(text.split()).rstrip("=").upper()
-    try:
-        return base64.b32decode(letters + "=" * (-len(letters) % 8))
-    except (binascii.Error, ValueError):
-        raise InvalidArgument(
-            "the secret is not base32", field="secret", advice="base32 has the letters A-Z and the digits 2-7"
-        ) from None
-
-
 @command(tokens, "add")
 async def add(
     session: Session,
@@ -69,8 +58,8 @@ async def add(
     secret: Annotated[
         str | None,
         typer.Option(
-            help="The secret of an authenticator that has one; - reads it from standard input. Case, spaces and padding"
-            " do not matter. Without this option the cluster generates a secret.",
+            help="The secret of an authenticator that has one, also in hexadecimal digits; - reads it from standard"
+            " input. Case, spaces and padding do not matter. Without this option the cluster generates a secret.",
             metavar="BASE32",
             show_default=False,
         ),
@@ -100,14 +89,17 @@ async def add(
     A phone app scans the QR code. Outside a terminal the otpauth:// URI is printed, which holds the same secret. The
     secret is shown only now.
 
-    With --json: {"token_id", "uri"}
+    With --json: {"token_id", "uri"}, and "doubts" if the secret is doubtful
 
     For example: watchword token add alice --type totp
     """
     from watchword.v1 import administration_pb2 as administration
 
     check_options(type_, digits, period, counter)
-    raw = None if secret is None else secret_bytes(secret_argument(secret, "secret"))
+    raw, doubts = None, list[str]()
+    if secret is not None:
+        text = secret_argument(secret, "secret")
+        raw, doubts = typed_secret(text, is_sha1=algorithm is Algorithm.SHA1, is_one_line=secret == STANDARD_INPUT)
     async with session.client() as client:
         added = await client.add_token(
             user,
@@ -123,11 +115,14 @@ async def add(
     following = session.command_line(*next_words)
     if is_terminal() and not session.output.as_json:
         print_qr_code(added.uri, added.token_id, following)
-        return ExitCode.OK
-    session.output.answer({"token_id": added.token_id, "uri": added.uri}, f"token {added.token_id}", added.uri)
-    session.output.note("the URI holds the secret, and is shown only now")
-    if pending:
-        session.output.note(f"the token accepts no code until: {following}")
+    else:
+        document = {"token_id": added.token_id, "uri": added.uri, **({"doubts": doubts} if doubts else {})}
+        session.output.answer(document, f"token {added.token_id}", added.uri)
+        session.output.note("the URI holds the secret, and is shown only now")
+        if pending:
+            session.output.note(f"the token accepts no code until: {following}")
+    for doubt in doubts:
+        session.output.note(doubt)
     return ExitCode.OK
 
 
@@ -201,12 +196,23 @@ async def list_(
         if unassigned:
             found: Sequence[administration.Token] = [token async for token in all_unassigned(client)]
         else:
-            found = [await client.find_token(serial)] if serial else await client.list_tokens(user)
+            found = [await client.find_token(serial_of(serial))] if serial else await client.list_tokens(user)
     if session.output.as_json:
         session.output.answer({"tokens": [token_document(token) for token in found]})
     else:
         session.output.table(COLUMNS, [token_row(token) for token in found], CORE, empty="no tokens")
     return ExitCode.OK
+
+
+def serial_of(text: str) -> str:
+    """Raises InvalidArgument."""
+    from connectors.typed_values import typed_serial
+
+    if re.fullmatch(r"\d[.,]\d+E\+\d+", text):
+        raise InvalidArgument(
+            "a spreadsheet has shortened this serial number", field="serial", advice="type the one on the token"
+        )
+    return typed_serial(text)
 
 
 async def all_unassigned(client: "Client") -> "AsyncIterator[administration.Token]":
@@ -231,10 +237,9 @@ async def assign(session: Session, serial: SerialArgument, user: UserArgument) -
 
     For example: watchword token assign 2600900000401 alice
     """
-    from connectors.typed_values import typed_serial
-
+    number = serial_of(serial)
     async with session.client() as client:
-        token = await client.assign_token(typed_serial(serial), user)
+        token = await client.assign_token(number, user)
     document = token_document(token)
     session.output.answer(
         {name: document[name] for name in ("token_id", "serial", "user_id", "state")},
@@ -253,10 +258,9 @@ async def unassign(session: Session, serial: SerialArgument) -> ExitCode:
 
     With --json: {"token_id", "serial", "unassigned"}
     """
-    from connectors.typed_values import typed_serial
-
+    number = serial_of(serial)
     async with session.client() as client:
-        token = await client.unassign_token(typed_serial(serial))
+        token = await client.unassign_token(number)
     document = {"token_id": token.token_id, "serial": token.serial, "unassigned": True}
     session.output.answer(document, f"nobody has token {token.serial} now")
     return ExitCode.OK

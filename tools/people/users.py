@@ -138,6 +138,10 @@ async def set_(
     async with session.client() as client:
         await put_person(client, user, person, PRESENCE_EXISTING, follow_source=follow_directory)
         found = (await client.get_user(user)).user
+    if not (user.isascii() and user.isalnum()):
+        from connectors.typed_values import doubt_about_ends
+
+        notes += filter(None, [doubt_about_ends(user)])
     document = person_document(found.person, found.source)
     now = f"; further methods are now: {', '.join(document['allowed']) or 'none'}" if allow else ""
     return _answer(session, document, notes, f"changed {user}{now}")

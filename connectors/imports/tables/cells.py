@@ -93,6 +93,7 @@ _SAME_WORDS: Final = ("dito", "ditto", "dto.", "idem", "as above", "same as abov
 DITTO: Final = frozenset(form for word in _SAME_WORDS for form in (word, word.capitalize(), word.upper()))
 # A letter that a program didn't know became ?, as in m?ller. A list of values became the name of its kind.
 _LOST: Final = re.compile(r"[\w?]\?|\?\w|\w\"\w")
+_SERIAL_LABEL: Final = re.compile(r"(?:s/?n|serial(?: ?(?:no|nr|number))?|token)\b[.:#]*\s+(?=\S*\d)", re.IGNORECASE)
 HTML_CODE: Final = re.compile(r"&(?:#\w+|\w{2,});")  # such as &amp; but not R&D;
 # A letter in the form of web pages, mails, addresses and JSON; and a backslash that a program has doubled.
 _CODED: Final = re.compile(
@@ -263,6 +264,11 @@ def _is_in_names(character: str) -> bool:
         or unicodedata.category(character or " ")[0] == "M"
         or character in "_$'"
     )
+
+
+def without_label(serial: str) -> str:
+    """4711 for "SN: 4711". Other texts stay as they are, perhaps marked as text."""
+    return serial[label.end() :] if (label := _SERIAL_LABEL.match(serial)) else serial
 
 
 def serial_number(text: str) -> str:

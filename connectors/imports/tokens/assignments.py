@@ -11,7 +11,7 @@ from typing import Final
 from connectors.exponents import ROUNDED
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.problem_list import LineList, lines_in_words
-from connectors.imports.tables.cells import plain_name, serial_number, unformatted
+from connectors.imports.tables.cells import plain_name, serial_number, unformatted, without_label
 from connectors.imports.tables.headings import Headings, quoted
 from connectors.imports.tables.other_sheets import SHEETS_MAX, OtherSheets
 from connectors.imports.tables.rows import Row
@@ -30,13 +30,11 @@ from connectors.imports.tokens.surroundings import comparable
 from watchword.names import normalised_name
 
 ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"serial": COLUMNS["serial"], "user": COLUMNS["user"]}
-ALONE: Final = 'save that table alone, with "serial" and "user" above its columns'
+ALONE: Final = 'save that table alone as CSV, with "serial" and "user" above its columns'
 _FURTHER: Final = "has further serial numbers, whose tokens get no user; to assign them, give each a row of its own"
 _WERE_ROUNDED: Final = "a spreadsheet seems to have rounded the serial numbers; take the list from before"
 WRONG_SHOWN: Final = 20
 _GROUPS: Final = re.compile(r"\w{3,}(?:-\w{3,})+")
-# As in "SN: 4711".
-_LABEL: Final = re.compile(r"(?:s/?n|serial(?: ?(?:no|nr|number))?|token)\b[.:#]*\s+(?=\S*\d)", re.IGNORECASE)
 
 
 class Assignments:
@@ -360,10 +358,7 @@ def _two_columns(rows: Sequence[Sequence[str]]) -> Sequence[str]:
 
 def _serial(row: Row) -> str:
     """Raises ValueError."""
-    number = plain_name(row.cells["serial"])
-    if label := _LABEL.match(number):  # otherwise it stays as it is, perhaps marked as text
-        number = number[label.end() :]
-    return serial_number(number)
+    return serial_number(without_label(plain_name(row.cells["serial"])))
 
 
 def _assignment(row: Row) -> tuple[str, str]:

@@ -10,6 +10,7 @@ from connectors.imports.tokens.found import (
     ALGORITHMS,
     ENCODED_TWICE,
     NO_COUNTER,
+    SHA2_SECRET_BYTES,
     USUAL_SECRET_BYTES,
     FoundToken,
     is_encoded_twice,
@@ -19,7 +20,6 @@ from watchword.names import normalised_name
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 
 SERVICES_SHOWN: Final = 3
-SHA2_SECRET_BYTES: Final = (32, 64)
 FIRST_TOKENS_S: Final = 1_100_000_000  # late in 2004: no OATH token was in use before
 OTHER_START: Final = "their clocks seem to count from another day than 1 January 1970; if so, their codes are rejected"
 _ROUNDED: Final = re.compile(r"\d{6,}0{6}")

@@ -36,6 +36,7 @@ ENCODED_TWICE: Final = (
 )
 _BASE32_TEXT: Final = re.compile(rb"[A-Z2-7]{16,}=*")
 USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
+SHA2_SECRET_BYTES: Final = (32, 64)
 NO_COUNTER: Final = (
     "no counter is given, so 0 is taken; tokens that were in use need `watchword token resync`, "
     "or their old codes are accepted instead of new ones"

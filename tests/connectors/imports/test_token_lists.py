@@ -388,7 +388,7 @@ def test_advice_on_who_has_which_names_no_options_for_the_tokens(tmp_path: Path,
     (tmp_path / "who").write_text(text)
     with SourceFile(tmp_path / "who") as file, pytest.raises(FileRefused) as refused:
         assignments_in(file)
-    assert refused.value.advice == 'save that table alone, with "serial" and "user" above its columns'
+    assert refused.value.advice == 'save that table alone as CSV, with "serial" and "user" above its columns'
 
 
 def test_an_issuer_may_have_the_spaces_that_the_label_has(tmp_path: Path) -> None:

@@ -1,0 +1,62 @@
+"""The secret of `token add`, as an operator copies it from a label, a mail or a maker's list.
+
+No message repeats any of it.
+"""
+
+import base64
+import binascii
+import re
+from typing import Final, NamedTuple
+
+from watchword.errors import InvalidArgument
+
+_HEX: Final = re.compile(r"(?:0[xX])?([0-9A-Fa-f]{32,128})")
+_BASE64: Final = re.compile(r"(?=.*[a-z])(?=.*[A-Z])[A-Za-z0-9+/]{22,}={1,2}")
+_LETTERS: Final = re.compile(r"[A-Z2-7]+")
+_IMPORT: Final = "write it into a file, for `watchword token import`"
+
+
+class TypedSecret(NamedTuple):
+    """`notes`: what the operator should check."""
+
+    secret: bytes
+    notes: list[str]
+
+
+def typed_secret(text: str, *, is_sha1: bool = True, is_one_line: bool = False) -> TypedSecret:
+    """Base32, whatever its case, spaces and padding; or hexadecimal digits that can't be base32.
+
+    `is_one_line`: only so much was read, so more may have followed. Raises InvalidArgument.
+    """
+    from connectors.imports.tokens.found import SHA2_SECRET_BYTES, USUAL_SECRET_BYTES
+
+    written = "".join(text.split())
+    letters = written.rstrip("=").upper()
+    digits = _HEX.fullmatch(written)
+    if digits and not _LETTERS.fullmatch(letters) and len(digits[1]) / 2 in USUAL_SECRET_BYTES:
+        secret, notes, is_whole = bytes.fromhex(digits[1]), ["the secret is taken as hexadecimal digits"], True
+    else:
+        secret, notes = _base32(letters, written), []
+        is_whole = len(secret) in USUAL_SECRET_BYTES
+    if not is_whole:
+        notes.append(f"the secret has {len(letters)} characters, and most have 32; is a part missing, or too much?")
+    elif is_one_line and len(secret) < 20:  # what RFC 4226 recommends
+        notes.append(f"one line was read, with {len(letters)} characters; does the secret go on in another?")
+    if is_sha1 and len(secret) in SHA2_SECRET_BYTES:
+        notes.append("SHA1 is taken, but secrets of this length are mostly for --algorithm SHA256 or SHA512")
+    return TypedSecret(secret, notes)
+
+
+def _base32(letters: str, written: str) -> bytes:
+    try:
+        return base64.b32decode(letters + "=" * (-len(letters) % 8))
+    except (binascii.Error, ValueError):
+        if letters.startswith("OTPAUTH"):
+            advice = f"it is a whole link; {_IMPORT}"
+        elif _BASE64.fullmatch(written):
+            advice = f"it seems to be base64; below the heading secret, {_IMPORT}"
+        elif _LETTERS.fullmatch(letters):
+            advice = f"none has {len(letters)} characters, and most have 32; copy all of it, and nothing else"
+        else:
+            advice = "base32 has the letters A-Z and the digits 2-7"
+        raise InvalidArgument("the secret is not base32", field="secret", advice=advice) from None
