@@ -182,10 +182,12 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
             result = await self._gateway.change(command, request.request_id, context)
         if not result.token_id:
             return self._rejection(result.reason, command.user_id, Method.UNSPECIFIED)
+        person = get_person(state, command.user_id)
         return messages.Challenge(
             decision=authentication.DECISION_ACCEPT,
             token_id=result.token_id,
-            group=get_person(state, command.user_id).group,
+            group=person.group,
+            further_groups=person.further_groups,
         )
 
     async def Cancel(self, request: messages.CancelRequest, context: Context) -> messages.CancelResponse:

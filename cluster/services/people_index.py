@@ -21,7 +21,7 @@ from cluster.state import attempts, blocks, former_users, working_factors
 from cluster.state.apply import State
 from cluster.state.challenge_records import LEASE_OF
 from cluster.state.copy_on_write import Frozen
-from cluster.state.group_methods import BETWEEN, methods_of
+from cluster.state.group_methods import groups_of, methods_of
 from cluster.state.people_records import NOBODY, Method, Person
 from cluster.state.records import OathPin, TokenStatus
 from cluster.state.results import ACCEPTANCES
@@ -301,7 +301,7 @@ class PeopleIndex:
         kind = (person.method, person.allowed, person.group, person.further_groups)
         if (known := self._kinds.get(kind)) is None:
             methods = methods_of(state, person)
-            names = [name for name in (person.group, *person.further_groups.split(BETWEEN)) if name]
+            names = groups_of(person)
             allowed = sum(bit for method, bit in _BY_METHOD.items() if method in methods)
             known = self._kinds[kind] = allowed, fold("\t".join(("", *names, ""))) if names else ""
         return known

@@ -9,13 +9,17 @@ from cluster.state.results import Code, Refused, Result
 from cluster.state.store import GROUP_METHODS, Transaction
 
 GROUPS_MAX: Final = 1_000
-BETWEEN: Final = "; "  # the names in Person.further_groups
+
+
+def groups_of(person: Person) -> list[str]:
+    """The names of the person's groups. `group` may have several, too, or be one name with a semicolon."""
+    names = (name.strip() for name in f"{person.group};{person.further_groups}".split(";"))
+    return [name for name in dict.fromkeys((person.group, *names)) if name]
 
 
 def methods_of(reads: Reads, person: Person) -> frozenset[Method]:
     """The methods that the person may use. Codes of tokens are always allowed."""
-    names = {person.group, *person.further_groups.split(BETWEEN)} - {""}
-    allowed = (reads.read(GROUP_METHODS, name.encode()) or () for name in names)
+    allowed = (reads.read(GROUP_METHODS, name.encode()) or () for name in groups_of(person))
     return person.methods.union(*allowed)
 
 

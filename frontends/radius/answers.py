@@ -12,6 +12,8 @@ from frontends.radius.configuration import RadiusClient
 from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of
 from frontends.radius.state import Progress
+from watchword.challenge import Challenge
+from watchword.verification import Verification
 
 GROUP_SEPARATOR = ";"  # between the names of a person's groups
 _UNBROKEN = str.maketrans("\u00a0\u2007\u202f\u2010\u2011", "   --")  # as in the configuration
@@ -63,6 +65,11 @@ def accept(
     if len(attribute_bytes(attributes)) > attempt.request.answer_bytes_max:
         return Rejected("too_many_attributes")
     return Accepted(attributes, because, replaced(upstream, attributes), unclear)
+
+
+def groups_of(accepted: Verification | Challenge) -> str:
+    """The names of all groups of the person, for `Progress.group`."""
+    return f"{GROUP_SEPARATOR} ".join(filter(None, (accepted.group, accepted.further_groups)))
 
 
 def _of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from frontends.errors import NoDecision
 from frontends.files import Host
 from frontends.pins import may_be_passcode, without_separators
-from frontends.radius.answers import Accepted, Answer, Challenged, Rejected, accept, ask
+from frontends.radius.answers import Accepted, Answer, Challenged, Rejected, accept, ask, groups_of
 from frontends.radius.attempt import Attempt
 from frontends.radius.cluster import Cluster, await_until
 from frontends.radius.errors import CallEnded
@@ -102,7 +102,7 @@ class Phones:
         found = await await_until(attempt.deadline, asked)
         if not found.accepted:
             return None
-        return accept(attempt, replace(progress, group=found.group), found.token_id.replace("-", "_"))
+        return accept(attempt, replace(progress, group=groups_of(found)), found.token_id.replace("-", "_"))
 
     async def question(self, attempt: Attempt, progress: Progress, before: str = "") -> Challenged:
         """Ask for a code, or for one of the ways that this person may use now."""
@@ -233,7 +233,7 @@ class Phones:
 
     @staticmethod
     def _accepted(attempt: Attempt, progress: Progress, challenge: Challenge) -> Accepted | Rejected:
-        return accept(attempt, replace(progress, group=challenge.group), "decided")
+        return accept(attempt, replace(progress, group=groups_of(challenge)), "decided")
 
     def _session(self, attempt: Attempt) -> bytes:
         """The session of a packet that does not answer a question."""

@@ -11,7 +11,7 @@ import msgspec
 from frontends.errors import NoDecision
 from frontends.pins import CODE_DIGITS, PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
 from frontends.radius import ms_chap
-from frontends.radius.answers import GROUP_SEPARATOR, Answer, Challenged, Rejected, accept, ask
+from frontends.radius.answers import Answer, Challenged, Rejected, accept, ask, groups_of
 from frontends.radius.attempt import Attempt
 from frontends.radius.cluster import Cluster, await_until
 from frontends.radius.errors import StateTooLarge
@@ -21,7 +21,6 @@ from frontends.radius.phones import Phones
 from frontends.radius.state import Progress, Stage
 from frontends.ways import CALL, TEXT
 from watchword import errors
-from watchword.verification import Verification
 
 CHANGE_PIN = "CHANGE_PIN"
 PIN_REQUIRED = "PIN_REQUIRED"
@@ -183,8 +182,3 @@ class SecondFactor:
         # Only the code after a new PIN is never typed together with a PIN.
         is_secret = progress.stage is not Stage.NEXT_CODE
         return ask(prompt, await self.state(attempt, progress), progress.stage.name.lower(), is_secret=is_secret)
-
-
-def groups_of(verification: Verification) -> str:
-    """The names of all groups of the person, as `answers` reads them."""
-    return f"{GROUP_SEPARATOR} ".join(filter(None, (verification.group, verification.further_groups)))

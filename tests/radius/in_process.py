@@ -25,6 +25,7 @@ from watchword.ms_chap_calls import MsChapVerification
 from watchword.verification import Verification
 
 ACCEPTED = Verification(accepted=True, reason="", advice="", token_id="")
+EXEMPTED = Challenge(True, "ACCEPT", token_id="bypass", group="Staff", further_groups="Admins")
 REFUSED_CHALLENGE = Challenge(accepted=False, decision="REJECT", advice="TRY_AGAIN")
 REJECTED = Verification(accepted=False, reason="", advice="TRY_AGAIN", token_id="")
 
@@ -94,7 +95,7 @@ class FakeCluster:
         """Accepts those in `exempted`."""
         await self._answers()
         self.exempting.append(details)
-        return Challenge(True, "ACCEPT", token_id="bypass") if user in self.exempted else REFUSED_CHALLENGE
+        return EXEMPTED if user in self.exempted else REFUSED_CHALLENGE
 
     async def await_(self, challenge_id: str, *, timeout_s: float) -> Challenge:
         """The next end that a test has prepared; without one the phone rings."""

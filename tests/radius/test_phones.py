@@ -63,6 +63,17 @@ async def test_a_call(tmp_path: Path) -> None:
     assert (user, method, len(session)) == ("alice", CALL, 16)
 
 
+@pytest.mark.parametrize("exempted", [set(), {"alice"}])
+async def test_the_attributes_of_all_groups_also_without_a_code(tmp_path: Path, exempted: set[str]) -> None:
+    pressed = replace(PRESSED, group="Staff", further_groups="Admins")
+    cluster = FakeCluster(challenges={CALL: RINGS}, ends=[pressed], exempted=exempted)
+    groups = 'groups = { Staff = { Class = "staff" }, Admins = { Class = "admins" } }\n'
+    async with serving(tmp_path, HOLDS + groups, cluster) as running:
+        with Gateway() as gateway:
+            answer = await gateway.sign_in(running.port, "alice", "password")
+    assert (answer.code, answer[25], bool(cluster.begun)) == (ACCEPT, [b"staff", b"admins"], not exempted)
+
+
 async def test_a_number_is_shown(tmp_path: Path) -> None:
     cluster = FakeCluster(challenges={CALL: replace(RINGS, number="47")})
     async with serving(tmp_path, ASKS, cluster) as running:

@@ -312,3 +312,12 @@ async def test_operators_see_tests_countries_and_blocks(phones: RunningServer) -
         phones_pb2.UnblockUserRequest(request_id=request_id(), user_id="anna")
     )
     assert not (await admin.GetUser(administration.GetUserRequest(user_id="anna"))).user.HasField("block")
+
+
+async def test_an_exempted_person_has_all_groups(phones: RunningServer) -> None:
+    change = people_pb2.PersonChange(user_id="anna", person=people_pb2.Person(further_groups="admins"))
+    asked = people_pb2.PutPeopleRequest(request_id=request_id(), changes=[change])
+    await PeopleStub(phones.channel("operator")).PutPeople(asked)
+    exempt = challenges.ExemptRequest(request_id=request_id(), user_id="anna", network=True)
+    accepted = await ChallengesStub(phones.channel("frontend")).Exempt(exempt)
+    assert (accepted.token_id, accepted.group, accepted.further_groups) == ("exempt-network", "staff", "admins")

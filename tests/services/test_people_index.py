@@ -66,7 +66,7 @@ def search() -> Search:
         "anna.berg": {"mail": "Anna.Berg@example.org", "phone": "+493023125001", "group": "Sales"},
         "ben": {"mail": "b.berger@example.com", "backup_phone": "+4915112345678", "further_groups": "VPN; Sales"},
         "carla": {},
-        "jürgen": {"mail": "jm@example.org", "group": "VPN"},
+        "jürgen": {"mail": "jm@example.org", "group": "Staff;VPN"},
     }.items():
         driver.run(PutPerson(name, values=tuple(values.items())))
     return Search(driver)

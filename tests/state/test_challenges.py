@@ -280,7 +280,7 @@ def test_only_allowed_methods_and_reachable_phones() -> None:
 
 def test_methods_of_a_group() -> None:
     network = ready()
-    network.person("ben", Method.OATH_TOKEN, group="Sales")
+    network.person("ben", Method.OATH_TOKEN, group="Staff; Sales")
     network.person("cleo", Method.OATH_TOKEN, group="Staff", further_groups="Cycling; Sales")
     assert network.begin("ben", method=Method.TEXT_MESSAGE).reason is Reason.METHOD_NOT_ALLOWED
     assert network.driver.run(SetGroupMethods("Sales", (Method.TEXT_MESSAGE,))).code is Code.OK
