@@ -80,4 +80,8 @@ def doubt_about_mail(address: str) -> str:
         return "this is the name of a guest in Entra ID, and gets no mail; write the guest's own address"
     if address.startswith("imceaex-"):
         return "Outlook has made this of a mailbox that it no longer finds; write the person's own address"
+    if address.endswith(".local"):
+        return "this may be the name for signing in to a domain; does it get mail?"
+    if not address.partition("@")[0].isascii():
+        return "many mail servers take only the letters a to z before the @; is it right?"
     return "its domain seems to be mistyped; is it right?" if _MISTYPED.search(address) else ""

@@ -13,7 +13,7 @@ from connectors.language_names import COUNTRIES_WITH_SEVERAL, is_unknown, langua
 from connectors.mail_addresses import doubt_about_mail, mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
 from watchword.garbled_text import lacks_letter, ungarbled
-from watchword.names import normalised_name
+from watchword.names import is_visible, normalised_name
 
 _BETWEEN_DIGITS: Final = re.compile(r"[\s()/.-]")
 _BARE_ADDRESS: Final = re.compile(r"[^\s@<>,;:?]+@[^\s@<>,;:?]+")
@@ -84,6 +84,8 @@ def typed_language(text: str) -> Typed:
 
 def typed_group(text: str) -> Typed:
     name = plain_text(text.replace("；", ";")).strip()
+    if not is_visible(name):
+        raise ValueError("it has a tab, a line break or an invisible character; between groups, write a semicolon")
     if name.startswith("--"):
         raise ValueError("its value is missing, since another option follows")
     if name == "-":
@@ -101,13 +103,13 @@ def typed_serial(text: str) -> str:
 
 
 def typed_search(text: str) -> str:
-    """A whole number or address as it is stored; any other text as it is."""
+    """A whole number or address as it is stored, a serial number without its label, and any other text as it is."""
     with suppress(ValueError):
         if "<" in text or text.lower().startswith("mailto:"):
             return typed_mail(text).value
         if "(0)" in text:
             return typed_phone(text).value
-    return text
+    return without_label(text)
 
 
 def doubt_about_text(text: str) -> str:

@@ -5,6 +5,7 @@ Results never quote the server's text, since it could name the person or quote t
 
 import asyncio
 import email.policy
+import re
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
@@ -14,7 +15,14 @@ from email.message import EmailMessage
 from enum import Enum
 from typing import Final
 
-from aiosmtplib import SMTP, SMTPAuthenticationError, SMTPException, SMTPResponseException, SMTPSenderRefused
+from aiosmtplib import (
+    SMTP,
+    SMTPAuthenticationError,
+    SMTPConnectTimeoutError,
+    SMTPException,
+    SMTPResponseException,
+    SMTPSenderRefused,
+)
 
 from connectors.mail.configuration import Server
 from connectors.mail.errors import MailServerUnavailable
@@ -74,6 +82,9 @@ class MailServer:
             if server.tokens and isinstance(error, SMTPAuthenticationError):
                 server.tokens.forget(token)
             smtp.close()
+            if isinstance(error, SMTPConnectTimeoutError) and not server.tls_first:  # each waits for the other to begin
+                advice = 'if its port has TLS from the start, set server.tls = "first"'
+                raise MailServerUnavailable(f"{name} does not answer: {_code_of(error)}", advice=advice) from None
             raise _server_error(error, name, with_token=bool(token)) from None
         except (asyncio.CancelledError, MailServerUnavailable):
             smtp.close()
@@ -183,7 +194,9 @@ def _connection_advice(error: SMTPResponseException) -> str:
     """After a refused sender, or a refused connection."""
     if takes_no_passwords(error.message):
         return NO_PASSWORDS
-    if error.code == AUTHENTICATION_REQUIRED or "5.7.57" in error.message:
+    if error.code == AUTHENTICATION_REQUIRED or re.search(
+        r"5\.7\.57|(?i:authentication (?:is )?required)", error.message
+    ):
         return "set server.user, and server.password or server.oauth"
     if "relay" in error.message.lower():
         return "let the server relay for this machine and for sender, or set server.user"

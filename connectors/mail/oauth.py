@@ -42,7 +42,7 @@ def access_tokens(options: OauthOptions, user: str, base: Path) -> AccessTokens:
         url, scope = options.token_url or GOOGLE_URL, options.scope or GOOGLE_SCOPE
         account = _service_account(options.service_account, base)
         return AccessTokens(url, lambda now_s: account.form(url, scope, user, now_s), tls)
-    form = {"client_id": options.client_id, "client_secret": _secret(options, "client_secret", base)}
+    form = {"client_id": options.client_id.strip(), "client_secret": _secret(options, "client_secret", base)}
     if options.provider == "google":
         form |= {"grant_type": "refresh_token", "refresh_token": _secret(options, "refresh_token", base)}
         return _same(options.token_url or GOOGLE_URL, form, tls)

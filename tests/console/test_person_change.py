@@ -51,13 +51,16 @@ def test_a_pasted_value_is_cleaned_and_nothing_else_changes(site: Web, name: str
     assert saved(site) == [people.Person(**{name: meant})]
 
 
-@pytest.mark.parametrize(("name", "typed"), [("phone", "0170 1234567"), ("mail", "a@x.org b@x.org"), ("mail", MARKUP)])
+@pytest.mark.parametrize(
+    ("name", "typed"),
+    [("phone", "0170 1234567"), ("mail", "a@x.org b@x.org"), ("mail", MARKUP), ("group", "Staff\tVPN")],
+)
 def test_a_wrong_value_is_named_at_its_field_and_all_that_was_typed_stays(site: Web, name: str, typed: str) -> None:
     visitor = signed_in(site)
-    page = visitor.post(CHANGE, user="anna", group="Field", method=str(people.METHOD_APP), **{name: typed})
+    page = visitor.post(CHANGE, user="anna", method=str(people.METHOD_APP), **{"group": "Field", name: typed})
     assert alert(page) == WRONG["not_saved"]
     assert f'id="{name}-objection">{FIELDS[name].wrong}<' in page.text
-    assert (fields(page)[name], fields(page)["group"]) == (typed, "Field")
+    assert (fields(page)[name], fields(page)["group"]) == (typed, typed if name == "group" else "Field")
     assert f'value="{people.METHOD_APP}" selected' in page.text
     assert alert(visitor.post(CHANGE, **fields(page))) == WRONG["not_saved"]
     assert saved(site) == []
@@ -103,6 +106,7 @@ def test_what_a_colleague_has_changed_meanwhile_stays(site: Web, cluster: FakeCo
         ("+41 (0)79 412 34 56", "+41794123456"),
         ('"Sales, North" <sales@example.org>', "sales@example.org"),
         ("(0)79 412", "(0)79 412"),
+        ("S/N: 2600 9000", "2600 9000"),
         ("<b>", "<b>"),
     ],
 )

@@ -23,6 +23,8 @@ def _accepting(node: FakeNode) -> None:
     ("field", "typed", "stored", "note"),
     [
         ("phone", ["+49 (0)30 901820"], "+4930901820", ""),
+        ("mail", ["anna@corp.local"], "anna@corp.local", "does it get mail?"),
+        ("mail", ["jörg@x.test"], "jörg@x.test", "a to z"),
         ("phone", ["+49 30 / 901820"], "+4930901820", ""),
         ("phone", ["+4930901820x,,12"], "+4930901820x,,12", ""),
         ("phone", ["+4930901820x,12#"], "+4930901820x,12#", ""),
@@ -156,6 +158,7 @@ WRITTEN = base64.b32encode(SEED).decode()
     [
         (WRITTEN, SEED, ""),
         (SEED.hex(" "), SEED, "taken as hexadecimal"),
+        (SEED.hex("-").upper(), SEED, "taken as hexadecimal"),
         ("ABCDEF23" * 4, base64.b32decode("ABCDEF23" * 4), ""),
         (WRITTEN[:-1], SEED[:-1], "has 31 characters"),
         (f"26472354\t{WRITTEN}", base64.b32decode("26472354") + SEED, "has 40 characters"),
@@ -178,7 +181,8 @@ def test_a_copied_secret(watchword: Run, node: FakeNode, typed: str, secret: byt
         (f"otpauth://totp/anna?secret={WRITTEN}", "a whole link"),
         (base64.b64encode(SEED).decode(), "base64"),
         (f"Secret {WRITTEN}", "none has 38 characters"),
-        (SEED.hex()[:-1], "the digits 2-7"),
+        (SEED.hex()[:-1], "should have 40"),
+        (f"{WRITTEN[:-1]}0", "the digits 2-7"),
     ],
 )
 def test_what_is_no_secret_is_named(watchword: Run, typed: str, advice: str) -> None:

@@ -12,8 +12,10 @@ from watchword.errors import InvalidArgument
 
 _HEX: Final = re.compile(r"(?:0[xX])?([0-9A-Fa-f]{32,128})")
 _BASE64: Final = re.compile(r"(?=.*[a-z])(?=.*[A-Z])[A-Za-z0-9+/]{22,}={1,2}")
+_MOSTLY_HEX: Final = re.compile(r"(?=.*[0189])[-:0-9A-FOILX]{24,}")  # with letters that look like digits
+_ALL: Final = "copy all of it, and nothing else"
 _LETTERS: Final = re.compile(r"[A-Z2-7]+")
-_IMPORT: Final = "write it into a file, for `watchword token import`"
+_IMPORT: Final = "write it into a file with its user, for `watchword token import`"
 
 
 class TypedSecret(NamedTuple):
@@ -32,7 +34,7 @@ def typed_secret(text: str, *, is_sha1: bool = True, is_one_line: bool = False) 
 
     written = "".join(text.split())
     letters = written.rstrip("=").upper()
-    digits = _HEX.fullmatch(written)
+    digits = _HEX.fullmatch(re.sub("[-:]", "", written))
     if digits and not _LETTERS.fullmatch(letters) and len(digits[1]) / 2 in USUAL_SECRET_BYTES:
         secret, notes, is_whole = bytes.fromhex(digits[1]), ["the secret is taken as hexadecimal digits"], True
     else:
@@ -53,10 +55,12 @@ def _base32(letters: str, written: str) -> bytes:
     except (binascii.Error, ValueError):
         if letters.startswith("OTPAUTH"):
             advice = f"it is a whole link; {_IMPORT}"
+        elif _MOSTLY_HEX.fullmatch(letters):
+            advice = f"as hexadecimal, it should have 40 of the signs 0-9 and A-F, or 32 or 64; {_ALL}"
         elif _BASE64.fullmatch(written):
-            advice = f"it seems to be base64; below the heading secret, {_IMPORT}"
+            advice = f"it seems to be base64; {_IMPORT}"
         elif _LETTERS.fullmatch(letters):
-            advice = f"none has {len(letters)} characters, and most have 32; copy all of it, and nothing else"
+            advice = f"none has {len(letters)} characters, and most have 32; {_ALL}"
         else:
             advice = "base32 has the letters A-Z and the digits 2-7"
-        raise InvalidArgument("the secret is not base32", field="secret", advice=advice) from None
+        raise InvalidArgument("the secret is neither base32 nor hexadecimal", field="secret", advice=advice) from None

@@ -24,7 +24,7 @@ from connectors.mail.message import compose
 from tests.connectors.mail.stand_ins import MailServer, TokenServer
 
 USER = "watchword@example.org"
-MICROSOFT = 'provider = "microsoft"\ntenant = "7a3c"\nclient_id = "app"\nclient_secret = "file:secret"'
+MICROSOFT = 'provider = "microsoft"\ntenant = "7a3c"\nclient_id = "app "\nclient_secret = "file:secret"'
 REFRESHED = 'provider = "google"\nclient_id = "app"\nclient_secret = "file:secret"\nrefresh_token = "file:refresh"'
 ACCOUNT = 'provider = "google"\nservice_account = "file:account.json"'
 

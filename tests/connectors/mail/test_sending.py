@@ -246,6 +246,7 @@ async def test_each_kind_of_connection_and_its_errors(postfix: Postfix) -> None:
         (replace(first, tls=ssl.create_default_context()), "no trusted certificate for this name"),
         (replace(good, host="localhost"), "no trusted certificate for this name"),
         (replace(good, port=postfix.ports["none"]), "offers no TLS"),
+        (replace(good, port=first.port, timeout_s=1), 'set server.tls = "first"'),
         (replace(plain, port=postfix.ports["none"] + 1), "does not answer"),
     ):
         with pytest.raises(MailServerUnavailable, match=complaint) as raised:
