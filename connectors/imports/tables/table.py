@@ -372,8 +372,9 @@ def _no_header(head: Sequence[tuple[int, Cells]], headings: Headings) -> FileRef
         return FileRefused("this is a list with one value on each line", advice="make a table of it, with headings")
     line, cells = max(head, key=lambda each: len([cell for cell in each[1] if cell.strip()]))
     needed = next(iter(headings.needed), next(iter(headings.known)))
-    if len(cells) == 1 and headings.likeness(head[0][1][0].split(":")) > NOT_LIKE and ":" in cells[0].rstrip(": "):
-        return FileRefused("the columns seem to be separated by colons", advice="say --separator :")
+    for separator, option, name in ((":", ":", "colons"), (" ", "space", "spaces")) if len(cells) == 1 else ():
+        if len([*filter(None, headings.columns(cells[0].split(separator)))]) > 1:
+            return FileRefused(f"the columns seem to be separated by {name}", advice=f"say --separator {option}")
     if any(_VALUE.search(cell) and not _JOINED_WORDS.fullmatch(cell) for cell in cells) or all(
         map(str.isdigit, filter(None, cells))
     ):

@@ -116,6 +116,11 @@ class Assignments:
             self._still_given[self._free[number]] = None
         return user
 
+    def line_of(self, serial: str) -> int:
+        """Where this list gives a token to a user; 0 if it doesn't."""
+        number = self._number(serial)
+        return self._lines.get(number, 0) if number in self._users else 0
+
     def _number(self, serial: str) -> str:
         """As this list writes it, perhaps in groups as on the label."""
         number = normalised_name(serial)

@@ -63,7 +63,8 @@ NOTHING_GIVEN: Final = Given()
 class FoundToken:
     """A token in a file. `line`: its line or, in XML, its number. `user` and `serial` may be empty.
 
-    `remarks`: texts that people wrote about it, in files that are no tables.
+    `remarks`: texts that people wrote about it, in files that are no tables. `user_line`: where the list of users
+    names its user, if that list does.
     """
 
     line: int
@@ -79,6 +80,7 @@ class FoundToken:
     last_step: int | None = None
     drift_steps: int = 0
     remarks: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    user_line: int = field(default=0, compare=False, repr=False)
 
 
 def good(found: Iterable[FoundToken | Problem]) -> list[FoundToken]:

@@ -39,6 +39,10 @@ NO_SUCH_USER: Final = (
     "its user does not exist: write the name for signing in, add the user, or take a domain off the names with "
     "--without-domain; for a token in stock, write its serial number in a column serial, and no user"
 )
+NO_SUCH_LISTED_USER: Final = (
+    "its user, in line {line} of the list of users, does not exist: write the name for signing in there, or none for a "
+    "token in stock; or add the user, or take a domain off the names with --without-domain"
+)
 NO_USER: Final = (
     "it has neither a user nor a serial number: write one of these beside its secret, in a column user or serial"
 )
@@ -206,6 +210,8 @@ def _name_of(number: int, names: Mapping[str, int]) -> str:
 
 
 def _refusal(token: FoundToken, error: WatchwordError) -> Problem:
+    if isinstance(error, NotFound) and token.user_line:
+        return Problem(token.line, NO_SUCH_LISTED_USER.format(line=token.user_line))
     if isinstance(error, NotFound):
         return Problem(token.line, NO_SUCH_USER)
     return Problem(token.line, f"the cluster refuses it: {error}")
@@ -224,7 +230,7 @@ def checked(token: FoundToken, users: Assignments, domain: str = "") -> FoundTok
     users.compare(token)
     if wrong := "; ".join(_wrong(token, user)):
         return Problem(token.line, wrong)
-    return token if user == token.user else replace(token, user=user)
+    return token if user == token.user else replace(token, user=user, user_line=users.line_of(token.serial))
 
 
 def _wrong(token: FoundToken, user: str) -> Iterator[str]:

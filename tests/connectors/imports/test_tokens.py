@@ -420,3 +420,11 @@ async def test_large_imports_go_in_batches() -> None:
     )
     assert outcome.rows == 250
     assert (len(calls), max(calls) < 64 * 1024) == (3, True)
+
+
+async def test_an_unknown_user_is_named_by_its_line_in_the_list_of_users() -> None:
+    users = Assignments({"7002": "ana"}, {"7002": 14})
+    tokens = [FoundToken(1, SECRET, "nobody", "7001"), FoundToken(2, SECRET[::-1], serial="7002")]
+    problems: list[Problem] = []
+    await import_tokens(Cluster(), tokens, users, problems.append, lambda *_: None, partial=True, dry_run=True)
+    assert [(each.line, "line 14 of the list of users" in each.what) for each in problems] == [(1, False), (2, True)]
