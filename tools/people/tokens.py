@@ -111,6 +111,13 @@ async def add(
             counter=counter,
             pending=pending,
         )
+    show_added(session, added, user, doubts, pending=pending)
+    return ExitCode.OK
+
+
+def show_added(
+    session: Session, added: "administration.AddTokenResponse", user: str, doubts: list[str], *, pending: bool
+) -> None:
     next_words = ("token", "confirm", added.token_id, "CODE") if pending else ("verify", user)
     following = session.command_line(*next_words)
     if is_terminal() and not session.output.as_json:
@@ -123,7 +130,6 @@ async def add(
             session.output.note(f"the token accepts no code until: {following}")
     for doubt in doubts:
         session.output.note(doubt)
-    return ExitCode.OK
 
 
 def check_options(type_: Type, digits: int, period: int | None, counter: int | None) -> None:
