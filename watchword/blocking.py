@@ -125,6 +125,7 @@ class BlockingClient:
     renew_lease = _blocking(Client.renew_lease)
     release_lease = _blocking(Client.release_lease)
     list_leases = _blocking(Client.list_leases)
+    get_status = _blocking(Client.get_status)
     get_statuses = _blocking(Client.get_statuses)
     begin = _blocking(Client.begin)
     await_ = _blocking(Client.await_)

@@ -255,6 +255,10 @@ class Client(
 
     # The cluster
 
+    async def get_status(self) -> cluster.GetStatusResponse:
+        """The status of the cluster as one node sees it."""
+        return await self._call(lambda stubs: stubs.cluster.GetStatus, cluster.GetStatusRequest())
+
     async def get_statuses(self) -> dict[str, cluster.GetStatusResponse | errors.WatchwordError]:
         """The status of the cluster as each node sees it, or the error that its endpoint gave. Each is asked once."""
         request = cluster.GetStatusRequest()

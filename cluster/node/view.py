@@ -28,6 +28,8 @@ ROLES: Final = {
     "non-voter": cluster_pb2.NODE_ROLE_NON_VOTER,
 }
 
+SIGN_INS_WITHIN_MS = 5_000
+
 
 class ClusterViews:
     """Implements `cluster.services.ports.StatusSource`."""
@@ -73,6 +75,7 @@ class ClusterViews:
             command_version=consensus.state.identity.command_version,
             keys=keys_message(key_status(consensus.state, consensus.keys.kek.id)),
             last_backup=last_backup(consensus.state),
+            has_sign_ins=consensus.clock.wall_ms() - consensus.state.signed_in_ms < SIGN_INS_WITHIN_MS,
         )
 
     @property

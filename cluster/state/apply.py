@@ -129,6 +129,7 @@ class State:
         "_settings",
         "_store",
         "pseudonyms",
+        "signed_in_ms",
         "vocabulary",
     )
 
@@ -141,6 +142,7 @@ class State:
         self._now_ms = position.stamp_ms  # that of the entry which is being applied
         self._store = store
         self._counted: tallies.Counted = Counter()  # the sign-ins of the entry which is being applied
+        self.signed_in_ms = 0  # when the last one was applied; it is not stored, and no command depends on it
         self._requests = requests
         self.pseudonyms = Pseudonyms(store.single(REQUEST_KEY).key)
         self._refresh()
@@ -239,6 +241,7 @@ class State:
         if self._counted:
             tallies.add(self._store, self._counted, now_ms)
             self._counted.clear()
+            self.signed_in_ms = now_ms
         running = digest.extend(before.running_digest, index, term, stamp_ms, group_payloads, _encode(results))
         self._position = Position(index, term, now_ms, running)
         return results

@@ -1,26 +1,56 @@
 """How an import leaves the cluster to sign-ins, and waits while the cluster is unavailable."""
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final, Protocol, TypeVar
 
-from watchword.errors import Unavailable
+from watchword.errors import Unavailable, WatchwordError
+from watchword.v1.cluster_pb2 import GetStatusResponse
 
 RETRIES_S: Final = (1.0, 2.0, 4.0, 8.0, 15.0, 15.0, 15.0, 15.0, 15.0)  # a busy cluster may refuse calls for a while
-# In one call that changes the cluster. A sign-in waits while the nodes apply it, so p99 follows this number, and hardly
-# the pause. Besides, each person may get a PIN, whose slow hash the node computes during the call.
+# In one call that changes the cluster. A sign-in waits while the nodes apply it, so p99 follows this number.
+# Besides, each person may get a PIN, whose slow hash the node computes during the call.
 CHANGED_MAX: Final = 20
-# After each batch, pause for this many times its duration, so that sign-ins have the cluster to themselves.
-PAUSE_FACTOR: Final = 0.6
+# After each batch, pause for this many times its duration: while people sign in, and while nobody does.
+BUSY_FACTOR: Final = 3.0
+IDLE_FACTOR: Final = 0.5
+LOOK_EVERY_S: Final = 1.0
 PAUSE_S_MAX: Final = 2.0  # a batch can take minutes without using the cluster, for example without a quorum
 
 Answer = TypeVar("Answer")
 
 
-def pause_s(took_s: float) -> float:
-    """The pause after a batch that took so long."""
-    return min(PAUSE_FACTOR * took_s, PAUSE_S_MAX)
+class Status(Protocol):
+    async def get_status(self) -> GetStatusResponse: ...
+
+
+class Pace:
+    """The pauses between batches. They are long until the cluster says that nobody signs in."""
+
+    def __init__(
+        self,
+        cluster: Status,
+        monotonic: Callable[[], float] = time.monotonic,
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+    ) -> None:
+        self._cluster = cluster
+        self._monotonic = monotonic
+        self._sleep = sleep
+        self._factor = BUSY_FACTOR
+        self._look_at_s: float | None = None
+
+    async def pause(self, begun_s: float) -> None:
+        """After a batch that began then."""
+        now_s = self._monotonic()
+        await self._sleep(min(self._factor * (now_s - begun_s), PAUSE_S_MAX))
+        if self._look_at_s is None:
+            self._look_at_s = now_s + LOOK_EVERY_S
+        elif now_s >= self._look_at_s:
+            self._look_at_s = now_s + LOOK_EVERY_S
+            with suppress(WatchwordError):  # the next batch deals with that
+                self._factor = BUSY_FACTOR if (await self._cluster.get_status()).has_sign_ins else IDLE_FACTOR
 
 
 async def with_retries(

@@ -13,7 +13,7 @@ from operator import attrgetter
 from typing import Final, Protocol, TypeVar
 
 from connectors.imports.errors import FileRefused, MailWaits, Problem
-from connectors.imports.pace import CHANGED_MAX, RETRIES_S, pause_s, with_retries
+from connectors.imports.pace import CHANGED_MAX, RETRIES_S, Pace, with_retries
 from connectors.imports.people.checked_rows import CheckedRows
 from connectors.imports.people.checkpoint import Checkpoint
 from connectors.imports.people.columns import is_our_export
@@ -179,6 +179,7 @@ class PeopleImport:
         checked = CheckedRows()
         self._findings = findings = Findings(self.table, self._reading)
         second = SecondUsers(self._monotonic, self._sleep)
+        pace = Pace(cluster, self._monotonic, self._sleep) if cluster else None
 
         def accept(row: PersonRow, effect: Effect) -> None:
             if effect == "added":
@@ -201,7 +202,7 @@ class PeopleImport:
                     advice="check that its columns have the right headers",
                 )
             self._progress("checking", self._file.position())
-            await self._sleep(0 if cluster is None else pause_s(self._monotonic() - begun_s))
+            await (pace.pause(begun_s) if pace else self._sleep(0))
         if not rows:
             findings.check_any()
         self._second_users = await second.doubts(cluster, rows) if cluster else []
@@ -239,7 +240,7 @@ class PeopleImport:
         # A request with another epoch needs another request id. Repeating a change that was made changes nothing.
         run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run
         rows = wrong = 0
-        store_at_s = -math.inf
+        store_at_s, pace = -math.inf, Pace(cluster, self._monotonic, self._sleep)
         found = self._rows() if self._checked is None else self._checked.read()
         for batch in _batches(found, CHANGED_MAX):
             rows += len(batch.people) + len(batch.problems)
@@ -258,7 +259,7 @@ class PeopleImport:
                 checkpoint.store()
                 store_at_s = begun_s + STORED_EVERY_S
             self._progress("importing", self._position())
-            await self._sleep(0 if self._reading.welcome else pause_s(self._monotonic() - begun_s))
+            await (self._sleep(0) if self._reading.welcome else pace.pause(begun_s))
         wrong += checkpoint.refused
         return Outcome(rows, wrong, rows - wrong)
 

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, Protocol
 
-from connectors.imports.pace import pause_s, with_retries
+from connectors.imports.pace import Pace, Status, with_retries
 from connectors.imports.people.duplicate_rows import where_reached
 from connectors.imports.people.reading import PersonRow
 from connectors.imports.problem_list import DOUBTFUL_LINES_MAX, LineList
@@ -18,7 +18,7 @@ USERS_MIN: Final = 10_000  # are compared, and in a large import twice as many a
 PAGE_SIZE: Final = 200  # sign-ins wait while a node makes a page
 
 
-class Users(Protocol):
+class Users(Status, Protocol):
     async def list_users(self, *, page_size: int, page_token: str) -> ListUsersResponse: ...
 
 
@@ -37,7 +37,7 @@ class SecondUsers:
     async def doubts(self, cluster: Users, rows: int) -> list[str]:
         """`rows`: of the file. Raises WatchwordError."""
         found: set[int] = set()
-        token = ""
+        token, pace = "", Pace(cluster, self._monotonic, self._sleep)
         for _ in range(0, max(USERS_MIN, 2 * rows) if self._lines else 0, PAGE_SIZE):
             begun_s = self._monotonic()
             page = await with_retries(partial(cluster.list_users, page_size=PAGE_SIZE, page_token=token), self._sleep)
@@ -46,7 +46,7 @@ class SecondUsers:
             )
             if not (token := page.next_page_token):
                 break
-            await self._sleep(pause_s(self._monotonic() - begun_s))
+            await pace.pause(begun_s)
         lines = LineList(DOUBTFUL_LINES_MAX)
         for line in sorted(found):
             lines.add(line, SECOND_USER)

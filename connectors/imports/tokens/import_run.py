@@ -1,6 +1,5 @@
 """Adds the tokens of a file to the cluster. All tokens are checked before the first is added."""
 
-import asyncio
 import functools
 import secrets
 import time
@@ -10,7 +9,7 @@ from dataclasses import replace
 from typing import Final, Protocol
 
 from connectors.imports.errors import Problem
-from connectors.imports.pace import CHANGED_MAX, pause_s, with_retries
+from connectors.imports.pace import CHANGED_MAX, Pace, Status, with_retries
 from connectors.imports.people.import_run import BATCH_BYTES_MAX, Outcome
 from connectors.imports.tokens.assignments import Assignments
 from connectors.imports.tokens.found import (
@@ -54,7 +53,7 @@ Show = Callable[[FoundToken, str], None]
 Answers = Sequence[StoredToken | WatchwordError]
 
 
-class Cluster(Protocol):
+class Cluster(Status, Protocol):
     """The methods of `watchword.client.Client` that are used here."""
 
     async def get_settings(self) -> Settings: ...
@@ -105,7 +104,9 @@ async def import_tokens(
     async def put(requests: Sequence[AddTokenRequest], number: int) -> Answers:
         return await cluster.put_tokens(requests, request_id=f"{run}.{number}")
 
-    async for token, answer in _each(tokens, CHANGED_MAX, put, lambda done: progress("importing", done, len(tokens))):
+    async for token, answer in _each(
+        Pace(cluster), _batches(tokens, CHANGED_MAX), put, lambda done: progress("importing", done, len(tokens))
+    ):
         if isinstance(answer, WatchwordError):
             report(_refusal(token, answer))
             wrong += 1
@@ -123,7 +124,9 @@ async def _addable(
     async def check(requests: Sequence[AddTokenRequest], _number: int) -> Answers:
         return await cluster.check_tokens(requests)
 
-    async for token, answer in _each(tokens, TOKENS_MAX, check, lambda done: progress("checking", done, len(tokens))):
+    async for token, answer in _each(
+        Pace(cluster), _batches(tokens, TOKENS_MAX), check, lambda done: progress("checking", done, len(tokens))
+    ):
         if isinstance(answer, WatchwordError):
             report(_refusal(token, answer))
         elif answer.settings and (other := "; ".join(_differences(token, answer.settings))):
@@ -144,21 +147,21 @@ async def _addable(
 
 
 async def _each(
-    tokens: Sequence[FoundToken],
-    most: int,
+    pace: Pace,
+    batches: Iterable[list[tuple[FoundToken, AddTokenRequest]]],
     call: Callable[[Sequence[AddTokenRequest], int], Awaitable[Answers]],
     progress: Callable[[int], None],
 ) -> AsyncIterator[tuple[FoundToken, StoredToken | WatchwordError]]:
     """Each token with its answer. The cluster gets them in batches, with pauses for sign-ins."""
     done = 0
-    for number, batch in enumerate(_batches(tokens, most)):
+    for number, batch in enumerate(batches):
         begun_s = time.monotonic()
         answers = await with_retries(functools.partial(call, [request for _, request in batch], number))
         for (token, _), answer in zip(batch, answers, strict=True):
             yield token, answer
         done += len(batch)
         progress(done)
-        await asyncio.sleep(pause_s(time.monotonic() - begun_s))
+        await pace.pause(begun_s)
 
 
 def _batches(tokens: Iterable[FoundToken], most: int) -> Iterator[list[tuple[FoundToken, AddTokenRequest]]]:

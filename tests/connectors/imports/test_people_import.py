@@ -19,6 +19,7 @@ from connectors.imports.people.second_users import SECOND_USER
 from connectors.imports.tables.source import SourceFile
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
 from watchword.v1.administration_pb2 import ListUsersResponse, User
+from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.people_pb2 import HeldLease, Person, PersonChange
 
 
@@ -31,6 +32,9 @@ class Cluster:
         self.unanswered: list[str] = []
         self.checked = 0
         self.full = 0  # for how many calls the outbox stays full
+
+    async def get_status(self) -> GetStatusResponse:
+        return GetStatusResponse()
 
     async def list_users(self, *, page_size: int, page_token: str) -> ListUsersResponse:
         """It has 250 users, each with an address."""

@@ -30,6 +30,7 @@ from watchword.v1.administration_pb2 import (
     AddTokenRequest,
     Token,
 )
+from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.settings_pb2 import Settings
 
 SECRET = b"12345678901234567890"
@@ -292,6 +293,9 @@ class Cluster:
     def __init__(self, most: int = 2) -> None:
         self.tokens: dict[str, list[bytes]] = {"": [], "anna": [], "berta": [b"other"]}
         self.most = most
+
+    async def get_status(self) -> GetStatusResponse:
+        return GetStatusResponse()
 
     async def get_settings(self) -> Settings:
         return Settings(tokens_per_user_max=self.most)

@@ -1,0 +1,19 @@
+"""What the status of a real node tells imports."""
+
+from collections.abc import Callable
+
+from tests.end_to_end.running import Cluster, code, enrol
+
+
+async def test_the_status_says_whether_people_sign_in(start: Callable[..., Cluster]) -> None:
+    cluster = start("--nodes", "1")
+    await cluster.until_serving(1)
+    async with cluster.client() as client:
+        await enrol(client, "alice")
+        assert not (await client.get_status()).has_sign_ins, "changes are no sign-ins"
+        seen = []
+        for counter in range(3):  # a slow machine may take five seconds between two calls
+            assert (await client.verify("alice", code(counter))).accepted
+            seen.append((await client.get_status()).has_sign_ins)
+        assert any(seen)
+    await cluster.until(lambda statuses: 1 in statuses and not statuses[1].has_sign_ins, "the sign-ins to be over")
