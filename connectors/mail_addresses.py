@@ -82,6 +82,4 @@ def doubt_about_mail(address: str) -> str:
         return "Outlook has made this of a mailbox that it no longer finds; write the person's own address"
     if address.endswith(".local"):
         return "this may be the name for signing in to a domain; does it get mail?"
-    if not address.partition("@")[0].isascii():
-        return "many mail servers take only the letters a to z before the @; is it right?"
     return "its domain seems to be mistyped; is it right?" if _MISTYPED.search(address) else ""

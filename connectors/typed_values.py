@@ -68,6 +68,8 @@ def typed_mail(text: str) -> Typed:
         return Typed(text, f"kept, but look at it: {error}")
     if "." not in address.partition("@")[2]:
         return Typed(address, "its domain has no dot; is it complete?")
+    if not address.partition("@")[0].isascii():
+        return Typed(address, "many mail servers take only the letters a to z before the @; is it right?")
     if doubt := doubt_about_mail(address):
         return Typed(address, doubt)
     return _tidied(address, text)

@@ -373,11 +373,12 @@ def _no_header(head: Sequence[tuple[int, Cells]], headings: Headings) -> FileRef
     line, cells = max(head, key=lambda each: len([cell for cell in each[1] if cell.strip()]))
     needed = next(iter(headings.needed), next(iter(headings.known)))
     for separator, option, name in ((":", ":", "colons"), (" ", "space", "spaces")) if len(cells) == 1 else ():
-        if len([*filter(None, headings.columns(cells[0].split(separator)))]) > 1:
+        known = {*headings.columns(cells[0].split(separator))} - {""}
+        if len(known) > 1 and head[-1][1][0].count(separator) == cells[0].count(separator):
             return FileRefused(f"the columns seem to be separated by {name}", advice=f"say --separator {option}")
-    if any(_VALUE.search(cell) and not _JOINED_WORDS.fullmatch(cell) for cell in cells) or all(
-        map(str.isdigit, filter(None, cells))
-    ):
+    has_values_below = any(_PERSONAL.search(cell) for other, row in head if other > line for cell in row)
+    texts = [cell for cell in cells if not (has_values_below and _JOINED_WORDS.fullmatch(cell))]
+    if any(map(_VALUE.search, texts)) or all(map(str.isdigit, filter(None, cells))):
         return FileRefused(
             "the file has no header",
             advice=f"write a heading above each column, such as {', '.join([*headings.known][:3])}",

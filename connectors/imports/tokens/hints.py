@@ -148,7 +148,7 @@ def titles_of(table: Table, file_name: str) -> Iterator[tuple[str, str]]:
         )
         if not is_title or (not table.header_line and any(map(_SEED.search, cells))):
             break
-        yield f"line {line}", " ".join(cells)
+        yield f"line {line}", " ".join("key" if _SEED.search(word) else word for word in " ".join(cells).split(" "))
     yield "the sheet's name", table.source.sheet
     yield FILE_NAME, file_name.rpartition(".")[0] or file_name
 

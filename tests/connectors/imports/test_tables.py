@@ -217,6 +217,7 @@ def test_other_columns_tell_the_country(tmp_path: Path, beside: str) -> None:
         (b"Kennung,PrimarySmtpAddress\nanna,anna@x.test\n", "the header seems to be line 1"),
         (b"user:phone\nanna:+493012345678\n", "say --separator :"),
         (b"slot user phone\n1 anna +493012345678\n", "say --separator space"),
+        (b"alexanderhoffmann,Sales\nanna,Sales\n", "the file has no header"),
         (b"Kennung,phone\nanna,1\n", 'no column for user: "Kennung", "phone": name it with --column user=HEADING'),
         (b"user,fone,mobile\n", None),
         (b"user,telephon\n", '"telephon", which may be meant for phone'),

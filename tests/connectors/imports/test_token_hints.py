@@ -365,3 +365,8 @@ def test_a_log_of_yubico_with_a_cell_too_many_is_named(tmp_path: Path) -> None:
 def test_a_row_that_is_commented_out_is_named() -> None:
     found = checked(FoundToken(1, bytes(20), serial="#4711"), Assignments())
     assert "if it is a comment" in (found.what if isinstance(found, Problem) else "")
+
+
+def test_a_key_in_a_title_says_nothing_of_codes(tmp_path: Path) -> None:
+    found = read(tmp_path / "list", f"# Transport key: Ab3dEf+60s/9xYzQwErTy12==\nserial;secret\n1001;{SEEDS[0]}\n")
+    assert not [doubt for doubt in found.doubts if "as line 1 says" in doubt]
