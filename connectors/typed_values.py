@@ -8,7 +8,15 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from connectors.imports.tables.cells import HTML_CODE, plain_name, plain_text, trimmed, user_name, without_label
+from connectors.imports.tables.cells import (
+    HTML_CODE,
+    cell_error,
+    plain_name,
+    plain_text,
+    trimmed,
+    user_name,
+    without_label,
+)
 from connectors.language_names import COUNTRIES_WITH_SEVERAL, is_unknown, language_of_country, tag_of
 from connectors.mail_addresses import doubt_about_mail, mail_address
 from connectors.phones import HOW, NoPhoneNumber, phone_number
@@ -81,6 +89,8 @@ def typed_language(text: str) -> Typed:
     if text.upper() in COUNTRIES_WITH_SEVERAL:
         return Typed(text, "this is also the code of a country with several languages, but counts as a language's")
     tag = tag_of(text).replace("_", "-")
+    if tag.upper().endswith("-UK"):
+        return Typed(tag, "the code of the United Kingdom is GB, as in en-GB")
     return Typed(tag, "no language has this code; is it a country's?") if is_unknown(tag) else _tidied(tag, text)
 
 
@@ -116,9 +126,15 @@ def typed_search(text: str) -> str:
 
 def doubt_about_text(text: str) -> str:
     """Of a name that others will see as it is."""
+    if doubt := _doubt_about_program(text):
+        return doubt
+    return "its quotation marks or long dashes are a part of the name" if _WORD_PROCESSOR.search(text) else ""
+
+
+def _doubt_about_program(text: str) -> str:
     if ungarbled(text) != text or lacks_letter(text) or HTML_CODE.search(text):
         return "a program seems to have changed a letter in it; is it right?"
-    return "its quotation marks or long dashes are a part of the name" if _WORD_PROCESSOR.search(text) else ""
+    return "this seems to be a spreadsheet's formula or error; is it right?" if cell_error(text) else ""
 
 
 READERS: Final[Mapping[str, Callable[[str], Typed]]] = {
@@ -139,7 +155,7 @@ def doubt_about_ends(name: str) -> str:
 
 def doubt_about_name(name: str) -> str:
     """Of a new user. The name stays as it is, since a script's next command has the same."""
-    if doubt := doubt_about_ends(name):
+    if doubt := doubt_about_ends(name) or _doubt_about_program(name):
         return doubt
     try:
         plain = user_name(name)

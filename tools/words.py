@@ -49,12 +49,17 @@ WORDS: Final = {
 }
 
 
+def bare_name(user: str) -> str:
+    """Without a domain before or behind it."""
+    return user.rpartition("\\")[2].partition("@")[0] or user
+
+
 def name_user(error: WatchwordError, user: str) -> None:
     """Put the user's name into an error. Nodes leave it out, since their clients write errors to logs."""
     match error.reason:
         case "NO_SUCH_USER":
             error.message = f"there is no user {user}"
-            error.advice = f"look for it with: watchword user list --prefix {shlex.quote(user[:BEGINNING])}"
+            error.advice = f"look for it with: watchword user list --prefix {shlex.quote(bare_name(user)[:BEGINNING])}"
         case "USER_EXISTS":
             error.message = f"there is already a user {user}"
         case _:

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from cluster.services.errors import CallError, ErrorKind
 from tests.client.fake_cluster import FakeNode
 from tests.tools.test_commands import Run, node, watchword
 from watchword.v1 import administration_pb2 as administration
@@ -25,6 +26,8 @@ def _accepting(node: FakeNode) -> None:
         ("phone", ["+49 (0)30 901820"], "+4930901820", ""),
         ("mail", ["anna@corp.local"], "anna@corp.local", "does it get mail?"),
         ("mail", ["jörg@x.test"], "jörg@x.test", "a to z"),
+        ("group", ["#N/A"], "#N/A", "a spreadsheet's"),
+        ("language", ["en-UK"], "en-UK", "en-GB"),
         ("phone", ["+49 30 / 901820"], "+4930901820", ""),
         ("phone", ["+4930901820x,,12"], "+4930901820x,,12", ""),
         ("phone", ["+4930901820x,12#"], "+4930901820x,12#", ""),
@@ -107,6 +110,8 @@ def test_an_option_from_a_word_processor(watchword: Run) -> None:
     [
         ("d’angelo", "people type d'angelo"),
         ("ines\u00a0", "invisible character at one end, so this is another user than ines"),
+        ("mÃ¼ller", "changed a letter"),
+        ("#NV", "a spreadsheet's"),
         ("ines;", "hardly type"),
         ("CORP\\jörg", ""),
         ("a.b@x.test", ""),
@@ -188,3 +193,21 @@ def test_a_copied_secret(watchword: Run, node: FakeNode, typed: str, secret: byt
 def test_what_is_no_secret_is_named(watchword: Run, typed: str, advice: str) -> None:
     code, _, err = watchword("token", "add", "anna", "--type=totp", "--secret", typed)
     assert (code, advice in err, typed[-12:] in err) == (2, True, False)
+
+
+@pytest.mark.parametrize("name", ["CORP\\lena", "lena@example.org"])
+def test_a_name_with_a_domain_beside_the_same_without_one(watchword: Run, node: FakeNode, name: str) -> None:
+    node.answers["AddUser"] = [administration.AddUserResponse()]
+    node.answers["GetUser"] = [administration.GetUserResponse(user=administration.User(user_id="lena"))]
+    assert "there is also a user lena;" in watchword("user", "add", name)[2]
+    assert node.asked("GetUser")[0].user_id == "lena"
+    node.answers["GetUser"] = [CallError(ErrorKind.NO_SUCH_USER)]
+    code, _, err = watchword("user", "add", name)
+    assert (code, err) == (0, "")
+    assert "--prefix len" in watchword("user", "show", name)[2]
+
+
+def test_a_user_before_the_serial_number(watchword: Run, node: FakeNode) -> None:
+    node.answers["AssignToken"] = [CallError(ErrorKind.NO_SUCH_TOKEN)]
+    assert "SERIAL comes first" in watchword("token", "assign", "anna", "2600900000401")[2]
+    assert "SERIAL comes first" not in watchword("token", "assign", "2600900000401", "anna")[2]

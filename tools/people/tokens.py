@@ -13,7 +13,7 @@ from tools.people.users import UserArgument
 from tools.prompt import STANDARD_INPUT, secret_argument
 from tools.session import Session, command, group
 from tools.times import seconds_option
-from watchword.errors import InvalidArgument
+from watchword.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
@@ -245,7 +245,12 @@ async def assign(session: Session, serial: SerialArgument, user: UserArgument) -
     """
     number = serial_of(serial)
     async with session.client() as client:
-        token = await client.assign_token(number, user)
+        try:
+            token = await client.assign_token(number, user)
+        except NotFound as error:
+            if sum(map(str.isdecimal, user)) > sum(map(str.isdecimal, number)):
+                error.advice = "SERIAL comes first, and then USER"
+            raise
     document = token_document(token)
     session.output.answer(
         {name: document[name] for name in ("token_id", "serial", "user_id", "state")},

@@ -1,6 +1,7 @@
 """`watchword user …` and `watchword unlock`."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -36,7 +37,8 @@ from tools.people.user_view import (
 )
 from tools.prompt import confirmed
 from tools.session import Session, command, group
-from watchword.errors import InvalidArgument
+from tools.words import bare_name
+from watchword.errors import InvalidArgument, WatchwordError
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -95,6 +97,7 @@ async def add(
             added = (await client.get_user(user)).user
         else:
             added = await client.add_user(user)
+        notes += await _namesakes(client, user)
     if not (user.isascii() and user.isalnum()):
         from connectors.typed_values import doubt_about_name
 
@@ -102,6 +105,15 @@ async def add(
     following = session.command_line("token", "add", added.user_id, "--type", "totp")
     steps = ["the mail connector sends a mail"] if welcome else ["next:", f"  {following}"]
     return _answer(session, user_document(added), notes, f"added {added.user_id}; {steps[0]}", *steps[1:])
+
+
+async def _namesakes(client: "Client", user: str) -> list[str]:
+    """A note if there is a user with the same name, but without its domain."""
+    if (name := bare_name(user)) != user:
+        with suppress(WatchwordError):
+            if other := (await client.get_user(name)).user.user_id:
+                return [f"there is also a user {other}; if that is the same person, delete the new one"]
+    return []
 
 
 @command(users, "set")
