@@ -48,7 +48,7 @@ PARTS: Final = 1_024  # of the index; the users of one are searched without a pa
 USERS_A_STEP: Final = 20  # are read without a pause
 QUICK_PARTS: Final = 32  # so many parts are looked at without a pause, unless many users are found
 USERS_FOUND: Final = 200
-_PHONE: Final = re.compile(r"[+0-9][0-9 ()/.-]{2,}")
+_PHONE: Final = re.compile(r"\(?[+0-9][0-9 ()/.-]{2,}")
 _BLANKS: Final = re.compile(r"[ ()/.-]")
 # What the index knows of each user, as bits of a byte. _BARE: without an active device.
 _DISABLED, _BARE, _CALLS, _TEXTS, _SIGNED_IN, _INVITED, _WITH_PIN = 1, 2, 4, 8, 16, 32, 64

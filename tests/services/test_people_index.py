@@ -83,6 +83,7 @@ def search() -> Search:
         ("030 2312 50", ["anna.berg"]),
         ("+49 30 2312", ["anna.berg"]),
         ("0049 (151) 123-456", ["ben"]),
+        ("(030) 2312 50", ["anna.berg"]),
         ("5001", ["anna.berg"]),
         ("sales", []),
         ("x", ["anna.berg", "ben", "jürgen"]),

@@ -185,7 +185,7 @@ def test_a_copied_secret(watchword: Run, node: FakeNode, typed: str, secret: byt
     [
         (f"otpauth://totp/anna?secret={WRITTEN}", "a whole link"),
         (base64.b64encode(SEED).decode(), "base64"),
-        (f"Secret {WRITTEN}", "none has 38 characters"),
+        (f"Secret {WRITTEN}", "it has 38 characters"),
         (SEED.hex()[:-1], "should have 40"),
         (f"{WRITTEN[:-1]}0", "the digits 2-7"),
     ],

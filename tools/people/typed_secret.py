@@ -60,7 +60,7 @@ def _base32(letters: str, written: str) -> bytes:
         elif _BASE64.fullmatch(written):
             advice = f"it seems to be base64; {_IMPORT}"
         elif _LETTERS.fullmatch(letters):
-            advice = f"none has {len(letters)} characters, and most have 32; {_ALL}"
+            advice = f"it has {len(letters)} characters, and most have 32; {_ALL}"
         else:
             advice = "base32 has the letters A-Z and the digits 2-7"
         raise InvalidArgument("the secret is neither base32 nor hexadecimal", field="secret", advice=advice) from None
