@@ -13,9 +13,9 @@ RETRIES_S: Final = (1.0, 2.0, 4.0, 8.0, 15.0, 15.0, 15.0, 15.0, 15.0)  # a busy 
 # In one call that changes the cluster. A sign-in waits while the nodes apply it, so p99 follows this number.
 # Besides, each person may get a PIN, whose slow hash the node computes during the call.
 CHANGED_MAX: Final = 20
-# After each batch, pause for this many times its duration: while people sign in, and while nobody does.
-BUSY_FACTOR: Final = 3.0
-IDLE_FACTOR: Final = 0.5
+# The pause after a batch is the batch's duration times a factor.
+BUSY_FACTOR: Final = 3.0  # while users sign in
+IDLE_FACTOR: Final = 0.5  # while no user does
 LOOK_EVERY_S: Final = 1.0
 PAUSE_S_MAX: Final = 2.0  # a batch can take minutes without using the cluster, for example without a quorum
 
@@ -27,7 +27,7 @@ class Status(Protocol):
 
 
 class Pace:
-    """The pauses between batches. They are long until the cluster says that nobody signs in."""
+    """Pauses between an import's batches. It assumes that users sign in until a node's status shows none."""
 
     def __init__(
         self,

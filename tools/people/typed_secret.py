@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 
 from watchword.errors import InvalidArgument
 
-_HEX: Final = re.compile(r"(?:0[xX])?([0-9A-Fa-f]{32,128})")
 _BASE64: Final = re.compile(r"(?=.*[a-z])(?=.*[A-Z])[A-Za-z0-9+/]{22,}={1,2}")
 _MOSTLY_HEX: Final = re.compile(r"(?=.*[0189])[-:0-9A-FOILX]{24,}")  # with letters that look like digits
 _ALL: Final = "copy all of it, and nothing else"
@@ -31,12 +30,13 @@ def typed_secret(text: str, *, is_sha1: bool = True, is_one_line: bool = False) 
     `is_one_line`: only so much was read, so more may have followed. Raises InvalidArgument.
     """
     from connectors.imports.tokens.found import SHA2_SECRET_BYTES, USUAL_SECRET_BYTES
+    from connectors.imports.tokens.secrets import ENCODED
 
     written = "".join(text.split())
     letters = written.rstrip("=").upper()
-    digits = _HEX.fullmatch(re.sub("[-:]", "", written))
-    if digits and not _LETTERS.fullmatch(letters) and len(digits[1]) / 2 in USUAL_SECRET_BYTES:
-        secret, notes, is_whole = bytes.fromhex(digits[1]), ["the secret is taken as hexadecimal digits"], True
+    as_hex = ENCODED["hex"](written)
+    if as_hex and not _LETTERS.fullmatch(letters) and len(as_hex) in USUAL_SECRET_BYTES - {10}:  # half of 20 bytes
+        secret, notes, is_whole = as_hex, ["the secret is taken as hexadecimal digits"], True
     else:
         secret, notes = _base32(letters, written), []
         is_whole = len(secret) in USUAL_SECRET_BYTES

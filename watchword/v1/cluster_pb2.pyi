@@ -379,7 +379,7 @@ class GetStatusResponse(_message.Message):
     command_version: _builtins.int
     """The newest version of commands that the cluster uses."""
     has_sign_ins: _builtins.bool
-    """Whether somebody has tried to sign in within the last five seconds. Imports then pause longer."""
+    """Whether a user has tried to sign in within the last five seconds. If so, imports pause longer between batches."""
     @_builtins.property
     def incarnation(self) -> Global___Incarnation: ...
     @_builtins.property

@@ -18,9 +18,10 @@ from pathlib import Path
 from typing import Self
 
 import pytest
+from aiosmtplib import SMTPSenderRefused
 
 from connectors.mail.configuration import Server
-from connectors.mail.delivery import Delivery, Fate, MailServer
+from connectors.mail.delivery import Delivery, Fate, MailServer, _connection_advice
 from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import Letterhead, compose
 from connectors.mail.templates import Text
@@ -263,3 +264,8 @@ async def deliver(server: Server, name: str) -> Delivery:
         return await connection.send(compose(Text("Subject", "Text"), to, Letterhead(sender), "<a@b>", 0), sender, to)
     finally:
         await connection.close()
+
+
+def test_a_refused_sender_that_only_has_to_log_in() -> None:
+    refused = SMTPSenderRefused(550, "5.1.0 Authentication Required", "watchword@example.org")
+    assert _connection_advice(refused).startswith("set server.user")
