@@ -6,11 +6,12 @@ from jinja2 import Environment
 
 from connectors.mail import templates
 from frontends.radius import dictionary_lines
+from frontends.site import reading, schema, services, texts
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
 from tools.agent import plans
-from tools.site import folders, reading, schema, services, texts
+from tools.site import folders
 from watchword import toml_files
 
 FILES = "a site file names no local file"

@@ -14,11 +14,11 @@ import tomli_w
 from msgspec import inspect
 
 from cluster.state.site.records import SERVICE_ROLES
+from frontends.site import schema, services
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import SiteError, parsed
 from frontends.web.signing import new_key_file
 from tools.agent.plans import OPTIONS_FILE, plans_of
-from tools.site import schema, services
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import SiteError, parsed
 from watchword.v1.site_pb2 import Delivery
 
 EXAMPLE = """\

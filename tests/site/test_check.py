@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import structlog
 
+from frontends.site.machine_options import MachineOptions
 from tests.connectors.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
 from tests.connectors.mail.stand_ins import MailServer
 from tests.end_to_end.conftest import start
@@ -18,7 +19,6 @@ from tools.agent.plans import OPTIONS_FILE, plans_of
 from tools.agent.probes import probe
 from tools.agent.processes import Supervised
 from tools.site.check import rows_of
-from tools.site.machine_options import MachineOptions
 from tools.telephones.message_centre import MessageCentre
 from watchword.v1.site_pb2 import ConnectionReport, DeliveredSecret, Delivery, Machine, MachineReport
 

@@ -9,6 +9,8 @@ import msgspec
 import pytest
 
 from connectors.errors import ConfigurationError
+from frontends.site import reading, schema, services, texts
+from frontends.site.reading import SiteError, parsed
 from tests.site.documents import (
     EXAMPLE,
     WHOLE,
@@ -24,8 +26,7 @@ from tests.site.documents import (
     text_options,
 )
 from tools.agent.plans import fallback
-from tools.site import folders, reading, schema, services, texts
-from tools.site.reading import SiteError, parsed
+from tools.site import folders
 
 APPLICATION_OF = {each["kind"]: name for name, each in WHOLE["applications"].items()}
 OAUTH = changed(

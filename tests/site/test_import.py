@@ -14,17 +14,17 @@ import pytest
 
 from cluster.state.site.records import SERVICE_ROLES
 from frontends.radius import dictionary
+from frontends.site import services
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import SiteError, parsed
 from frontends.web.signing import new_key_file
 from tests.end_to_end.conftest import start
 from tests.end_to_end.running import Cluster, Process, code, enrol
 from tests.radius import manual
 from tests.radius.asking import ACCEPT, Gateway, access_request, free_udp_ports, proven
 from tools.agent.plans import OPTIONS_FILE, plans_of
-from tools.site import services
 from tools.site.conversion import Imported, converted
 from tools.site.hand_written import read_source
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import SiteError, parsed
 from watchword.v1.site_pb2 import Delivery
 
 __all__ = ["start"]

@@ -7,6 +7,7 @@ import pytest
 import structlog
 
 from cluster.state.site.records import SERVICE_ROLES
+from frontends.site import schema, services
 from frontends.web_server.running import services_of, site_of
 from tests.site.documents import (
     EXAMPLE,
@@ -21,7 +22,6 @@ from tests.site.documents import (
     refusal,
     text_options,
 )
-from tools.site import schema, services
 from watchword.client import Client
 
 # Options without a pattern that no program uses as a path or a command. Read the loader before you add one.

@@ -16,11 +16,11 @@ from cluster.state.core.commands import Command
 from cluster.state.site.commands import ActivateSite, PutPart, SetSecret
 from cluster.state.site.records import PARTS, SECRETS
 from datastore.journal import JournalEntry
+from frontends.site import services
+from frontends.site.reading import SiteError
 from tests.node.stopped import NOW, Stopped, write_copy
 from tests.tools.test_drill import Run, node, place, reached, watchword
 from tools.restore.drill_site import check_site
-from tools.site import services
-from tools.site.reading import SiteError
 
 __all__ = ["node", "place", "watchword"]
 

@@ -17,14 +17,14 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from cluster.state.site.records import TURN
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import SiteError
 from tools.agent import certificates
 from tools.agent.backups import NodeBackups
 from tools.agent.checks import Checks
 from tools.agent.directory import Kept, load_kept, save_kept
 from tools.agent.plans import Plan, fallback, plans_of
 from tools.agent.processes import Supervised, short
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import SiteError
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import Profile

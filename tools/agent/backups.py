@@ -18,10 +18,10 @@ from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import NodeError
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import SiteError, Tables, tables_in
 from tools.agent.processes import short
 from tools.ownership import other_owner
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import SiteError, Tables, tables_in
 from watchword.client import Client
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
 from watchword.v1.site_pb2 import ConnectionReport, Delivery, ProgramReport

@@ -11,12 +11,12 @@ from cluster.node.certificates.tls_files import load_tls_files
 from cluster.node.configuration.options import load_configuration
 from cluster.node.key_ring import load_keks
 from datastore.files import RealFiles
+from frontends.site.services import PROFILE
 from tools.agent.directory import Kept
 from tools.agent.plans import Plan
 from tools.cluster.client_files import CA, key_pem, profile_text, replace_certificate, request_of, signed_request
 from tools.nodes import service
 from tools.site.machines import enroll
-from tools.site.services import PROFILE
 from watchword.client import Client
 from watchword.credentials import Credentials, load_credentials
 from watchword.profile import Profile

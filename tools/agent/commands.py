@@ -12,7 +12,7 @@ from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
 if TYPE_CHECKING:
     from structlog.typing import FilteringBoundLogger
 
-    from tools.site.machine_options import MachineOptions
+    from frontends.site.machine_options import MachineOptions
 
 RETRY_S: Final = 1.0
 

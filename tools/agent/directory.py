@@ -20,8 +20,8 @@ import msgspec
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
+from frontends.site.machine_options import MachineOptions
 from tools.cluster.client_files import PROFILE
-from tools.site.machine_options import MachineOptions
 from tools.site.machines import CLIENT
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile

@@ -6,10 +6,11 @@ from typing import Final
 
 import msgspec
 
-from tools.site import folders, services
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in
-from tools.site.texts import dumped
+from frontends.site import services
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in
+from frontends.site.texts import dumped
+from tools.site import folders
 from watchword.toml_files import MANAGED
 from watchword.v1.site_pb2 import Delivery
 

@@ -13,11 +13,11 @@ from cluster.node.bootstrap import CA_FILE
 from cluster.node.signals import handling_signals
 from connectors.sms.running import LEASE as TEXTS
 from connectors.voice.running import LEASE as VOICE
+from frontends.site.services import PAGES
 from tools.agent.directory import load_kept
 from tools.development import agent
 from tools.development.files import LOOPBACK, DevelopmentDirectory
 from tools.development.program import is_listening, until_serving
-from tools.site.services import PAGES
 from tools.telephones.app import LOOK_S, run_people
 from tools.telephones.behaviour import Behaviour
 from tools.telephones.message_centre import MessageCentre

@@ -2,7 +2,8 @@
 
 from collections.abc import Callable, Mapping
 
-from tools.site import changes, reading, services, texts
+from frontends.site import reading, services, texts
+from tools.site import changes
 from watchword.client import Client
 
 

@@ -36,6 +36,7 @@ from cluster.node.certificates.listening import listen
 from cluster.node.certificates.x509 import Credential, issue_server
 from cluster.node.clock import system_wall_ms
 from cluster.state.core.names import Address
+from frontends.site import reading, services
 from tools.agent.certificates import is_due
 from tools.agent.directory import profile_path
 from tools.development import agent
@@ -44,7 +45,7 @@ from tools.development.mail import BOX
 from tools.development.site import add_missing
 from tools.development.users import prepare_people
 from tools.output import shown_path
-from tools.site import changes, reading, services
+from tools.site import changes
 from watchword.client import Client
 from watchword.errors import InvalidArgument
 from watchword.profile import load_profile

@@ -6,9 +6,9 @@ from typing import Final
 import msgspec
 from msgspec import NODEFAULT, Struct, inspect
 
-from tools.site import schema
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import choices_of, is_secret
+from frontends.site import schema
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import choices_of, is_secret
 
 INTRODUCTION: Final = """# Site file reference
 
@@ -16,7 +16,7 @@ This page lists the tables of the site file with their options. Each table links
 *secret*, a *file* or a *folder* is stored with `watchword secret set NAME`, and written as `"secret:NAME"`. An option
 `proxy` defaults to the address in `[proxy]`. The table `[settings]` has the [cluster's settings](settings.md).
 
-This page is generated from `tools/site/schema.py`.
+This page is generated from `frontends/site/schema.py`.
 """
 PAGES: Final = {
     "organization": "web.md",

@@ -9,10 +9,10 @@ from cluster.state.core.results import Refused
 from cluster.state.site import revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import NEEDS, REVISIONS, SECRETS, Parts
+from frontends.site import services
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import SiteError
 from tools.agent.plans import plans_of
-from tools.site import services
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import SiteError
 from watchword.v1.site_pb2 import DeliveredSecret, Delivery
 
 _APPLY = "apply the site file again with `watchword site apply`, and make a new backup"

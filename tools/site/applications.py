@@ -56,7 +56,8 @@ async def add(
 
     For example: watchword application add vpn --radius 192.0.2.10
     """
-    from tools.site import changes, reading, services, texts
+    from frontends.site import reading, services, texts
+    from tools.site import changes
 
     given = {kind: each for kind, each in zip(PEERS, (radius, oidc, plugin, entra), strict=True) if each}
     if len(given) != 1 or len(entra or ()) > 1:
@@ -166,7 +167,7 @@ async def list_(session: Session) -> ExitCode:
 
     With --json: {"applications": [{"name", "kind", …}]}, with the options of each
     """
-    from tools.site import reading
+    from frontends.site import reading
 
     async with session.client() as client:
         found = reading.parsed((await client.get_site()).file).get("applications", {})
@@ -187,7 +188,7 @@ async def show(session: Session, name: NameArgument) -> ExitCode:
     """
     import tomli_w
 
-    from tools.site import reading
+    from frontends.site import reading
 
     async with session.client() as client:
         tables = reading.parsed((await client.get_site()).file)
@@ -205,7 +206,8 @@ async def remove(session: Session, name: NameArgument) -> ExitCode:
 
     With --json: {"name"}
     """
-    from tools.site import changes, reading, texts
+    from frontends.site import reading, texts
+    from tools.site import changes
 
     async def remove_from(client: "Client", text: str, revision: int) -> str:
         options = _options_of(name, reading.parsed(text.encode()))

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 import msgspec
 
 from cluster.state.site.records import GENERATED
+from frontends.site import services
+from frontends.site.reading import SiteError, Tables
 from tools.cluster import settings as setting_words
 from tools.cluster.services_view import is_pending, is_silent, problems_of
 from tools.output import Output
-from tools.site import services
-from tools.site.reading import SiteError, Tables
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.settings_pb2 import Settings

@@ -15,7 +15,7 @@ from tools.times import moment
 from watchword.errors import FailedPrecondition, InvalidArgument, WatchwordError
 
 if TYPE_CHECKING:
-    from tools.site.texts import Written
+    from frontends.site.texts import Written
     from watchword.client import Client
 
 site = group("site", "The configuration of all services, in one file that the cluster stores.")
@@ -29,8 +29,8 @@ def register(app: typer.Typer) -> None:
 
 async def shown_site(client: "Client", revision: int = 0) -> tuple[int, str]:
     """A revision's number, and its text for editing."""
+    from frontends.site import texts
     from tools.cluster.settings import settings_document
-    from tools.site import texts
 
     found = await client.get_site(revision)
     settings = settings_document(await client.get_settings())
@@ -74,7 +74,7 @@ async def apply(
 
     With --json: {"revision", "changed", "diff"}
     """
-    from tools.site import texts
+    from frontends.site import texts
 
     given = texts.written(read_file(file))
     async with session.client() as client:
@@ -97,8 +97,9 @@ def read_file(file: Path) -> bytes:
 
 async def apply_written(client: "Client", given: "Written", output: Output, *, dry_run: bool = False) -> ExitCode:
     """Do what `site apply` does."""
+    from frontends.site import services, texts
     from tools.cluster.settings import as_text, settings_document
-    from tools.site import changes, services, texts
+    from tools.site import changes
 
     tables = services.validated(given.text.encode())
     present, before = await client.get_site(), settings_document(await client.get_settings())
@@ -141,7 +142,7 @@ def edit(session: Session) -> ExitCode:
     """
     import asyncio
 
-    from tools.site import texts
+    from frontends.site import texts
 
     async def get() -> str:
         async with session.client() as client:
@@ -250,7 +251,7 @@ async def revert(
 
     With --json: {"revision", "changed", "diff"}
     """
-    from tools.site.texts import Written
+    from frontends.site.texts import Written
 
     async with session.client() as client:
         text = (await client.get_site(revision)).file.decode(errors="replace")

@@ -14,8 +14,8 @@ import msgspec
 from cryptography import x509
 from msgspec import NODEFAULT, Struct, inspect
 
-from tools.site import schema, services, texts
-from tools.site.reading import PREFIX, SiteError, Tables, choices_of, is_secret, parsed
+from frontends.site import schema, services, texts
+from frontends.site.reading import PREFIX, SiteError, Tables, choices_of, is_secret, parsed
 
 PRESENT: Final = "the present site"
 ADVICE: Final = "make them agree, or leave this file out and keep running its program by hand"

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from cluster.state.site.records import CONTENT_BYTES_MAX
-from tools.site.reading import SiteError
+from frontends.site.reading import SiteError
 
 FILES_MAX: Final = 1_000
 # No part begins with a dot, so no path leads out of the folder.

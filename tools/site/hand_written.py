@@ -8,11 +8,11 @@ import msgspec
 from connectors.configuration import FILE_BYTES_MAX
 from frontends.errors import ConfigurationError
 from frontends.radius.dictionary_lines import lines_of
-from tools.site import schema
+from frontends.site import schema
+from frontends.site.reading import SiteError
+from frontends.site.services import OPTIONS
 from tools.site.conversion import Content, Source, essential
-from tools.site.reading import SiteError
 from tools.site.secrets import value_in
-from tools.site.services import OPTIONS
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
 from watchword.toml_files import option_problem, options_in

@@ -3,10 +3,11 @@
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from frontends.site import texts
 from tools.output import ExitCode
 from tools.prompt import confirmed
 from tools.session import Session
-from tools.site import changes, texts
+from tools.site import changes
 from tools.site.conversion import Imported, converted
 from tools.site.hand_written import read_source
 from watchword.client import Client

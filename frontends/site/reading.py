@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct, inspect
 
 from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SECRET_NAME
-from tools.site import schema
+from frontends.site import schema
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
 from watchword.toml_files import MANAGED, as_typed, option_problem, settings_in, toml_of

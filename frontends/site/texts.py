@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 import tomli_w
 
-from tools.site.reading import SiteError, Tables, parsed
+from frontends.site.reading import SiteError, Tables, parsed
 from watchword.toml_files import settings_in
 
 _HEADER: Final = re.compile(r"\s*\[\[?([^\[\]=]{1,300})\]\]?\s*(?:#.*)?")

@@ -21,10 +21,10 @@ from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
 from frontends.password.access import GLOBAL_CATALOG_PORTS
 from frontends.radius import options as radius
+from frontends.site import schema
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import Reference, SiteError, Tables, check_as, plain, tables_in, uses_in
 from frontends.web_server.options import WebOptions
-from tools.site import schema
-from tools.site.machine_options import MachineOptions
-from tools.site.reading import Reference, SiteError, Tables, check_as, plain, tables_in, uses_in
 
 PROFILE: Final = "client.toml"
 SERVICE_OF: Final = {"radius": "radius", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}  # by application kind
