@@ -93,6 +93,11 @@ class SiteCalls(Calls):
         with newer_call():
             return (await self._call(lambda stubs: stubs.site.RequestCheck, request)).check_ms
 
+    async def record_kit(self, kit: site.RecoveryKit) -> None:
+        request = site.RecordKitRequest(request_id=self._request_id(None), kit=kit)
+        with newer_call():
+            await self._call(lambda stubs: stubs.site.RecordKit, request)
+
     # For agents
 
     async def follow_site(self) -> site.SiteProgress:

@@ -696,6 +696,7 @@ class ListMachinesResponse(_message.Message):
     CHANGED_MS_FIELD_NUMBER: _builtins.int
     MACHINES_FIELD_NUMBER: _builtins.int
     SERVICES_FIELD_NUMBER: _builtins.int
+    KIT_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     changed_ms: _builtins.int
     @_builtins.property
@@ -704,6 +705,10 @@ class ListMachinesResponse(_message.Message):
     def services(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The services that the site needs."""
 
+    @_builtins.property
+    def kit(self) -> Global___RecoveryKit:
+        """Absent if no recovery kit was created."""
+
     def __init__(
         self,
         *,
@@ -711,14 +716,89 @@ class ListMachinesResponse(_message.Message):
         changed_ms: _builtins.int = ...,
         machines: _abc.Iterable[Global___Machine] | None = ...,
         services: _abc.Iterable[_builtins.str] | None = ...,
+        kit: Global___RecoveryKit | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "machines", b"machines", "revision", b"revision", "services", b"services"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "kit", b"kit", "machines", b"machines", "revision", b"revision", "services", b"services"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ListMachinesResponse: _TypeAlias = ListMachinesResponse  # noqa: Y015
+
+@_typing.final
+class RecoveryKit(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CLIENT_FIELD_NUMBER: _builtins.int
+    KEK_ID_FIELD_NUMBER: _builtins.int
+    RECIPIENT_FIELD_NUMBER: _builtins.int
+    UNTIL_MS_FIELD_NUMBER: _builtins.int
+    VERIFIED_FIELD_NUMBER: _builtins.int
+    client: _builtins.str
+    """The name of the operator's certificate in the kit. It also identifies the kit."""
+    kek_id: _builtins.str
+    """The id of the key-encryption key in the kit."""
+    recipient: _builtins.str
+    """The public part of the kit's recovery key, for `backups.recipients`."""
+    until_ms: _builtins.int
+    """When the operator's certificate expires."""
+    verified: _builtins.bool
+    """Whether an administrator has opened the stored copy."""
+    def __init__(
+        self,
+        *,
+        client: _builtins.str = ...,
+        kek_id: _builtins.str = ...,
+        recipient: _builtins.str = ...,
+        until_ms: _builtins.int = ...,
+        verified: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "kek_id", b"kek_id", "recipient", b"recipient", "until_ms", b"until_ms", "verified", b"verified"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecoveryKit: _TypeAlias = RecoveryKit  # noqa: Y015
+
+@_typing.final
+class RecordKitRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    KIT_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    @_builtins.property
+    def kit(self) -> Global___RecoveryKit: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        kit: Global___RecoveryKit | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecordKitRequest: _TypeAlias = RecordKitRequest  # noqa: Y015
+
+@_typing.final
+class RecordKitResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecordKitResponse: _TypeAlias = RecordKitResponse  # noqa: Y015
 
 @_typing.final
 class FollowRequest(_message.Message):

@@ -91,6 +91,11 @@ class SiteStub:
                 request_serializer=watchword_dot_v1_dot_site__pb2.RequestCheckRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.RequestCheckResponse.FromString,
                 _registered_method=True)
+        self.RecordKit = channel.unary_unary(
+                '/watchword.v1.Site/RecordKit',
+                request_serializer=watchword_dot_v1_dot_site__pb2.RecordKitRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.RecordKitResponse.FromString,
+                _registered_method=True)
         self.Follow = channel.unary_unary(
                 '/watchword.v1.Site/Follow',
                 request_serializer=watchword_dot_v1_dot_site__pb2.FollowRequest.SerializeToString,
@@ -197,6 +202,13 @@ class SiteServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RecordKit(self, request, context):
+        """Records the latest recovery kit, so that `watchword status` can say when it needs attention. Role: operator.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Follow(self, request, context):
         """Tells this node that the agent runs, and returns what has changed, without a log entry. Role: agent.
         """
@@ -282,6 +294,11 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.RequestCheck,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.RequestCheckRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.RequestCheckResponse.SerializeToString,
+            ),
+            'RecordKit': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecordKit,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.RecordKitRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.RecordKitResponse.SerializeToString,
             ),
             'Follow': grpc.unary_unary_rpc_method_handler(
                     servicer.Follow,
@@ -603,6 +620,33 @@ class Site:
             '/watchword.v1.Site/RequestCheck',
             watchword_dot_v1_dot_site__pb2.RequestCheckRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.RequestCheckResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecordKit(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/RecordKit',
+            watchword_dot_v1_dot_site__pb2.RecordKitRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.RecordKitResponse.FromString,
             options,
             channel_credentials,
             insecure,

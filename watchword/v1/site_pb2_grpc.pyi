@@ -61,6 +61,8 @@ class SiteStub:
     """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
     RequestCheck: _grpc.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]
     """Asks the agents to try their outside connections. ListMachines has the results. Role: operator."""
+    RecordKit: _grpc.UnaryUnaryMultiCallable[_site_pb2.RecordKitRequest, _site_pb2.RecordKitResponse]
+    """Records the latest recovery kit, so that `watchword status` can say when it needs attention. Role: operator."""
     Follow: _grpc.UnaryUnaryMultiCallable[_site_pb2.FollowRequest, _site_pb2.SiteProgress]
     """Tells this node that the agent runs, and returns what has changed, without a log entry. Role: agent."""
     Deliver: _grpc.UnaryUnaryMultiCallable[_site_pb2.DeliverRequest, _site_pb2.Delivery]
@@ -103,6 +105,8 @@ class SiteAsyncStub(SiteStub):
     """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
     RequestCheck: _aio.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]  # type: ignore[assignment]
     """Asks the agents to try their outside connections. ListMachines has the results. Role: operator."""
+    RecordKit: _aio.UnaryUnaryMultiCallable[_site_pb2.RecordKitRequest, _site_pb2.RecordKitResponse]  # type: ignore[assignment]
+    """Records the latest recovery kit, so that `watchword status` can say when it needs attention. Role: operator."""
     Follow: _aio.UnaryUnaryMultiCallable[_site_pb2.FollowRequest, _site_pb2.SiteProgress]  # type: ignore[assignment]
     """Tells this node that the agent runs, and returns what has changed, without a log entry. Role: agent."""
     Deliver: _aio.UnaryUnaryMultiCallable[_site_pb2.DeliverRequest, _site_pb2.Delivery]  # type: ignore[assignment]
@@ -208,6 +212,14 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_site_pb2.RequestCheckResponse, _abc.Awaitable[_site_pb2.RequestCheckResponse]]:
         """Asks the agents to try their outside connections. ListMachines has the results. Role: operator."""
+
+    @_abc_1.abstractmethod
+    def RecordKit(
+        self,
+        request: _site_pb2.RecordKitRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.RecordKitResponse, _abc.Awaitable[_site_pb2.RecordKitResponse]]:
+        """Records the latest recovery kit, so that `watchword status` can say when it needs attention. Role: operator."""
 
     @_abc_1.abstractmethod
     def Follow(

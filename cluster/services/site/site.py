@@ -4,14 +4,17 @@ from collections.abc import Sequence
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
+from msgspec.structs import asdict
 
 from cluster.services.core import fields
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.site.agents import AgentCalls, report_message, services_in
+from cluster.state.core.store import SINGLE
 from cluster.state.site import machines, revisions
 from cluster.state.site.commands import (
     ActivateSite,
     PutPart,
+    RecordKit,
     RemoveMachine,
     RemoveSecret,
     RequestCheck,
@@ -20,6 +23,7 @@ from cluster.state.site.commands import (
 )
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
+    KIT,
     MACHINE_REPORTS,
     MACHINES,
     NEEDS,
@@ -28,6 +32,7 @@ from cluster.state.site.records import (
     REVISIONS,
     SECRET_NAME,
     SECRETS,
+    Kit,
     MachineReport,
     Parts,
 )
@@ -37,6 +42,7 @@ from watchword.v1 import site_pb2 as messages
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 _DIGEST_BYTES: Final = 32
+_KIT_BYTES_MAX: Final = 512
 _VERSION_MAX: Final = 1 << 53
 
 
@@ -118,12 +124,21 @@ class SiteService(AgentCalls):
         result = await self._gateway.change(RequestCheck(), request.request_id, context)
         return messages.RequestCheckResponse(check_ms=int(result.token_id))
 
+    async def RecordKit(self, request: messages.RecordKitRequest, context: Context) -> messages.RecordKitResponse:
+        given = request.kit
+        if given.ByteSize() > _KIT_BYTES_MAX or not f"{given.client}{given.kek_id}{given.recipient}".isprintable():
+            raise invalid("kit", f"must be printable, and have at most {_KIT_BYTES_MAX} bytes")
+        kit = Kit(given.client, given.kek_id, given.recipient, given.until_ms, given.verified)
+        await self._gateway.change(RecordKit(kit), request.request_id, context)
+        return messages.RecordKitResponse()
+
     async def ListMachines(
         self, request: messages.ListMachinesRequest, context: Context
     ) -> messages.ListMachinesResponse:
         state = self._gateway.state
-        head = revisions.head_of(state)
+        head, kit = revisions.head_of(state), state.read(KIT, SINGLE)
         return messages.ListMachinesResponse(
+            kit=messages.RecoveryKit(**asdict(kit)) if kit else None,
             revision=head.revision,
             changed_ms=head.changed_ms,
             services=[key.decode() for key in state.keys(NEEDS)],

@@ -194,6 +194,8 @@ EVENT_KINDS: Final = (
     "link_shown",
     "failure_budget_exhausted",
     "site_check_requested",
+    "kit_created",
+    "kit_verified",
     "site_changed",
     "secret_set",
     "secret_removed",

@@ -2,7 +2,7 @@
 
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
-from cluster.state.site.records import MachineReport, Parts
+from cluster.state.site.records import Kit, MachineReport, Parts
 
 
 class PutPart(Command, frozen=True):
@@ -107,3 +107,12 @@ class RequestCheck(Command, frozen=True):
     KIND = 230
     SINCE = 7
     ACCESS = allow(Role.OPERATOR)
+
+
+class RecordKit(Command, frozen=True):
+    """Records a new recovery kit, or that the stored copy of the present one was opened."""
+
+    KIND = 300
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    kit: Kit

@@ -135,6 +135,17 @@ class MachineReport(Record, frozen=True):
     connections: tuple[ConnectionReport, ...] = ()
 
 
+class Kit(Record, frozen=True):
+    """What the cluster knows about its latest recovery kit. site.proto describes the fields; none is secret."""
+
+    client: str
+    kek_id: str
+    recipient: str
+    until_ms: int
+    verified: bool
+
+
+KIT: Final = Table("recovery_kit", Kit)  # at most one record, under the key SINGLE
 HEAD: Final = Table("site_head", Head)  # at most one record, under the key SINGLE
 PARTS: Final = Table("site_parts", bytes)  # by their SHA-256
 UPLOADS: Final = Table("site_uploads", int)  # until when an unused part is kept, by its SHA-256

@@ -16,10 +16,11 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.site import contents
-from cluster.state.site.commands import ActivateSite, RemoveSecret, RequestCheck, SetSecret
+from cluster.state.site.commands import ActivateSite, RecordKit, RemoveSecret, RequestCheck, SetSecret
 from cluster.state.site.records import (
     GENERATED,
     HEAD,
+    KIT,
     NEEDS,
     REVISIONS,
     REVISIONS_KEPT,
@@ -67,6 +68,12 @@ def request_check(transaction: Transaction, _: RequestCheck, context: Context) -
     check_ms = max(context.now_ms, head.check_ms + 1)
     transaction.write(HEAD, SINGLE, replace(head, check_ms=check_ms))
     return context.changed("site_check_requested", str(head.revision), str(check_ms))
+
+
+@handles(RecordKit)
+def record_kit(transaction: Transaction, command: RecordKit, context: Context) -> Result:
+    transaction.write(KIT, SINGLE, command.kit)
+    return context.changed("kit_verified" if command.kit.verified else "kit_created", command.kit.client)
 
 
 @handles(ActivateSite)
