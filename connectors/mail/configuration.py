@@ -9,6 +9,7 @@ from pathlib import Path
 
 from connectors.configuration import errors_in, load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
+from connectors.look import Look, look_of
 from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
@@ -60,6 +61,7 @@ class Configuration:
     templates: Templates
     enrolment_url: str  # empty if self-enrollment is off
     notices: tuple[str, ...] = ()  # warnings for the administrator, such as about unused or suspicious templates
+    look: Look = field(default_factory=Look)
 
     def sample(self, kind: str, language: str) -> Text:
         """Render an email with example values."""
@@ -89,6 +91,7 @@ def load_configuration(path: Path) -> Configuration:
             templates,
             url,
             (*warnings_about_options(options, templates, base), *notices),
+            look_of(options, base),
         )
 
 

@@ -6,6 +6,7 @@ from msgspec import Meta, Struct, field
 
 from connectors.configuration import ConnectorOptions, LeaseName, Secret
 from connectors.languages import Language
+from connectors.look import Accent, HelpUrl
 from connectors.outgoing import Proxy, TimeoutS
 
 Line = Annotated[str, Meta(pattern=r"^[^\x00-\x1f\x7f]*$", max_length=256)]
@@ -62,4 +63,7 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
     templates: str = ""
     organisation: Line = ""
     contact: Line = ""
+    logo: str = ""
+    accent_color: Accent = ""
+    help_url: HelpUrl = ""
     lease: LeaseName = "mail"

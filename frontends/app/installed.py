@@ -10,6 +10,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
+from connectors.look import Look
 from frontends.app.pages import AppPages, Step, secret_of
 from frontends.web import languages
 from frontends.web.forms import form_of
@@ -19,16 +20,15 @@ from watchword import errors
 WORKER: Final = (Path(__file__).parent / "worker.js").read_text(encoding="utf-8")
 # The text omits details of the sign-in, since notifications also appear on the lock screen.
 NOTIFICATION: Final = (said("Is that you?"), said("Somebody signs in. Press here to answer."))
-COLOUR: Final = "#0b57a4"
 KEY_MAX: Final = 128
 
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """The routes for installing the app. `name` appears below its icon."""
+    """The routes for installing the app. The organization's name appears below its icon."""
 
     app: AppPages
-    name: str
+    look: Look
 
     def routes(self) -> tuple[Route, ...]:
         return (
@@ -40,14 +40,15 @@ class Installed:
 
     async def app_manifest(self, _: Request, _step: Step) -> Response:
         icon = {"src": "/static/app.png", "sizes": "512x512", "type": "image/png"}
+        name = self.look.name or "Watchword"
         manifest = {
-            "name": self.name,
-            "short_name": self.name,
+            "name": name,
+            "short_name": name,
             "id": "/",
             "start_url": "/open",
             "scope": "/",
             "display": "standalone",
-            "theme_color": COLOUR,
+            "theme_color": self.look.accent,
             "background_color": "#ffffff",
             "icons": [icon, icon | {"purpose": "maskable"}],
         }

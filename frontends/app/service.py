@@ -1,5 +1,6 @@
 """The routes of `[app]`."""
 
+from connectors.look import Look
 from frontends.app.activation import Activation
 from frontends.app.installed import Installed
 from frontends.app.options import AppOptions
@@ -11,12 +12,12 @@ from frontends.web.visits import Visits
 from watchword.app_calls import AppCalls
 
 
-def app_service(options: AppOptions, site: Site, organisation: str) -> Service:
-    """Build the app's routes. `organisation` is used as the app's name."""
+def app_service(options: AppOptions, site: Site, look: Look) -> Service:
+    """Build the app's routes."""
     cluster = site.cluster
     assert isinstance(cluster, AppCalls), "watchword.client.Client has them"
     app = AppPages(site, Visits(site.forms, AppPages.service, Step, STEP_S), cluster)
-    parts = (Questions(app), Activation(app), Installed(app, organisation or "Watchword"))
+    parts = (Questions(app), Activation(app), Installed(app, look))
     routes = tuple(route for each in parts for route in each.routes())
     if not options.store_app:
         return Service("app", routes)

@@ -36,7 +36,7 @@ DIRECTORIES_MAX: Final = 16
 # Options that name a file or a folder in a hand-written configuration. The site file names a secret instead. Options
 # whose type allows `file:` are recognized by that. tests/site/test_schema.py fails for an option that may be missing.
 FILES: Final = frozenset(
-    {"ca_file", "certificate_file", "certificate", "key", "keys_file", "people_file", "dictionaries"}
+    {"ca_file", "certificate_file", "certificate", "key", "keys_file", "people_file", "dictionaries", "logo"}
 )
 FOLDERS: Final = frozenset({"templates", "prompts"})
 # A stored password is bound to these options of its table, and of the tables around it. DESTINATIONS name the servers
@@ -49,6 +49,8 @@ ROUTES: Final = (
 )
 # Of a directory, the options that only the check of passwords has.
 OF_PASSWORDS: Final = ("domains", "bind_as", "login_attributes", "name_attribute", "binds_max")
+# The options of `[organization]`, besides its name, which the web programs and the email connector all get.
+LOOK: Final = ("contact", "logo", "accent_color", "help_url")
 
 Field = tuple[str, Any, Any]
 
@@ -92,7 +94,7 @@ DIRECTORY: Final = _table(
 )
 
 TABLES: Final[dict[str, type[Struct]]] = {
-    "organization": _table("organization", ("name", Text, ""), ("contact", Text, "")),
+    "organization": _table("organization", ("name", Text, ""), *_of(WebOptions, only=LOOK)),
     "proxy": _table("proxy", ("address", Annotated[Proxy, Meta(min_length=1)], NODEFAULT)),
     "directory": DIRECTORY,
     "web": _table("web", _ADDRESS, *_TLS, *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level"})),
@@ -102,7 +104,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "radius": _table("radius", *_of(radius.Options, but={"listen", "state_key", "clients", "ldap"})),
     "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients"})),
     "plugins": _table("plugins", *_of(PluginsOptions, but={"clients"})),
-    "mail": _table("mail", *_of(mail.Options, but={"organisation", "contact"})),
+    "mail": _table("mail", *_of(mail.Options, but={"organisation", *LOOK})),
     "texts": _table("texts", *_of(texts.Options)),
     "calls": _table("calls", *_of(calls.Options, but={"address"})),
     "push": _table("push", *_of(push.Options)),

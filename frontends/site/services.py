@@ -12,6 +12,7 @@ from msgspec import Struct
 from cluster.state.core.records import Role
 from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES
 from connectors.directory import options as directory
+from connectors.look import check_accent
 from connectors.mail import options as mail
 from connectors.push import options as push
 from connectors.sms import options as texts
@@ -67,11 +68,20 @@ def validated(data: bytes) -> Tables:
     tables = tables_in(data)
     _check_applications(tables)
     _check_directories(tables)
+    _check_look(tables)
     for program in programs_of(tables, SERVICE_ROLES, MachineOptions(), PurePath()):
         check_as(program.options, OPTIONS[program.command], program.name)
         if len(msgspec.json.encode(plain(program.options))) > CONTENT_BYTES_MAX - 4096:
             raise SiteError(f"{program.name}: its options are larger than 1 MiB", advice="shorten them")
     return tables
+
+
+def _check_look(tables: Tables) -> None:
+    try:
+        check_accent(tables.get("organization", {}).get("accent_color", ""))
+    except ConfigurationError as error:
+        problem, advice = error.problem_and_advice()
+        raise SiteError(f"organization.{problem}", advice=advice) from error
 
 
 def _check_applications(tables: Tables) -> None:
@@ -188,7 +198,7 @@ def _keys(name: str) -> Reference:
 
 def _organization(tables: Tables) -> Tables:
     table = tables.get("organization", {})
-    return {"organisation": table.get("name", ""), "contact": table.get("contact", "")}
+    return {"organisation": table.get("name", ""), "contact": table.get("contact", "")} | _only(table, schema.LOOK)
 
 
 def _radius(tables: Tables, machine: MachineOptions) -> Tables:

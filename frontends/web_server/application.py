@@ -21,6 +21,7 @@ from frontends.plugins.service import plugins_service
 from frontends.portal.service import portal_service
 from frontends.web.forms import FormError
 from frontends.web.languages import said
+from frontends.web.look import look_routes
 from frontends.web.site import Service, Site
 from frontends.web_server.configuration import Configuration
 from frontends.web_server.guard import Guard
@@ -51,7 +52,7 @@ def services_of(configuration: Configuration, site: Site) -> tuple[Service, ...]
     if options.console is not None:
         services.append(console_service(options.console, site))
     if options.app is not None:
-        services.append(app_service(options.app, site, options.organisation))
+        services.append(app_service(options.app, site, configuration.look))
     if options.mailbox is not None:
         services.append(mailbox_service(options.mailbox, site))
     return tuple(services)
@@ -99,6 +100,7 @@ def application(
         routes=[
             Route("/health", health),
             Route("/static/{name}", static),
+            *look_routes(configuration.look),
             *(route for service in services for route in service.routes),
         ],
         exception_handlers={

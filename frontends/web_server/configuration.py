@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from connectors.configuration import errors_in, load_options, private_path, read_private, read_secret_bytes
+from connectors.look import Look, look_of
 from frontends.addresses import Address, Network, parse_listen, parse_network
 from frontends.errors import ConfigurationError
 from frontends.web_server.options import WebOptions
@@ -24,6 +25,7 @@ class Configuration:
     listen: tuple[Address, ...]
     profile: Path
     state_keys: tuple[bytes, ...] = field(repr=False)
+    look: Look
     proxies: tuple[Network, ...] = ()
     certificate: Path | None = None
     key: Path | None = None
@@ -51,6 +53,7 @@ def _resolved(options: WebOptions, base: Path) -> Configuration:
         listen=listen,
         profile=base / options.profile,
         state_keys=tuple(read_secret_bytes(each, base, "state_keys") for each in options.state_keys),
+        look=look_of(options, base),
         proxies=tuple(parse_network(each, "proxies") for each in options.proxies),
         certificate=certificate,
         key=key,

@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct
 
 from connectors.configuration import Secret
+from connectors.look import Accent, HelpUrl
 from frontends.app.options import AppOptions
 from frontends.console.options import ConsoleOptions
 from frontends.entra.options import EntraOptions
@@ -29,6 +30,9 @@ class WebOptions(Struct, frozen=True, forbid_unknown_fields=True):
     posts_per_second: Annotated[int, Meta(ge=1, le=10_000)] = 10
     organisation: Text = ""
     contact: Text = ""
+    logo: str = ""
+    accent_color: Accent = ""
+    help_url: HelpUrl = ""
     pins: bool = False
     log_level: Literal["debug", "info", "warning", "error"] = "info"
     entra: EntraOptions | None = None

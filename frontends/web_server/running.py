@@ -14,12 +14,12 @@ from connectors.reporting import reporting
 from frontends.addresses import Address
 from frontends.errors import ConfigurationError
 from frontends.web.forms import FormSealer
+from frontends.web.look import template_values
 from frontends.web.pages import Pages
 from frontends.web.site import Site
 from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import Configuration
 from frontends.web_server.connections import HeaderTimeout
-from frontends.web_server.options import WebOptions
 from frontends.web_server.tls import server_tls
 from watchword.client import Client
 from watchword.errors import WatchwordError
@@ -93,15 +93,15 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
         base=options.base.removesuffix(":443"),
         directory=configuration.directory,
         cluster=client,
-        pages=pages_of(options),
+        pages=pages_of(configuration),
         forms=FormSealer(configuration.state_keys),
         log=log,
     )
 
 
-def pages_of(options: WebOptions) -> Pages:
-    has_home = options.app is not None
-    return Pages(organisation=options.organisation, contact=options.contact, pins=options.pins, has_home=has_home)
+def pages_of(configuration: Configuration) -> Pages:
+    options = configuration.options
+    return Pages(**template_values(configuration.look), pins=options.pins, has_home=options.app is not None)
 
 
 class Server(uvicorn.Server):

@@ -9,6 +9,7 @@ from frontends import methods
 from frontends.entra.service import EntraPages
 from frontends.oidc import acr, asked
 from frontends.oidc.service import OidcPages
+from frontends.web import look
 from frontends.web.second_factor import Answered, SecondFactor
 from frontends.web_server import guard
 from frontends.web_server.connections import HeaderTimeout
@@ -45,6 +46,13 @@ _ROWS: tuple[tuple[str, str, Patch, str, str], ...] = (
         replacing(acr, "is_phishing_resistant", lambda _: False),
         f"{CLAIMS}::test_acr_and_amr_follow_the_method",
         "claims more than happened",
+    ),
+    (
+        "serve_the_logo_without_a_sandbox",
+        "a logo runs no script",
+        replacing(look, "HEADERS", {"content-security-policy": "img-src *"}),
+        "tests/web/test_look.py::test_a_browser_shows_the_look_and_runs_no_script_of_the_logo",
+        "the logo's script ran",
     ),
     (
         "let_a_fallback_earn_phr_after_an_upgrade",

@@ -48,7 +48,7 @@ password = "ldap"
 
 # It has every table, every kind of application, and every option that names a secret, a file or a folder.
 WHOLE = parsed(b"""
-organization = {name = "Example Ltd", contact = "Helpdesk"}
+organization = {name = "Example Ltd", contact = "Helpdesk", logo = "secret:logo.svg", accent_color = "#7a1f5c"}
 proxy = {address = "http://proxy.example:3128"}
 web = {address = "https://mfa.example.org", certificate_file = "secret:web.pem", key = "secret:web-key.pem"}
 app = {address = "https://app.example.org:8443", certificate_file = "secret:app.pem", key = "secret:app-key.pem"}
@@ -169,6 +169,7 @@ def _value_of(name):
     return {
         "templates": msgspec.msgpack.encode({"en/confirmation.txt": b"Subject: Code\n\n{{ pin }}\n"}),
         "prompts": msgspec.msgpack.encode({"README": b"None yet."}),
+        "logo.svg": b"<svg></svg>",
         "dictionary": b"ATTRIBUTE Site-Attribute 200 string\n",
         "people": ",".join(import_module("frontends.entra.people").HEADER).encode(),
     }.get(name, f"the-test-value-of-the-secret-{name}".encode())

@@ -142,17 +142,17 @@ def test_an_error_names_the_table_the_option_and_the_fix(changes, place, fix):
 
 
 PASSWORD_CHECKS = {"directory", "emea", "ca.pem"}
-TLS = {"web.pem", "web-key.pem"}
+OF_PAGES = {"web.pem", "web-key.pem", "logo.svg"}
 SECRETS = {
     "radius": {*PASSWORD_CHECKS, "vpn", "upstream", "accounting", "dictionary", "watchword.radius-state"},
-    "portal": {*PASSWORD_CHECKS, *TLS, "watchword.web-state"},
-    "console": {*PASSWORD_CHECKS, *TLS, "watchword.web-state"},
-    "oidc": {*TLS, "wiki", "watchword.oidc-key", "watchword.signing-state"},
-    "plugins": {*TLS, "adfs", "watchword.web-state"},
-    "entra": {*TLS, "people", "watchword.entra-key", "watchword.signing-state"},
-    "app": {"app.pem", "app-key.pem", "watchword.app-state"},
+    "portal": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
+    "console": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
+    "oidc": {*OF_PAGES, "wiki", "watchword.oidc-key", "watchword.signing-state"},
+    "plugins": {*OF_PAGES, "adfs", "watchword.web-state"},
+    "entra": {*OF_PAGES, "people", "watchword.entra-key", "watchword.signing-state"},
+    "app": {"app.pem", "app-key.pem", "logo.svg", "watchword.app-state"},
     "directory": PASSWORD_CHECKS,
-    "mail": {"smtp", "templates", "ca.pem"},
+    "mail": {"smtp", "templates", "logo.svg", "ca.pem"},
     "texts": {"smpp", "http", "ca.pem"},
     "calls": {"sip", "prompts", "ca.pem"},
     "push": {"ca.pem"},

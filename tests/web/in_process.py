@@ -243,7 +243,7 @@ def web(
         base=BASE,
         directory=directory,
         cluster=cluster,
-        pages=pages_of(configuration.options),
+        pages=pages_of(configuration),
         forms=FormSealer(configuration.state_keys, now_s),
         log=make_logger(log, "info"),
         now_s=now_s,

@@ -18,10 +18,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from joserfc.jwk import RSAKey
 
+from connectors.look import Look
 from frontends.entra.clouds import HOSTS, cloud_of
 from frontends.entra.options import EntraOptions
 from frontends.errors import ConfigurationError
 from frontends.web import signing
+from frontends.web.look import template_values
 from frontends.web.pages import Pages
 from frontends.web.second_factor import Phone
 from tests.web.entra import CLIENT, ISSUER, NOT_GIVEN, PERSON, REDIRECT, TENANT, StandIn, claims_by_certificate, form_in
@@ -447,7 +449,7 @@ def test_a_stand_in_is_on_this_machine(tmp_path: Path, host: str) -> None:
 @given(shown=st.text(max_size=60), state=st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\r\n\0")))
 def test_text_from_outside_stays_text(shown: str, state: str) -> None:
     """No name or state adds an element to a page, or comes back changed."""
-    pages = Pages(contact="", organisation="", pins=False)
+    pages = Pages(**template_values(Look()), pins=False)
     plain = pages.answer("web/pages/code.html", **CODE_PAGE, shown="x")
     page = pages.answer("web/pages/code.html", **CODE_PAGE, shown=shown)
     assert page.body.count(b"<") == plain.body.count(b"<")

@@ -21,7 +21,7 @@ from watchword.v1.self_service_pb2 import SECOND_PROOF_EMAIL, SECOND_PROOF_PASSK
 from watchword.verification import Verification
 
 pytestmark = pytest.mark.timeout(600)  # more than a hundred pages
-SHARED = {"layout", "base", "form-page", "ways"}  # parts of other pages
+SHARED = {"layout", "base", "form-page", "ways", "icons"}  # parts of other pages
 PHONES = [people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE]
 LDAP = '[portal.ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
 

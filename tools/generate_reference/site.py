@@ -19,7 +19,7 @@ This page lists the tables of the site file with their options. Each table links
 This page is generated from `frontends/site/schema.py`.
 """
 PAGES: Final = {
-    "organization": "web.md",
+    "organization": "web.md#your-organizations-look",
     "proxy": "entra.md",
     "plugins": "plugins/README.md",
     "plugin": "plugins/README.md",

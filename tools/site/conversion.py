@@ -240,7 +240,7 @@ class _Site:
         self.agent_lines.setdefault(self._file, []).append(f"{option} = {msgspec.json.encode(value).decode()}")
 
     def _organization(self, options: Tables) -> None:
-        table = {"name": options.pop("organisation", ""), "contact": options.pop("contact", "")}
+        table = {"name": options.pop("organisation", ""), **{each: options.pop(each, "") for each in schema.LOOK}}
         if given := {option: value for option, value in table.items() if value}:
             self._put("organization", given, renamed={"name": "organisation"})
 
