@@ -14,13 +14,15 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up test test-long all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install up test test-long test-install deb all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
 	@echo "make install                 make .venv for development, with .venv/bin/watchword"
 	@echo "make test [TESTS=PATH]       run all checks and tests, or only the tests at PATH"
 	@echo "make test-long [TESTS=PATH]  run the scenarios that are too slow for make test"
+	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
+	@echo "make deb                     build the packages for Debian 12 and 13 in dist/ (as root)"
 	@echo "make lint                    check style, types and import rules"
 	@echo "make format                  format the source code"
 	@echo "make proto                   generate watchword/v1 from proto/"
@@ -57,6 +59,12 @@ endif
 
 test-long: install
 	.venv/bin/python -m tests.run --copies 2 -m long $(or $(strip $(TESTS)),tests)
+
+test-install: install
+	.venv/bin/python -m pytest -v -s --timeout 1800 $(or $(strip $(TESTS)),tests/install)
+
+deb: install
+	.venv/bin/python -m tests.install.packages $(ARGS)
 
 lint: install
 	.venv/bin/ruff check

@@ -16,6 +16,9 @@ from hypothesis import HealthCheck, settings
 MACHINE = "machine:"
 SKIPS = "WATCHWORD_SKIPS"
 
+# `make test-install` runs these, by naming their folder.
+collect_ignore = ["install"]
+
 # Tests don't measure speed. Hypothesis would, outside CI, and fail on a busy machine or while it fills its caches.
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("untimed")

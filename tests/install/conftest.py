@@ -1,0 +1,15 @@
+import os
+from collections.abc import Iterator
+
+import pytest
+
+from tests.install.machines import Lab
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """The network on which the tests of one file share their machines."""
+    if os.geteuid() != 0:
+        pytest.skip("machine: only root can start machines")
+    with Lab(tmp_path_factory.mktemp("lab")) as lab:
+        yield lab
