@@ -29,7 +29,7 @@ def key(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     key = tmp_path / "etc" / "kek.key"
     unit = tmp_path / "watchword.service"
     unit.write_text(f"[Service]\nUser=watchword\nLoadCredential=watchword.kek:{key}\n")
-    monkeypatch.setattr(service, "UNIT", unit)
+    monkeypatch.setattr(service, "UNITS", (unit.with_name("absent.service"), unit))
     monkeypatch.delenv(CREDENTIALS_DIRECTORY, raising=False)
     monkeypatch.setenv("WATCHWORD_PROFILE", str(tmp_path / "no-profile"))
     return key
@@ -81,7 +81,7 @@ def test_a_key_that_the_unit_does_not_name_stays_a_file(
 
 def test_the_command_for_the_next_machine_fits_the_service(key: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert service.join_line().endswith(f"--address HOST:7400 --write-kek {key}")
-    monkeypatch.setattr(service, "UNIT", key)
+    monkeypatch.setattr(service, "UNITS", (key,))
     assert service.join_line() == "watchword node join --dir NODE_DIR --address HOST:PORT"
 
 

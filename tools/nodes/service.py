@@ -19,7 +19,8 @@ from cluster.node.errors import ConfigurationError
 from datastore.keys import CREDENTIALS_DIRECTORY
 from tools.ownership import ROOT, other_owner
 
-UNIT: Final = Path("/etc/systemd/system/watchword.service")
+# As for systemd, the first that exists applies. install.sh and administrators write the first, the package the second.
+UNITS: Final = (Path("/etc/systemd/system/watchword.service"), Path("/usr/lib/systemd/system/watchword.service"))
 KEK: Final = "watchword.kek"
 START: Final = "systemctl enable --now watchword"
 _CREDENTIAL: Final = re.compile(r"^LoadCredential=([^:/\s]+):(/\S+)$", re.MULTILINE)
@@ -70,7 +71,7 @@ def check_key_source(configuration: LoadedConfiguration) -> None:
 
 def _credentials() -> dict[str, Path]:
     """The files behind the credentials of the unit, by name."""
-    try:
-        return {name: Path(file) for name, file in _CREDENTIAL.findall(UNIT.read_text())}
-    except OSError:
-        return {}
+    for unit in UNITS:
+        with contextlib.suppress(OSError):
+            return {name: Path(file) for name, file in _CREDENTIAL.findall(unit.read_text())}
+    return {}
