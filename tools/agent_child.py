@@ -2,16 +2,20 @@
 
 `check` loads the configuration with its secrets, as the program does at its start, and opens no port.
 `probe` tries its outside connections.
+
+A systemd unit has no arguments: its standard input has an `Order` with the mode, the command and the files.
 """
 
 import ctypes
+import os
 import signal
 import sys
 from importlib import import_module
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 _PR_SET_PDEATHSIG: Final = 1
+_UNIT_SOCKETS: Final = Path("/run/watchword-sockets")  # where the units mount them
 _PACKAGES: Final = {"texts": "sms"}
 
 
@@ -40,10 +44,39 @@ def check(command: list[str], file: Path) -> int:
     return 0
 
 
+class _TellingCause:
+    """Standard error, which also writes the line with a program's last error to standard output, for the agent."""
+
+    def __init__(self, cause: str) -> None:
+        self._cause, self._stream = cause, sys.stderr
+
+    def write(self, text: str) -> int:
+        if text.startswith(self._cause):
+            print(text, flush=True)
+        return self._stream.write(text)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
+
+
+def _arguments_of_unit() -> list[str]:
+    """Write the order's files, as the unit's own user."""
+    import msgspec
+
+    from tools.agent.program_files import CAUSE, OPTIONS_FILE, Order, write_files
+
+    order = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Order)
+    os.dup2(os.open(os.devnull, os.O_RDONLY), sys.stdin.fileno())
+    directory = Path(os.environ["RUNTIME_DIRECTORY"])
+    write_files(directory, order.files, _UNIT_SOCKETS)
+    sys.stderr = _TellingCause(CAUSE) if order.mode == "run" else sys.stdout
+    return [order.mode, *order.command.split(), str(directory / OPTIONS_FILE)]
+
+
 def main() -> None:
-    # A program must not outlive a killed agent: the next agent would find its ports taken.
-    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM))
-    mode, *command, file = sys.argv[1:]
+    if sys.argv[1:]:  # a child must not outlive a killed agent: the next agent would find its ports taken
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM))
+    mode, *command, file = sys.argv[1:] or _arguments_of_unit()
     if mode == "check":
         sys.exit(check(command, Path(file)))
     if mode == "probe":

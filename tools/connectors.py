@@ -100,8 +100,11 @@ async def until_stopped(log_level: str, work: Callable[["FilteringBoundLogger"],
     working = asyncio.ensure_future(work(log))
     with handling_signals(working.cancel, log):
         log.info("started")
-        ServiceManager.of(os.environ, os.getpid()).tell("READY=1")
+        manager = ServiceManager.of(os.environ, os.getpid())
+        manager.tell("READY=1")
+        feeding = asyncio.ensure_future(manager.feed())
         await asyncio.wait({working})
+    feeding.cancel()
     if not working.cancelled():
         working.result()
     log.info("stopped")

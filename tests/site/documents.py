@@ -18,7 +18,8 @@ from frontends.site import schema, services
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError, parsed
 from frontends.web.signing import new_key_file
-from tools.agent.plans import OPTIONS_FILE, plans_of
+from tools.agent.plans import plans_of
+from tools.agent.program_files import OPTIONS_FILE
 from watchword.v1.site_pb2 import Delivery
 
 EXAMPLE = """\

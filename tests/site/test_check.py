@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-import structlog
 
 from frontends.site.machine_options import MachineOptions
 from tests.connectors.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
@@ -15,9 +14,10 @@ from tests.connectors.mail.stand_ins import MailServer
 from tests.end_to_end.conftest import start
 from tests.end_to_end.running import Cluster
 from tests.site.one_machine import OneMachine
-from tools.agent.plans import OPTIONS_FILE, plans_of
+from tools.agent.children import Child
+from tools.agent.plans import plans_of
 from tools.agent.probes import probe
-from tools.agent.processes import Supervised
+from tools.agent.program_files import OPTIONS_FILE
 from tools.site.check import rows_of
 from tools.telephones.message_centre import MessageCentre
 from watchword.v1.site_pb2 import ConnectionReport, DeliveredSecret, Delivery, Machine, MachineReport
@@ -47,7 +47,7 @@ class Prober:
         delivery = Delivery(file=site.encode(), services=SERVICES, secrets=delivered)
         found = {}
         for plan in plans_of(delivery, MachineOptions(), self._directory):
-            directory = Supervised(plan, self._directory, structlog.get_logger())._directory
+            directory = Child(plan, self._directory).directory
             await asyncio.to_thread(probe, plan.command.split(), directory / OPTIONS_FILE)
             printed = self._capsys.readouterr().err
             assert secrets.get("password", b"\0").decode() not in printed

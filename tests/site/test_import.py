@@ -22,7 +22,8 @@ from tests.end_to_end.conftest import start
 from tests.end_to_end.running import Cluster, Process, code, enrol
 from tests.radius import manual
 from tests.radius.asking import ACCEPT, Gateway, access_request, free_udp_ports, proven
-from tools.agent.plans import OPTIONS_FILE, plans_of
+from tools.agent.plans import plans_of
+from tools.agent.program_files import OPTIONS_FILE
 from tools.site.conversion import Imported, converted
 from tools.site.hand_written import read_source
 from watchword.v1.site_pb2 import Delivery

@@ -24,7 +24,7 @@ from tools.agent.backups import NodeBackups
 from tools.agent.checks import Checks
 from tools.agent.directory import Kept, load_kept, save_kept
 from tools.agent.plans import Plan, fallback, plans_of
-from tools.agent.processes import Supervised, short
+from tools.agent.processes import Launcher, Supervised, short
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import Profile
@@ -41,10 +41,10 @@ REPORT_S: Final = 30.0  # an unchanged report is repeated, since a restore forge
 
 class Agent:
     def __init__(
-        self, directory: Path, runtime: Path, options: MachineOptions, profile: Profile, log: FilteringBoundLogger
+        self, directory: Path, launcher: Launcher, options: MachineOptions, profile: Profile, log: FilteringBoundLogger
     ) -> None:
         self._directory = directory
-        self._runtime = runtime
+        self._launcher = launcher
         self._options = options
         self._profile = profile
         self._log = log
@@ -185,7 +185,7 @@ class Agent:
 
     async def _plans(self, delivery: Delivery, client: Client | None) -> list[Plan]:
         """Raises SiteError, and with a client WatchwordError."""
-        plans = await asyncio.to_thread(plans_of, delivery, self._options, self._directory)
+        plans = await asyncio.to_thread(plans_of, delivery, self._options, self._launcher.state)
         found = [await certificates.certified(each, self._kept, self._profile, client) for each in plans]
         return [each for each in found if each is not None]
 
@@ -202,7 +202,7 @@ class Agent:
         new: list[Supervised] = []
         try:
             for plan in self._changed(plans):
-                new.append(Supervised(plan, self._runtime, self._log))
+                new.append(Supervised(plan, self._launcher, self._log))
             replacing = [each for each in new if (now := self._running.get(each.plan.name)) and not now.problem]
             checks = await asyncio.gather(*(each.check() for each in replacing))
             causes = dict(zip(replacing, checks, strict=True))

@@ -13,8 +13,10 @@ if TYPE_CHECKING:
     from structlog.typing import FilteringBoundLogger
 
     from frontends.site.machine_options import MachineOptions
+    from tools.agent.processes import Launcher
 
 RETRY_S: Final = 1.0
+PACKAGED_NODE: Final = Path("/var/lib/watchword/node/watchword.toml")
 
 
 def register(app: typer.Typer) -> None:
@@ -30,21 +32,25 @@ def agent(
         Path | None,
         typer.Option(metavar="FILE", help="The configuration of this machine's node.", show_default=False),
     ] = None,
+    systemd: Annotated[
+        bool, typer.Option("--systemd", help="Run the services in the packaged units. This needs root.")
+    ] = False,
 ) -> int:
     """Run the services of the site file on this machine, until SIGTERM.
 
     The agent gets their options, secrets and certificates from the cluster, restarts them when these change, and starts
     them from its last good revision while the cluster is down. At its first start, it gets its own certificate through
-    --node. A machine without a node needs a directory from `watchword machine invite`. docs/site.md has more.
+    --node. A machine without a node needs a directory from `watchword machine invite`. With --systemd, which
+    watchword-agent.service uses, the packaged node is the default. docs/site.md has more.
 
     Exit codes: 0 after SIGTERM; 2 if the directory, the node's files or agent.toml cannot be used.
 
     For example: watchword agent --dir agent --node node/watchword.toml
     """
-    return serve(directory, node, session.output)
+    return serve(directory, node, session.output, systemd=systemd)
 
 
-def serve(directory: Path, node: Path | None, output: Output) -> int:
+def serve(directory: Path, node: Path | None, output: Output, *, systemd: bool = False) -> int:
     """Run an agent until SIGTERM; returns the exit code."""
     import asyncio
     import shutil
@@ -56,11 +62,15 @@ def serve(directory: Path, node: Path | None, output: Output) -> int:
     from cluster.node.errors import NodeError
     from cluster.node.logs import make_logger, take_standard_logs
     from datastore.errors import DatastoreError
+    from tools.agent.children import Children
     from tools.agent.directory import load_options, make_runtime
+    from tools.agent.units import Units
     from tools.nodes.errors import print_node_error
 
     directory = directory.absolute()
     options = load_options(directory)
+    if systemd and node is None and not options.node and PACKAGED_NODE.exists():
+        node = PACKAGED_NODE
     if node is not None or options.node:
         options = msgspec.structs.replace(options, node=str(node.absolute() if node else directory / options.node))
     log = make_logger(sys.stderr, options.log_level)
@@ -68,11 +78,12 @@ def serve(directory: Path, node: Path | None, output: Output) -> int:
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock = DirectoryLock.take(directory)
-        runtime = make_runtime(directory, options)
+        runtime = None if systemd else make_runtime(directory, options)
         try:
-            asyncio.run(_until_stopped(directory, runtime, options, log))
+            asyncio.run(_until_stopped(directory, Children(runtime, directory) if runtime else Units(), options, log))
         finally:
-            shutil.rmtree(runtime, ignore_errors=True)
+            if runtime:
+                shutil.rmtree(runtime, ignore_errors=True)
             lock.release()
     except (NodeError, DatastoreError) as error:
         return print_node_error(error, output)
@@ -82,7 +93,7 @@ def serve(directory: Path, node: Path | None, output: Output) -> int:
 
 
 async def _until_stopped(
-    directory: Path, runtime: Path, options: "MachineOptions", log: "FilteringBoundLogger"
+    directory: Path, launcher: "Launcher", options: "MachineOptions", log: "FilteringBoundLogger"
 ) -> None:
     import asyncio
     import os
@@ -98,7 +109,7 @@ async def _until_stopped(
     async def work() -> None:
         if not profile_path(directory).exists():
             await _enroll(directory, options.node, log)
-        running = Agent(directory, runtime, options, load_profile(profile_path(directory)), log)
+        running = Agent(directory, launcher, options, load_profile(profile_path(directory)), log)
         await running.run(lambda: manager.tell("READY=1"))
 
     working, feeding = asyncio.ensure_future(work()), asyncio.ensure_future(manager.feed())

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass, field
 from pathlib import PurePath
-from typing import Final
 
 import msgspec
 
@@ -10,11 +9,9 @@ from frontends.site import services
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in
 from frontends.site.texts import dumped
+from tools.agent.program_files import OPTIONS_FILE
 from tools.site import folders
-from watchword.toml_files import MANAGED
 from watchword.v1.site_pb2 import Delivery
-
-OPTIONS_FILE: Final = f"options{MANAGED}"
 
 
 @dataclass(frozen=True, slots=True)
