@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple
 
+from connectors.display_names import display_name
 from connectors.imports.tables.cells import plain_name, plain_text, trimmed, user_name, without_label
 from connectors.language_names import is_unknown, tag_of
 from connectors.mail_addresses import mail_address
@@ -104,6 +105,7 @@ READERS: Final[Mapping[str, Callable[[str], Typed]]] = {
     "mail": typed_mail,
     "language": typed_language,
     "group": typed_group,
+    "display_name": lambda text: _tidied(display_name(text), text),
 }
 
 

@@ -42,6 +42,7 @@ class AttributeOptions(Struct, frozen=True, forbid_unknown_fields=True):
     phones: AttributeList = ("telephoneNumber", "homePhone", "mobile", "pager", "ipPhone")
     mail: AttributeList = ("mail",)
     language: AttributeList = ("preferredLanguage",)
+    display_name: AttributeList = ("displayName", "cn")
 
 
 class ItemOptions(Struct, frozen=True, forbid_unknown_fields=True):

@@ -10,6 +10,7 @@ from enum import StrEnum
 
 from cluster.state.users.fields import FURTHER_GROUPS_BYTES_MAX, LANGUAGE_CHARACTERS_MAX, LANGUAGE_TAG
 from connectors.directory.options import AttributeOptions, ItemOptions
+from connectors.display_names import display_name
 from connectors.language_names import tag_of
 from connectors.mail_addresses import mail_address
 from connectors.phones import e164
@@ -61,6 +62,7 @@ class Person:
     further_groups: str | None = None
     notify: bool | None = None
     enabled: bool | None = None
+    display_name: str | None = None
 
     def differing(self, known: "Person", overrides: Iterable[str] = ()) -> "Person":
         """The values that differ from `known`, except for those that an operator has overridden in the cluster."""
@@ -209,6 +211,7 @@ def _person(
         group=item.group,
         notify=item.mail,
         enabled=item.enabled and entry.enabled,
+        display_name=display_name(entry.first(attributes.display_name)) if attributes.display_name else None,
     )
 
 

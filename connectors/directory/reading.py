@@ -74,7 +74,7 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
     mapping = options.attributes
     is_domain = options.directory.kind == "active-directory"
     own = active_directory.ATTRIBUTES if is_domain else (LDAP_ID, "uid", BY_UID, BY_NUMBER, *account_marks.ATTRIBUTES)
-    names = [*own, *mapping.user_name, *mapping.phones, *mapping.mail, *mapping.language]
+    names = [*own, *mapping.user_name, *mapping.phones, *mapping.mail, *mapping.language, *mapping.display_name]
     return tuple(dict.fromkeys(names))
 
 

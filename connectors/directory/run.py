@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 import msgspec
 
+from cluster.state.users.fields import FIELDS
 from connectors.directory.approval import Waiting, departures_allowed, required_approval
 from connectors.directory.attributes import check_losses, missing_attributes
 from connectors.directory.cluster import apply, known_people
@@ -100,8 +101,11 @@ async def compare(
         check_ids(found)
     known = await known_people(client, options.lease)
     names = {each.id: each.user_id for each in known}
+    attributes = options.attributes
+    if (await client.get_status()).command_version < FIELDS["display_name"].since:  # during an upgrade
+        attributes = msgspec.structs.replace(attributes, display_name=())
     # This runs in a thread, so that the lease can be renewed meanwhile.
-    desired = await asyncio.to_thread(desired_people, found, options.attributes, names)
+    desired = await asyncio.to_thread(desired_people, found, attributes, names)
     known = [each for each in known if each.user_id not in desired.unidentified]
     desired = with_further_groups(desired, found)
     if examined is None and not desired.people and any(not each.left_ms for each in known):

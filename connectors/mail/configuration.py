@@ -16,7 +16,7 @@ from connectors.mail.oauth import access_tokens
 from connectors.mail.option_warnings import warnings_about_options
 from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
 from connectors.mail.template_notices import template_notices
-from connectors.mail.templates import SAMPLES, Templates, Text
+from connectors.mail.templates import SAMPLE_USER, SAMPLES, Templates, Text
 
 MANUAL = "docs/mail.md"
 _NO_ADDRESS = tuple(
@@ -65,7 +65,7 @@ class Configuration:
 
     def sample(self, kind: str, language: str) -> Text:
         """Render an email with example values."""
-        values = {**SAMPLES[kind], "user": "anna"}
+        values = {**SAMPLES[kind], **SAMPLE_USER}
         if "url" in values and self.enrolment_url:
             values["url"] = self.enrolment_url
         return self.templates.fill(kind, language, values)

@@ -190,6 +190,7 @@ class Outbox:
         configuration = self._configuration
         values = {
             "user": mail.user_id,
+            "display_name": mail.display_name or mail.user_id,
             "pin": mail.pin,
             "codes_alone": mail.codes_alone,
             "url": link_of(configuration.enrolment_url, mail),

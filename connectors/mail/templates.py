@@ -44,7 +44,8 @@ LAYOUT: Final = Path(__file__).parent / "layout.html"
 DEFAULT_LANGUAGE: Final = "en"
 SUBJECT: Final = "Subject: "
 _SUBJECT: Final = re.compile(r"Subject\s?:\s?", re.IGNORECASE)  # French has a space before the colon, too
-# The values for each kind of template, besides `user`, `organisation` and `contact`. These examples are for previews.
+SAMPLE_USER: Final = {"user": "anna", "display_name": "Anna Berg"}  # without a display name, both are the user name
+# The values for each kind of template, besides those of the user and the organization. These examples are for previews.
 SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
     "new-user": {"pin": SHOWN_PIN, "codes_alone": False, "url": ""},
     "enrolment": {"url": EXAMPLE_LINK},
@@ -178,7 +179,7 @@ class Templates:
         """Warn of templates that refer to an empty value, or omit one. `with_links` means self-enrollment is on."""
         for (_, kind), parts in self._found.items():
             for template in filter(None, (parts.subject, parts.plain, parts.html)):
-                filled = partial(_filled_with, template, {**self._known, **SAMPLES[kind], "user": "anna"})
+                filled = partial(_filled_with, template, {**self._known, **SAMPLES[kind], **SAMPLE_USER})
                 found = [*unset_options(filled, [name for name, text in self._known.items() if not text])]
                 if kind == "new-user" and template is not parts.subject:
                     found += gaps_in_first_mail(filled, with_links=with_links)
@@ -186,7 +187,7 @@ class Templates:
 
     def check(self, language: str, kind: str) -> None:
         """Fill in a template with each of its examples, which must show the PIN. Raises ConfigurationError."""
-        examples = [{"user": "anna", **SAMPLES[kind], **further} for further in ({}, *_FURTHER_SAMPLES.get(kind, ()))]
+        examples = [{**SAMPLE_USER, **SAMPLES[kind], **further} for further in ({}, *_FURTHER_SAMPLES.get(kind, ()))]
         texts = [self.fill(kind, language, values) for values in examples]
         parts = self._found[language, kind]
         for values, text in zip(examples, texts, strict=True):

@@ -65,7 +65,7 @@ def search() -> Search:
     for name, values in {
         "anna.berg": {"mail": "Anna.Berg@example.org", "phone": "+493023125001", "group": "Sales"},
         "ben": {"mail": "b.berger@example.com", "backup_phone": "+4915112345678", "further_groups": "VPN; Sales"},
-        "carla": {},
+        "carla": {"display_name": "Carla Müller-Søndergaard"},
         "jürgen": {"mail": "jm@example.org", "group": "Staff;VPN"},
     }.items():
         driver.run(PutPerson(name, values=tuple(values.items())))
@@ -85,6 +85,7 @@ def search() -> Search:
         ("0049 (151) 123-456", ["ben"]),
         ("(030) 2312 50", ["anna.berg"]),
         ("5001", ["anna.berg"]),
+        *((each, ["carla"]) for each in ("MÜLLER", "mueller", "muller carla", "sondergaard")),
         ("sales", []),
         ("x", ["anna.berg", "ben", "jürgen"]),
         ("nobody", []),

@@ -83,7 +83,7 @@ def checked_lines(checked: "Preview") -> list[str]:
         lines.append(f"{item.name}: {item.people} users")
         for each in item.sample:
             person = each.person
-            known = [each.user_id, person.phone, person.backup_phone, person.mail, person.language]
+            known = [each.user_id, person.display_name, person.phone, person.backup_phone, person.mail, person.language]
             lines.append("  " + "  ".join(text for text in known if text) + ("" if person.enabled else "  (disabled)"))
     return [*lines, *problem_lines(problems_document(checked.problems), len(checked.problems))]
 

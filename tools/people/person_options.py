@@ -51,6 +51,10 @@ GroupOption = Annotated[
         metavar="NAME",
     ),
 ]
+DisplayNameOption = Annotated[
+    list[str] | None,
+    typer.Option("--display-name", help="The name in emails, pages and reports: 'Anna Müller'.", metavar="NAME"),
+]
 MethodOption = Annotated[
     Method | None,
     typer.Option(

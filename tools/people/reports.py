@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from frontends.report_columns import for_reading
 from tools.output import ExitCode
 from tools.people.several_users import UsersArgument, change_users
 from tools.people.users import users
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
 TIME = "_ms"  # the end of the names of columns with times
 PAGE = 1_000
-CORE = ("AT", "USER", "WHO", "CHANGE", "DEVICES", "ROLES", "STATE", "REASON", "BY")
+CORE = ("AT", "USER", "WHO", "CHANGE", "DEVICES", "METHODS", "ROLES", "STATE", "STATUS", "REASON", "BY")
 
 
 class ReportName(StrEnum):
@@ -83,6 +84,8 @@ async def report(
         found = [dict(zip(columns, row, strict=True)) for row in rows]
         session.output.answer({"columns": list(columns), "rows": found, "complete_since_ms": complete_ms or None})
         return ExitCode.OK
+    if not as_csv:
+        columns, rows = for_reading(columns, rows)
     names = tuple(name.removesuffix(TIME).replace("_", " ") for name in columns)
     if as_csv:
         _print_csv(columns, names, rows)

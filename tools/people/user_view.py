@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 COLUMNS = ("USER", "STATE", "TOKENS", "FAILURES", "LOCKED UNTIL", "CREATED")
 CORE = ("USER", "STATE", "TOKENS", "LOCKED UNTIL")
-CONTACT_FIELDS = ("phone", "mail")  # `user list --wide` shows each of them that a listed user has
+CONTACT_FIELDS = ("display_name", "phone", "mail")  # `user list --wide` shows each of them that a listed user has
 ATTEMPT_COLUMNS = ("ATTEMPT", "DECISION", "REASON", "TOKEN", "ASKED BY", "APPLICATION", "ADDRESS", "NOTE")
 ATTEMPT_CORE = ("ATTEMPT", "DECISION", "REASON", "APPLICATION", "ADDRESS")
 

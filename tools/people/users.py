@@ -12,6 +12,7 @@ from tools.people import token_view
 from tools.people.person_options import (
     AllowOption,
     BackupPhoneOption,
+    DisplayNameOption,
     GroupOption,
     LanguageOption,
     MailOption,
@@ -64,6 +65,7 @@ def register(app: typer.Typer) -> None:
 async def add(
     session: Session,
     user: UserArgument,
+    display_name: DisplayNameOption = None,
     phone: PhoneOption = None,
     backup_phone: BackupPhoneOption = None,
     mail: MailOption = None,
@@ -90,7 +92,7 @@ async def add(
     from watchword.v1.people_pb2 import PRESENCE_NEW
 
     texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
-    person, notes = person_of(texts, method, allow, pin_mode, notify)
+    person, notes = person_of(texts | {"display_name": display_name}, method, allow, pin_mode, notify)
     async with session.client() as client:
         if person.ListFields() or welcome:
             await put_person(client, user, person, PRESENCE_NEW, welcome=welcome)
@@ -120,6 +122,7 @@ async def _namesakes(client: "Client", user: str) -> list[str]:
 async def set_(
     session: Session,
     user: UserArgument,
+    display_name: DisplayNameOption = None,
     phone: PhoneOption = None,
     backup_phone: BackupPhoneOption = None,
     mail: MailOption = None,
@@ -138,13 +141,13 @@ async def set_(
     An empty value ("") clears a field. If the user is managed by a directory, a value set here overrides the
     directory's until you use --follow-directory.
 
-    With --json: {"phone", "backup_phone", "mail", "language", "group", "method", "allowed", "pin_mode", "notify",
-    "source"}, and "doubts" if there are warnings about a value
+    With --json: {"phone", "backup_phone", "mail", "language", "group", "display_name", "method", "allowed",
+    "pin_mode", "notify", "source"}, and "doubts" if there are warnings about a value
     """
     from watchword.v1.people_pb2 import PRESENCE_EXISTING
 
     texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
-    person, notes = person_of(texts, method, allow, pin_mode, notify)
+    person, notes = person_of(texts | {"display_name": display_name}, method, allow, pin_mode, notify)
     if not person.ListFields() and not follow_directory:
         raise InvalidArgument("there is nothing to change", advice="add an option; --help lists them")
     async with session.client() as client:
@@ -234,7 +237,7 @@ async def list_(
 ) -> ExitCode:
     """List users by name, one page at a time.
 
-    --wide also shows their phone numbers and email addresses.
+    --wide also shows their display names, phone numbers and email addresses.
 
     With --json: {"users": [USER], "next_page": PAGE or null}; docs/command-line.md describes USER
     """
@@ -262,7 +265,9 @@ async def list_(
             if session.output.wide and any(getattr(user.person, field) for user in found)
         ]
         rows = [(*user_row(user), *(getattr(user.person, field) for field in known)) for user in found]
-        session.output.table((*COLUMNS, *map(str.upper, known)), rows, CORE, empty="no users")
+        session.output.table(
+            (*COLUMNS, *(field.upper().replace("_", " ") for field in known)), rows, CORE, empty="no users"
+        )
         if page:
             session.output.note(f"there are more users: --page {page}, or --all")
     return ExitCode.OK

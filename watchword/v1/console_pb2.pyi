@@ -590,9 +590,10 @@ class FindPeopleRequest(_message.Message):
     PAGE_SIZE_FIELD_NUMBER: _builtins.int
     PAGE_TOKEN_FIELD_NUMBER: _builtins.int
     text: _builtins.str
-    """Any part of the name, email address or phone number, in any case: up to 256 bytes. If there are several words, all
-    must match. Numbers match with or without spaces, and with the leading 0 of the home country. If no user matches,
-    the text is looked up as the complete serial number of a token, and its user is returned.
+    """Any part of the user name, display name, email address or phone number, in any case: up to 256 bytes. If there are
+    several words, all must match. Display names also match without their accents. Numbers match with or without
+    spaces, and with the leading 0 of the home country. If no user matches, the text is looked up as the complete
+    serial number of a token, and its user is returned.
     """
     group: _builtins.str
     """Only members of this group."""
@@ -661,12 +662,14 @@ class FoundPerson(_message.Message):
     GROUP_FIELD_NUMBER: _builtins.int
     STATES_FIELD_NUMBER: _builtins.int
     SIGNED_IN_MS_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     mail: _builtins.str
     phone: _builtins.str
     group: _builtins.str
     signed_in_ms: _builtins.int
     """The latest acceptance, Unix time in milliseconds; 0 if none is known."""
+    display_name: _builtins.str
     @_builtins.property
     def states(self) -> _containers.RepeatedScalarFieldContainer[Global___PersonState.ValueType]: ...
     def __init__(
@@ -678,10 +681,11 @@ class FoundPerson(_message.Message):
         group: _builtins.str = ...,
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
         signed_in_ms: _builtins.int = ...,
+        display_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["group", b"group", "mail", b"mail", "phone", b"phone", "signed_in_ms", b"signed_in_ms", "states", b"states", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["display_name", b"display_name", "group", b"group", "mail", b"mail", "phone", b"phone", "signed_in_ms", b"signed_in_ms", "states", b"states", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1166,6 +1170,7 @@ class SignInRow(_message.Message):
     APPLICATION_FIELD_NUMBER: _builtins.int
     CLIENT_FIELD_NUMBER: _builtins.int
     TOKEN_ID_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """Together with `number`, it identifies the sign-in."""
     number: _builtins.int
@@ -1180,6 +1185,7 @@ class SignInRow(_message.Message):
     client: _builtins.str
     """"client/NAME"."""
     token_id: _builtins.str
+    display_name: _builtins.str
     def __init__(
         self,
         *,
@@ -1193,10 +1199,11 @@ class SignInRow(_message.Message):
         application: _builtins.str = ...,
         client: _builtins.str = ...,
         token_id: _builtins.str = ...,
+        display_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "at_ms", b"at_ms", "client", b"client", "decision", b"decision", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "at_ms", b"at_ms", "client", b"client", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -135,6 +135,7 @@ class Person(_message.Message):
     ENABLED_FIELD_NUMBER: _builtins.int
     ALLOWED_FIELD_NUMBER: _builtins.int
     FURTHER_GROUPS_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     phone: _builtins.str
     """In E.164 format ("+493012345678"). An extension follows after "x" ("+493012345678x12")."""
     backup_phone: _builtins.str
@@ -152,6 +153,10 @@ class Person(_message.Message):
     enabled: _builtins.bool
     further_groups: _builtins.str
     """Names of additional groups, separated by "; ": up to 1,024 bytes."""
+    display_name: _builtins.str
+    """The name to show, such as "Anna Müller": up to 256 bytes. It need not be unique. Before command version 7, it is
+    ignored.
+    """
     @_builtins.property
     def allowed(self) -> Global___Methods:
         """The methods that the user may use besides `method`. Codes of tokens are always allowed."""
@@ -170,15 +175,18 @@ class Person(_message.Message):
         enabled: _builtins.bool | None = ...,
         allowed: Global___Methods | None = ...,
         further_groups: _builtins.str | None = ...,
+        display_name: _builtins.str | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_enabled", b"_enabled", "_further_groups", b"_further_groups", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "enabled", b"enabled", "further_groups", b"further_groups", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_display_name", b"_display_name", "_enabled", b"_enabled", "_further_groups", b"_further_groups", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "display_name", b"display_name", "enabled", b"enabled", "further_groups", b"further_groups", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_enabled", b"_enabled", "_further_groups", b"_further_groups", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "enabled", b"enabled", "further_groups", b"further_groups", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_allowed", b"_allowed", "_backup_phone", b"_backup_phone", "_display_name", b"_display_name", "_enabled", b"_enabled", "_further_groups", b"_further_groups", "_group", b"_group", "_language", b"_language", "_mail", b"_mail", "_method", b"_method", "_notify", b"_notify", "_phone", b"_phone", "_pin_mode", b"_pin_mode", "allowed", b"allowed", "backup_phone", b"backup_phone", "display_name", b"display_name", "enabled", b"enabled", "further_groups", b"further_groups", "group", b"group", "language", b"language", "mail", b"mail", "method", b"method", "notify", b"notify", "phone", b"phone", "pin_mode", b"pin_mode"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__allowed: _TypeAlias = _typing.Literal["allowed"]  # noqa: Y015
     _WhichOneofArgType__allowed: _TypeAlias = _typing.Literal["_allowed", b"_allowed"]  # noqa: Y015
     _WhichOneofReturnType__backup_phone: _TypeAlias = _typing.Literal["backup_phone"]  # noqa: Y015
     _WhichOneofArgType__backup_phone: _TypeAlias = _typing.Literal["_backup_phone", b"_backup_phone"]  # noqa: Y015
+    _WhichOneofReturnType__display_name: _TypeAlias = _typing.Literal["display_name"]  # noqa: Y015
+    _WhichOneofArgType__display_name: _TypeAlias = _typing.Literal["_display_name", b"_display_name"]  # noqa: Y015
     _WhichOneofReturnType__enabled: _TypeAlias = _typing.Literal["enabled"]  # noqa: Y015
     _WhichOneofArgType__enabled: _TypeAlias = _typing.Literal["_enabled", b"_enabled"]  # noqa: Y015
     _WhichOneofReturnType__further_groups: _TypeAlias = _typing.Literal["further_groups"]  # noqa: Y015
@@ -201,6 +209,8 @@ class Person(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__allowed) -> _WhichOneofReturnType__allowed | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__backup_phone) -> _WhichOneofReturnType__backup_phone | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__display_name) -> _WhichOneofReturnType__display_name | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__enabled) -> _WhichOneofReturnType__enabled | None: ...
     @_typing.overload
@@ -464,6 +474,7 @@ class Mail(_message.Message):
     ERROR_FIELD_NUMBER: _builtins.int
     CODES_ALONE_FIELD_NUMBER: _builtins.int
     LINK_SECRET_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     mail_id: _builtins.str
     """32 hexadecimal digits, the same in all attempts. The Message-ID contains it."""
     kind: Global___MailKind.ValueType
@@ -491,6 +502,8 @@ class Mail(_message.Message):
     """For MAIL_KIND_ENROLMENT and MAIL_KIND_CHOOSE_PIN: the secret at the end of the portal link, as `?t=…`. Only in
     responses to TakeMail.
     """
+    display_name: _builtins.str
+    """As in Person. Only in responses to TakeMail."""
     @_builtins.property
     def changed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For MAIL_KIND_UPDATED_USER: what has changed, out of "phone", "mail", "pin", "device" and "recovery_codes"."""
@@ -513,10 +526,11 @@ class Mail(_message.Message):
         error: _builtins.str = ...,
         codes_alone: _builtins.bool = ...,
         link_secret: _builtins.str = ...,
+        display_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "begun_ms", b"begun_ms", "changed", b"changed", "codes_alone", b"codes_alone", "created_ms", b"created_ms", "error", b"error", "failed", b"failed", "kind", b"kind", "language", b"language", "link_secret", b"link_secret", "mail_id", b"mail_id", "next_ms", b"next_ms", "pin", b"pin", "to", b"to", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "begun_ms", b"begun_ms", "changed", b"changed", "codes_alone", b"codes_alone", "created_ms", b"created_ms", "display_name", b"display_name", "error", b"error", "failed", b"failed", "kind", b"kind", "language", b"language", "link_secret", b"link_secret", "mail_id", b"mail_id", "next_ms", b"next_ms", "pin", b"pin", "to", b"to", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -747,6 +747,7 @@ class Self(_message.Message):
     NEEDS_SECOND_PROOF_FIELD_NUMBER: _builtins.int
     SECOND_PROOFS_FIELD_NUMBER: _builtins.int
     NEEDS_PORTAL_PIN_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     until_ms: _builtins.int
     """The end of the session, Unix time in milliseconds."""
@@ -775,6 +776,8 @@ class Self(_message.Message):
     """The session changes nothing until it has a second proof: the directory's password, or one of `second_proofs`."""
     needs_portal_pin: _builtins.bool
     """The user has no second proof, and can't confirm by email. Without a directory, let the user choose a PIN now."""
+    display_name: _builtins.str
+    """As in Person; empty if the user has none."""
     @_builtins.property
     def may(self) -> Global___Permissions: ...
     @_builtins.property
@@ -818,10 +821,11 @@ class Self(_message.Message):
         needs_second_proof: _builtins.bool = ...,
         second_proofs: _abc.Iterable[Global___SecondProof.ValueType] | None = ...,
         needs_portal_pin: _builtins.bool = ...,
+        display_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["may", b"may"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup_phone", b"backup_phone", "confirmed", b"confirmed", "devices", b"devices", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup_phone", b"backup_phone", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

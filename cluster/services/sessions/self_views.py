@@ -34,6 +34,7 @@ def self_message(state: State, session: Session) -> messages.Self:
     rules, second_proofs = OwnRules.of(state.settings), second_proof.available(state, session.user_id)
     return messages.Self(
         user_id=session.user_id,
+        display_name=person.display_name,
         until_ms=session.until_ms,
         proof=authentication.Proof.ValueType(session.proof),
         confirmed=session.confirmed,

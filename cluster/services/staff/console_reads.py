@@ -121,6 +121,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             people.append(
                 messages.FoundPerson(
                     user_id=user_id,
+                    display_name=person.display_name,
                     mail=person.mail,
                     phone=person.phone,
                     group=person.group,
@@ -231,7 +232,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             of_events.row(event, names.get(event.pseudonym, f"~{event.pseudonym}"), client_shown(event.client, names))
             for event in found.events
         ]
-        return _report(of_events.columns, rows, _token(found.older), found.complete_since_ms)
+        rows = [(*row, get_person(state, row[1]).display_name) for row in rows]
+        return _report((*of_events.columns, "display_name"), rows, _token(found.older), found.complete_since_ms)
 
 
 def has_console(state: State) -> bool:
@@ -261,12 +263,14 @@ def _rows(
     rows = []
     for event in events:
         proof = proof_of(state, event.token_id) if event.decision == "ACCEPT" else Proof.NONE
+        user_id = names.get(event.pseudonym, "")
         rows.append(
             messages.SignInRow(
                 index=event.index,
                 number=event.number,
                 at_ms=event.at_ms,
-                user_id=names.get(event.pseudonym, ""),
+                user_id=user_id,
+                display_name=get_person(state, user_id).display_name,
                 decision=_DECISIONS.get(event.decision, authentication.DECISION_UNSPECIFIED),
                 reason=_REASONS.get(event.reason, authentication.REASON_UNSPECIFIED),
                 method=authentication.Proof.ValueType(proof),

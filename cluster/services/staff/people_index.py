@@ -1,4 +1,4 @@
-"""A search index that finds users by any part of their name, email address or phone number, and by their state.
+"""A search index that finds users by any part of their names, email address or phone number, and by their state.
 
 The index has one line of text and one byte of flags for each user, grouped into parts of a few dozen users. A trigram
 index says in which parts any three characters occur, so a search examines few parts, and a count examines only the
@@ -13,7 +13,7 @@ from functools import cache, reduce
 from itertools import compress, islice, zip_longest
 from operator import and_, or_
 from typing import Any, Final, NamedTuple
-from unicodedata import normalize
+from unicodedata import combining, normalize
 
 import msgspec
 
@@ -41,6 +41,8 @@ QUICK_PARTS: Final = 32  # parts searched without yielding, unless many users ar
 USERS_FOUND: Final = 200
 _PHONE: Final = re.compile(r"\(?[+0-9][0-9 ()/.-]{2,}")
 _BLANKS: Final = re.compile(r"[ ()/.-]")
+_UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
+_STROKES: Final = str.maketrans("øłđı", "oldi")  # letters that Unicode does not decompose
 # The flags of a user, as bits of a byte. _BARE means that the user has no active device.
 _DISABLED, _BARE, _CALLS, _TEXTS, _SIGNED_IN, _INVITED, _WITH_PIN = 1, 2, 4, 8, 16, 32, 64
 _PINS_REQUIRED: Final = 128  # a flag of the cluster, used with _CALLS and _TEXTS: see _set_up
@@ -171,6 +173,15 @@ def fold(text: str) -> str:
     return text.lower() if text.isascii() else normalize("NFC", text).casefold()
 
 
+def _spellings(name: str) -> str:
+    """Return a folded name with the spellings that staff type for it: Müller is also found as Muller and Mueller."""
+    folded = fold(name)
+    if folded.isascii():
+        return folded
+    bare = "".join(each for each in normalize("NFKD", folded) if not combining(each)).translate(_STROKES)
+    return "\t".join(dict.fromkeys((folded, bare, folded.translate(_UMLAUTS))))
+
+
 class _Places:
     """A trigram index, which maps three consecutive characters to a bit mask of the parts that contain them.
 
@@ -285,8 +296,8 @@ class PeopleIndex:
         link = state.read(LINKS, access.link) if access is not None and access.link else None
         if link is not None and not link.holder and not link.for_pin:
             known |= _INVITED
-        text = f"{key.decode()}\t{fold(person.mail)}\t{person.phone}\t{person.backup_phone}"
-        return _User(text, groups, known)
+        texts = key.decode(), fold(person.mail), person.phone, person.backup_phone, _spellings(person.display_name)
+        return _User("\t".join(texts), groups, known)
 
     def _kind_of(self, state: State, person: Person) -> tuple[int, str]:
         """Return the flags of the allowed phone methods, and the groups as in `_User`. The result is cached."""

@@ -1,6 +1,8 @@
 """Paged reports for auditors and managers, on users' factors and on staff actions in the audit trail.
 
 Columns have stable names. Cells are strings; in columns that end with `_ms`, they are Unix time in milliseconds.
+New columns come last, because programs may read them by position. `methods` and `status` supersede `devices` and
+`state`, which keep their released values.
 """
 
 from collections.abc import Callable, Generator, Iterator
@@ -14,14 +16,16 @@ from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.sessions import sessions
 from cluster.state.sessions.records import LINKS
-from cluster.state.sign_in import working_factors
+from cluster.state.sign_in import attempts, working_factors
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.reads import TokenView
 from cluster.state.tokens.records import TokenStatus, TokenType
+from cluster.state.users import blocks
 from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import UserView
 from cluster.state.users.records import USERS, Person
+from factors.lockout import is_locked
 from watchword.v1 import console_pb2 as console
 
 USERS_A_STEP: Final = 20
@@ -48,26 +52,52 @@ class OfUsers(NamedTuple):
 
 
 class OfEvents(NamedTuple):
-    """A report with one row for each event of certain kinds. `row` gets the names of the user and the caller."""
+    """A report with one row for each event of certain kinds. `row` gets the names of the user and the caller.
+
+    The user is in the second column.
+    """
 
     columns: Cells
     kinds: frozenset[str]
     row: Callable[[EventRecord, str, str], Cells]
 
 
-def _factors(state: State, user: UserView, _now_ms: int) -> Cells:
+def _factors(state: State, user: UserView, now_ms: int) -> Cells:
     tokens = token_reads.list_tokens(state, user.user_id) or ()
     person = user.person
-    devices = [_device(token) for token in tokens if token.status is TokenStatus.ACTIVE]
+    active = [token for token in tokens if token.status is TokenStatus.ACTIVE]
     return (
         user.user_id,
         *_about(user, person),
-        ", ".join(devices),
+        ", ".join(map(_device, active)),
         ", ".join(map(last_digits, person.phones)),
         "yes" if user.pin_changed_ms is not None else "no",
         str(user.recovery_codes),
         str(_signed_in_ms(state, user.user_id, tokens)),
+        person.display_name,
+        _status(state, user, now_ms),
+        ", ".join(map(_method, active)),
     )
+
+
+def _method(token: TokenView) -> str:
+    """Name a device's method. The Watchword app is stored as a passkey, but it is not phishing-resistant."""
+    if token.app is not None or token.type is TokenType.STORE_APP:
+        kind = "Watchword app" if token.type is TokenType.PASSKEY else "approval app"
+    elif token.type is TokenType.PASSKEY:
+        kind = "passkey"
+    else:
+        kind = f"hardware token {token.serial}" if token.serial else "authenticator app"
+    return f"{kind} ({token.name})" if token.name else kind
+
+
+def _status(state: State, user: UserView, now_ms: int) -> str:
+    key = user.user_id.encode()
+    if not user.enabled:
+        return "disabled"
+    if blocks.is_blocked(state, key, now_ms):
+        return "blocked"
+    return "locked" if is_locked(attempts.lockout_of(state, key), now_ms) else "enabled"
 
 
 def _device(token: TokenView) -> str:
@@ -88,7 +118,8 @@ def _without_factor(state: State, user: UserView, now_ms: int) -> Cells | None:
         return None
     link = state.read(LINKS, sessions.access_of(state, user.user_id).link)
     until_ms = 0 if link is None or link.until_ms <= now_ms else link.until_ms
-    return user.user_id, *_about(user, user.person), str(user.created_ms), str(until_ms)
+    added = user.person.display_name, _status(state, user, now_ms)
+    return user.user_id, *_about(user, user.person), str(user.created_ms), str(until_ms), *added
 
 
 def _bypass(event: EventRecord, user: str, by: str) -> Cells:
@@ -101,10 +132,14 @@ def _block(event: EventRecord, user: str, by: str) -> Cells:
 
 OF_USERS: Final = {
     console.REPORT_KIND_FACTORS: OfUsers(
-        ("user", "mail", "group", "state", "devices", "phones", "pin", "recovery_codes", "signed_in_ms"), _factors
+        (
+            *("user", "mail", "group", "state", "devices", "phones", "pin", "recovery_codes", "signed_in_ms"),
+            *("display_name", "status", "methods"),
+        ),
+        _factors,
     ),
     console.REPORT_KIND_WITHOUT_FACTOR: OfUsers(
-        ("user", "mail", "group", "state", "created_ms", "link_until_ms"), _without_factor
+        ("user", "mail", "group", "state", "created_ms", "link_until_ms", "display_name", "status"), _without_factor
     ),
 }
 OF_EVENTS: Final = {
@@ -118,7 +153,7 @@ OF_EVENTS: Final = {
         lambda event, user, by: _block(event, user, by)[:4],
     ),
 }
-STAFF_COLUMNS: Final = ("who", "kind", "roles", "since_ms", "by", "until_ms", "state")
+STAFF_COLUMNS: Final = ("who", "kind", "roles", "since_ms", "by", "until_ms", "state", "display_name")
 
 
 def of_users(state: State, report: OfUsers, after: str, limit: int, now_ms: int) -> Pages:
@@ -150,7 +185,8 @@ def of_staff(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:
         staff, user = state.read(STAFF, key), state.read(USERS, key)
         if staff is not None and user is not None:
             status = "enabled" if user.enabled else "disabled"
-            rows.append((key.decode(), "person", staff.role, str(staff.since_ms), staff.by, "0", status))
+            name = user_reads.get_person(state, key.decode()).display_name
+            rows.append((key.decode(), "person", staff.role, str(staff.since_ms), staff.by, "0", status, name))
         yield
     after: str | None = ""
     while after is not None:
@@ -167,4 +203,4 @@ def _certificates(clients: tuple[client_reads.ClientView, ...], now_ms: int) -> 
         status = "revoked" if client.revoked_ms else "ended" if until_ms <= now_ms else "valid"
         by = client.created_by.split("/", 3)[-1]
         roles = ", ".join(client.roles)
-        yield client.name, "certificate", roles, str(client.created_ms), by, str(until_ms), status
+        yield client.name, "certificate", roles, str(client.created_ms), by, str(until_ms), status, ""

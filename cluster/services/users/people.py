@@ -82,9 +82,15 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             results.append(self._check(change, lease))
         return messages.PutPeopleResponse(results=results)
 
+    def _command(self, change: messages.PersonChange, lease: tuple[str, int]) -> PutPerson:
+        """Until all nodes are upgraded, a display name is ignored, so that files with such a column still import."""
+        if self._gateway.state.identity.command_version < FIELDS["display_name"].since:
+            change.person.ClearField("display_name")
+        return person_command(change, lease)
+
     def _check(self, change: messages.PersonChange, lease: tuple[str, int]) -> messages.PersonResult:
         try:
-            command = person_command(change, lease)
+            command = self._command(change, lease)
             result = self._gateway.trial(command)
         except CallError as error:
             return person_result(error)
@@ -113,7 +119,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     ) -> messages.PersonResult:
         """Apply one change and return its result."""
         try:
-            command = person_command(change, lease)
+            command = self._command(change, lease)
             before_ms = user_reads.get_person(self._gateway.state, command.user_id).phones_changed_ms
             result = Result(Code.STALE)
             for attempt in range(TRIES_MAX):
@@ -151,10 +157,10 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         state = self._gateway.state
         taken = mail_reads.begun_by(state, request.request_id, command.epoch)
         codes_alone = state.settings.oath_pin != OathPin.REQUIRED
-        return messages.TakeMailResponse(
-            mails=[mail_message(key, mail, with_pin=True, codes_alone=codes_alone) for key, mail in taken],
-            waiting=max(0, mail_reads.waiting(state) - len(taken)),
-        )
+        mails = [mail_message(key, mail, with_pin=True, codes_alone=codes_alone) for key, mail in taken]
+        for each in mails:
+            each.display_name = user_reads.get_person(state, each.user_id).display_name
+        return messages.TakeMailResponse(mails=mails, waiting=max(0, mail_reads.waiting(state) - len(taken)))
 
     async def FinishMail(self, request: messages.FinishMailRequest, context: Context) -> messages.FinishMailResponse:
         if request.outcome not in _OUTCOMES:

@@ -26,6 +26,7 @@ MAIL_BYTES_MAX: Final = 254  # RFC 5321, section 4.5.3.1.3, without the brackets
 LANGUAGE_CHARACTERS_MAX: Final = 35  # RFC 5646, section 4.4.1
 GROUP_BYTES_MAX: Final = 128
 FURTHER_GROUPS_BYTES_MAX: Final = 1_024
+DISPLAY_NAME_BYTES_MAX: Final = 256
 LANGUAGE_TAG: Final = r"[A-Za-z]{2,8}(?:-[A-Za-z0-9]{1,8})*"
 
 
@@ -113,6 +114,12 @@ FIELDS: Final[Mapping[str, Field]] = {
         _text(_NAMES, FURTHER_GROUPS_BYTES_MAX),
         f"must be names of at most {FURTHER_GROUPS_BYTES_MAX:,} bytes together",
         since=6,
+    ),
+    "display_name": Field(
+        _text(_NAMES, DISPLAY_NAME_BYTES_MAX),
+        f"must be a name of at most {DISPLAY_NAME_BYTES_MAX} bytes",
+        since=7,
+        typed=True,
     ),
 }
 TYPED_FIELDS: Final = tuple(name for name, field in FIELDS.items() if field.typed)

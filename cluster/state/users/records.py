@@ -48,6 +48,7 @@ class Person(Record, frozen=True):
     phones_changed_ms: int = 0
     further_groups: str = ""  # names, with "; " between them
     barred: tuple[str, ...] = ()  # the numbers of lost phones, without extensions, until the helpdesk releases them
+    display_name: str = ""  # only shown and searched: it never identifies a user
 
     @property
     def methods(self) -> frozenset[Method]:

@@ -24,6 +24,7 @@ def _cells(user: User) -> tuple[str, ...]:
     found = {
         "user": user.user_id,
         **{name: getattr(person, name) for name in ("phone", "backup_phone", "mail", "language", "group")},
+        "display_name": person.display_name,
         "method": METHOD_NAMES.get(person.method, ""),
         "pin_mode": _flag(person.pin_mode),
         "notify": _flag(person.notify),

@@ -9,6 +9,7 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final
 
+from connectors.display_names import display_name
 from connectors.imports.tables.cells import (
     CORRECT,
     MARK,
@@ -38,9 +39,10 @@ FIELDS: Final = (
     "group",
     "notify",
     "enabled",
+    "display_name",
 )
 PHONES: Final[tuple[str, ...]] = ("phone", "backup_phone")
-REMOVABLE: Final = (*PHONES, "mail", "language", "group")
+REMOVABLE: Final = (*PHONES, "mail", "language", "group", "display_name")
 STATUS_COLUMNS: Final = ("enabled", "disabled", "account_control")
 DASHES: Final = frozenset("-‐‑‒–—−")  # a cell with one of these removes the value; Word turns hyphens into dashes
 
@@ -169,6 +171,7 @@ VALIDATORS: Final[Mapping[str, Callable[[str], Any]]] = {
     "method": _method,
     "pin_mode": _pin_mode,
     "group": _group,
+    "display_name": lambda cell: display_name(plain_text(cell)),
     "notify": _flag,
     "enabled": _status,
     "disabled": _flag,

@@ -77,7 +77,10 @@ class UserTable:
 
     @property
     def is_our_export(self) -> bool:
-        return [*filter(None, self.table.headings)] == [*FIELDS]
+        return [*filter(None, self.table.headings)] in (
+            [*FIELDS],
+            [*FIELDS[: FIELDS.index("display_name")]],
+        )  # or of 0.2.0
 
 
 def read_users(file: SourceFile, mapping: UserMapping, answers: Answers = NO_ANSWERS) -> UserTable:
@@ -101,9 +104,14 @@ def map_users(table: Table, mapping: UserMapping, answers: Answers = NO_ANSWERS)
             _find_contact(found, "mail", lambda place: _most(_ADDRESS.fullmatch, found.values[place]))
         _find_status(found)
         _find_language(found)
+        _find_display_name(found)
         for name, place in found.misspelled():
             values = found.values[place]
-            if values and name not in _names_field and (name != "language" or all(map(_TAG.fullmatch, values))):
+            if (
+                values
+                and name not in (*_names_field, "display_name")
+                and (name != "language" or all(map(_TAG.fullmatch, values)))
+            ):
                 found.require_decision(name, place)
         # Names below a known heading, such as user principal names, may only look like email addresses.
         is_unknown = user is not None and not (by_heading or _KNOWN.name(heading) or found.places("mail"))
@@ -247,3 +255,9 @@ def _find_language(found: ColumnMap) -> None:
         values, is_known = found.values[place], _FALLBACKS.name(found.headings[place]) == "language"
         if is_known and values and all(map(_TAG.fullmatch, values)) and not found.places("language"):
             found.use("language", place)
+
+
+def _find_display_name(found: ColumnMap) -> None:
+    for place in found.unused():
+        if _FALLBACKS.name(found.headings[place]) == "display_name" and not found.places("display_name"):
+            found.use("display_name", place)

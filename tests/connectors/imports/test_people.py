@@ -159,7 +159,7 @@ def test_two_tables_in_one_file() -> None:
 
 def test_columns_become_fields_and_empty_cells_are_left_out() -> None:
     change = only(
-        "user,phone,backup_phone,mail,language,method,pin_mode,group,notify,enabled\r\n"
+        "user,phone,backup_phone,mail,language,method,pin_mode,group,notify,enabled,display_name\r\n"
         "anna,+49 30 12345678 ext. 12,-,anna@example.org,de-AT,Phone call,yes,,no,TRUE\r\n"
     )
     assert change.person == people.Person(
