@@ -23,7 +23,7 @@ from typing import Any, TextIO
 from tools.words import in_words
 from watchword import errors
 
-SERVICE_PREFIX = "/opt/watchword/.venv"  # where packaging/install.sh installs
+SERVICE_PREFIX = "/opt/watchword/.venv"  # where the Debian package and packaging/install.sh install
 BEFORE_COMMAND = ", run: "
 BOLD, NORMAL = "\x1b[1m", "\x1b[0m"
 
@@ -130,7 +130,11 @@ class Output:
         return code
 
     def not_installed(self, package: str) -> ExitCode:
-        """Print how to install a missing package."""
+        """Print how to install the SIP library, which is the only package that can be missing."""
+        if sys.prefix == SERVICE_PREFIX and not Path(sys.prefix, "bin/pip").exists():  # the Debian package
+            return self.wrong_use(
+                "phone calls need the package watchword-voice", "run: apt install ./watchword-voice_*.deb"
+            )
         command = f"{sys.prefix}/bin/pip install --require-hashes -r requirements.txt"
         if sys.prefix == SERVICE_PREFIX:
             command = "sh packaging/install.sh"

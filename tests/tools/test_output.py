@@ -112,6 +112,7 @@ def test_a_missing_package_is_named_with_the_command_that_installs_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], prefix: str, command: str
 ) -> None:
     monkeypatch.setattr("sys.prefix", prefix)
+    monkeypatch.setattr("pathlib.Path.exists", lambda _: True)  # the environment has pip, unlike the Debian package's
     assert Output().not_installed("baresip-python") == 2
     assert capsys.readouterr().err.endswith(
         f"baresip-python is not installed: in the directory of the release, run: {command}\n"

@@ -1,0 +1,82 @@
+"""Builds the Debian packages of this checkout, each in a base of its own release. `make deb` runs this, as root."""
+
+import argparse
+import functools
+import os
+import re
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.install import bases
+from tests.install.bases import ROOT
+
+# For the tests' builds. It is deleted when the process ends.
+_scratch = functools.cache(tempfile.TemporaryDirectory)
+
+
+def builder(release: int) -> bases.Base:
+    """A base that has the pinned libraries in /opt/watchword."""
+    setuptools = re.search(rb"^setuptools==.*?[^\\]$", (ROOT / "requirements-dev.txt").read_bytes(), re.M | re.S)
+    assert setuptools is not None
+    files = {
+        "build-tools.txt": setuptools[0],
+        "requirements.txt": (ROOT / "requirements.txt").read_bytes(),
+        "environment.sh": (ROOT / "packaging/deb/environment.sh").read_bytes(),
+    }
+    return bases.layer(f"builder{release}", with_pip(release), "sh /run/files/environment.sh /run/files", files)
+
+
+def with_pip(release: int) -> bases.Base:
+    return bases.layer(f"pip{release}", bases.server(release), "packages python3-venv")
+
+
+def copy_source(to: Path, version: str | None = None) -> None:
+    """Copies what a package is built from: no tests, environments or results of earlier builds."""
+    left_out = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info", "build", "dist", "bench", "tests")
+    shutil.copytree(ROOT, to, ignore=left_out)
+    if version:
+        file = to / "watchword/version.py"
+        file.write_text(re.sub(r'__version__ = ".*"', f'__version__ = "{version}"', file.read_text()))
+
+
+def build(release: int, out: Path, *, fast: bool, version: str | None = None) -> list[Path]:
+    """Writes the packages `watchword` and `watchword-voice` to `out`, and returns them in this order."""
+    out.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory() as scratch:
+        copy_source(Path(scratch, "source"), version)
+        script = "/opt/watchword/.venv/bin/python -B -P /run/build/source/packaging/deb/build.py"
+        arguments = f"/run/build/source /run/build {'zstd' if fast else 'xz'}"
+        bases.run_in(builder(release), f"{script} {arguments}", {"/run/build": Path(scratch)})
+        files = sorted(Path(scratch).glob("*.deb"), reverse=True)
+        return [Path(shutil.move(file, out / file.name)) for file in files]
+
+
+@functools.cache
+def built(release: int = 12, version: str | None = None) -> Path:
+    """The package `watchword`, built once in each run of the tests. `version` replaces that of the checkout."""
+    return build(release, Path(_scratch().name), fast=True, version=version)[0]
+
+
+def voice(package: Path) -> Path:
+    """The package `watchword-voice` of the same build."""
+    return package.with_name(package.name.replace("watchword_", "watchword-voice_"))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--release", type=int, choices=bases.SUITES, action="append", help="default: all")
+    parser.add_argument("--out", type=Path, default=ROOT / "dist")
+    parser.add_argument("--fast", action="store_true", help="compress less, for a trial")
+    parser.add_argument("--version", help="build under another version number, to try an upgrade")
+    arguments = parser.parse_args()
+    if os.geteuid() != 0:
+        sys.exit("the packages are built in a chroot, which needs root: run this with sudo")
+    for release in arguments.release or bases.SUITES:
+        for file in build(release, arguments.out, fast=arguments.fast, version=arguments.version):
+            sys.stdout.write(f"{file}\n")
+
+
+if __name__ == "__main__":
+    main()
