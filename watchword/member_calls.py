@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from watchword.calls import Calls
+from watchword.calls import Calls, newer_call
 from watchword.v1 import members_pb2 as members
 from watchword.verification import text
 from watchword.version import __version__
@@ -49,6 +49,26 @@ class MemberCalls(Calls):
             hosts=[text("hosts", host) for host in hosts],
         )
         return await self._call(lambda stubs: stubs.cluster.Join, request)
+
+    async def create_join_code(
+        self, secret_digest: bytes, *, machines: int, with_node: bool, services: Sequence[str] = ()
+    ) -> members.CreateJoinCodeResponse:
+        """Let this many machines join within an hour if they present the secret with this SHA-256."""
+        request = members.CreateJoinCodeRequest(
+            request_id=self._request_id(None),
+            secret_digest=secret_digest,
+            machines=machines,
+            with_node=with_node,
+            services=[text("services", each) for each in services],
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.cluster.CreateJoinCode, request)
+
+    async def add_node_operator(self, csr: bytes) -> members.AddNodeOperatorResponse:
+        """Get an operator's certificate for a node's machine. The client must use that node's credentials."""
+        request = members.AddNodeOperatorRequest(request_id=self._request_id(None), csr=csr)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.cluster.AddNodeOperator, request)
 
     async def remove_member(self, node: str, *, request_id: str | None = None) -> members.RemoveMemberResponse:
         """Remove a node, given by its name or member id. Returns when it is no longer a member."""

@@ -45,13 +45,14 @@ KEY_FILE = "node.key"
 
 @dataclass(frozen=True, slots=True)
 class NewNode:
-    """A node to create: its name, its addresses, and further host names for its certificate."""
+    """A node to create: its name, its addresses, further host names for its certificate, and the option `listen`."""
 
     name: str
     client: Address
     peer: Address
     metrics: Address | None = None
     further_hosts: tuple[str, ...] = ()
+    listen: str = ""
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -144,6 +145,8 @@ def configuration_text(node: NewNode, kek: str, **tables: dict[str, str | int]) 
     ]
     if node.metrics is not None:
         lines.append(f"metrics_address = {_quoted(str(node.metrics))}")
+    if node.listen:
+        lines.append(f"listen = {_quoted(node.listen)}")
     for table, options in tables.items():
         lines += ["", f"[{table}]"]
         lines += [f"{key} = {value if isinstance(value, int) else _quoted(value)}" for key, value in options.items()]

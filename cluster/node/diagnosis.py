@@ -95,15 +95,7 @@ def check_files(
 def check_machine(configuration: LoadedConfiguration, clock: Callable[[], float] = time.perf_counter) -> list[Check]:
     """Check the disk and the ports of this machine."""
     running = holder_of(configuration.directory) is not None
-    ports = [
-        check_port(option, address, running=running)
-        for option, address in (
-            ("client_address", configuration.client),
-            ("peer_address", configuration.peer),
-            ("metrics_address", configuration.metrics),
-        )
-        if address is not None
-    ]
+    ports = [check_port(option, address, running=running) for option, address in configuration.ports.items()]
     return [*check_disk(configuration.directory, clock), *ports]
 
 

@@ -18,9 +18,10 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node import interpreter
 from cluster.node.backup.automatic_backups import AutomaticBackups
 from cluster.node.backup.on_demand_backups import backups_of, free_bytes
+from cluster.node.bootstrap_port import BootstrapPort
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.client_port import ClientPort
-from cluster.node.certificates.listening import listen
+from cluster.node.certificates.listening import listen, wait_for_names
 from cluster.node.certificates.renewal import DAYS_LOW
 from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.certificates.x509 import days_left
@@ -62,6 +63,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.backup import BackupService
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
+from cluster.services.members.redemption import Redemption
 from cluster.services.server import HEALTH_NAMES, PhoneServicers, build_server
 from cluster.services.sessions.self_service import SelfService
 from cluster.services.sign_in.authentication import AuthenticationService
@@ -109,9 +111,23 @@ def run(prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> 
 async def _run(prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
     loop = asyncio.get_running_loop()
     loop.set_exception_handler(lambda _, context: _unhandled(log, context))
+    if not await _names_resolve(prepared, log):
+        prepared.lock.release()
+        return Ended(EXIT_STOPPED)
     node = Node(prepared, log, threshold)
     with handling_signals(node.stop, log):
         return await _serve(node, prepared)
+
+
+async def _names_resolve(prepared: Prepared, log: FilteringBoundLogger) -> bool:
+    """Wait until the host names that the node listens on resolve. Returns False if the node was stopped first."""
+    hosts = [address.host for address in prepared.configuration.ports.values()]
+    waiting = asyncio.ensure_future(
+        wait_for_names(hosts, lambda host, reason: log.warning("waiting_for_name", host=host, reason=reason))
+    )
+    with handling_signals(waiting.cancel, log):
+        await asyncio.wait({waiting})
+    return not waiting.cancelled()
 
 
 async def _serve(node: Node, prepared: Prepared) -> Ended:
@@ -190,7 +206,7 @@ class Node:
         self._site = SiteService(self._gateway, IssuingAuthority(), self._clock.wall_ms)
         self._gate = self._make_gate(measures)
         self._client_port = ClientPort(
-            configuration.client, self._build_server, drain_s=float(self._options.limits.drain_s)
+            configuration.ports["client_address"], self._build_server, drain_s=float(self._options.limits.drain_s)
         )
         self._files = FileReloader(
             prepared,
@@ -271,9 +287,10 @@ class Node:
         Raises:
             AddressError: one of the addresses can't be listened on.
         """
-        peers = listen(self._configuration.peer, "peer_address")
-        if self._configuration.metrics is not None:
-            await self._metrics.start(listen(self._configuration.metrics, "metrics_address"))
+        ports = self._configuration.ports
+        peers = listen(ports["peer_address"], "peer_address")
+        if "metrics_address" in ports:
+            await self._metrics.start(listen(ports["metrics_address"], "metrics_address"))
         try:
             await self._client_port.open(self._files.certificate.tls)
         except AddressError:
@@ -287,6 +304,7 @@ class Node:
             for work in (
                 *(self._watch_health(), self._maintain(), self._files.watch(), self._scrub.run()),
                 self._console.keep_up(),
+                self._bootstrap_port().run(),
             )
         ]
         for task in self._tasks:
@@ -305,6 +323,18 @@ class Node:
         if days < DAYS_LOW:
             self._log.warning("certificate_ends_soon", days_left=days, file=str(self._configuration.certificate_file))
 
+    def _hosting(self) -> Hosting:
+        return Hosting(Leadership(self._consensus), IssuingAuthority(), os.urandom)
+
+    def _bootstrap_port(self) -> BootstrapPort:
+        return BootstrapPort(
+            self._configuration,
+            Redemption(self._gateway, self._hosting(), self._clock.wall_ms),
+            lambda: self._files.certificate.tls,
+            self._consensus.observation.problems,
+            self._log,
+        )
+
     def _build_server(self) -> aio.Server:
         return build_server(
             gate=self._gate,
@@ -319,7 +349,7 @@ class Node:
             cluster=ClusterService(
                 self._status,
                 self._gateway,
-                Hosting(Leadership(self._consensus), IssuingAuthority(), os.urandom),
+                self._hosting(),
                 self._clock.wall_ms,
             ),
             health_servicer=self._health,

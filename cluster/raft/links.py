@@ -313,7 +313,7 @@ class Links:
                 await asyncio.sleep(0.1)
                 continue
             accepted.setblocking(False)
-            host = str(address[0])
+            host = str(address[0]).removeprefix("::ffff:")  # as an IPv6 socket shows an IPv4 address
             if not self._known_hosts.admits(host, loop.time()):
                 accepted.close()
                 self.warn(

@@ -66,6 +66,7 @@ def _missing(kind: str, command: str) -> Row:
 
 
 _INVITE: Final = "ask an operator for a new token (`watchword node invite`)"
+_NEW_CODE: Final = "run `watchword machine code` on a machine of the cluster for a new one"
 _NEXT_CODE: Final = "try the token's next code"
 
 
@@ -139,6 +140,9 @@ class ErrorKind(Enum):
 
     QUEUE_FULL = _exhausted("this node's queue of {requests} is full")
     TOO_MANY_CALLS = _exhausted("this node is already handling the maximum number of {calls}")
+    TOO_MANY_JOIN_ATTEMPTS = _exhausted(
+        "too many attempts to join from this address have failed", advice="try again in a minute"
+    )
     TOO_MANY_REQUEST_IDS = _exhausted(
         "this client, or all clients together, recently sent more requests than the cluster can track"
     )
@@ -185,7 +189,13 @@ class ErrorKind(Enum):
     NO_SUCH_CONNECTOR = _missing("connector", "status")
     NO_SUCH_NODE = _missing("node", "node list")
     NO_INVITATION = Row(StatusCode.NOT_FOUND, "this cluster does not know the join token", _INVITE, "Invitation")
+    NO_JOIN_CODE = Row(StatusCode.NOT_FOUND, "this cluster does not know the join code", _NEW_CODE, "JoinCode")
 
+    MACHINE_EXISTS = _exists(
+        "the cluster already has a node or a machine named {name}",
+        "choose another name, or remove that one first (`watchword node remove`, `watchword machine remove`)",
+        "Machine",
+    )
     USER_EXISTS = _exists("there is already a user with this name", "change that user, or choose another name", "User")
     TOKEN_EXISTS = _exists(
         "the user already has a token with this secret", "use it, or enroll with a new secret", "Token"
@@ -319,6 +329,13 @@ class ErrorKind(Enum):
 
     INVITATION_EXPIRED = _precondition("the join token has expired", _INVITE, "secret")
     INVITATION_SPENT = _precondition("the join token was used already", _INVITE, "secret")
+    JOIN_CODE_EXPIRED = _precondition("the join code has expired", _NEW_CODE, "secret")
+    JOIN_CODE_USED = _precondition("the join code was already used", _NEW_CODE, "secret")
+    JOIN_CODES_MAX = _precondition(
+        f"the cluster already keeps {member_records.JOIN_CODES_MAX} join codes, counting used and expired ones",
+        "try again later: a code is kept for a day after it expires",
+        "machines",
+    )
     KEK_NOT_IN_FORCE = _precondition(
         "the new node has key-encryption key {id}, and the cluster's is {id}",
         "give it the cluster's key file; the join token is still valid",
@@ -531,6 +548,7 @@ class CallError(Exception):
         super().__init__(f"{text}; {advice}")
         self.code = row.status
         self.reason = kind.reason
+        self.text, self.advice = text, advice
         info = ErrorInfo(reason=kind.reason, domain=DOMAIN, metadata={"next": advice})
         self.details: tuple[Message, ...] = (info, *_details(row, kind.reason, filled(row.subject, values), text))
 

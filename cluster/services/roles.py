@@ -42,6 +42,8 @@ from cluster.state.core.records import Role
 from cluster.state.mail.commands import FinishMail, RetryMail, TakeMail
 from cluster.state.members.commands import (
     AcceptClock,
+    AddNodeOperator,
+    CreateJoinCode,
     Invite,
     Join,
     RecordBackup,
@@ -192,6 +194,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RenewLease": RenewLease.ACCESS,
         "Invite": Invite.ACCESS,
         "Join": Join.ACCESS,
+        "CreateJoinCode": CreateJoinCode.ACCESS,
+        "AddNodeOperator": AddNodeOperator.ACCESS,
         "RemoveMember": RemoveMember.ACCESS,
         "TransferLeadership": TransferLeadership.ACCESS,
         "AcceptClock": AcceptClock.ACCESS,
@@ -324,8 +328,8 @@ FOR_ANY_CERTIFICATE: Final = frozenset(
 # The only method for the certificate in a join token.
 FOR_INVITED: Final = frozenset({"/watchword.v1.Cluster/Join"})
 
-# The only method for a node's certificate: the agent on its machine uses it once, to get a certificate of its own.
-FOR_NODES: Final = frozenset({"/watchword.v1.Site/AddMachine"})
+# The only methods for a node's certificate: the agent and root on its machine get certificates of their own with it.
+FOR_NODES: Final = frozenset({"/watchword.v1.Site/AddMachine", "/watchword.v1.Cluster/AddNodeOperator"})
 
 
 def is_allowed(method: str, roles: frozenset[Role]) -> bool:
@@ -338,7 +342,8 @@ def not_allowed(identity: str, roles: frozenset[Role], method: str) -> CallError
     name = identity.split("/", 3)[-1]
     name = "this user" if name.startswith(PERSON) else name
     held = f"the role {' and '.join(sorted(roles))}" if roles else "no role"
-    return CallError(ErrorKind.NOT_ALLOWED, name, held, " or ".join(sorted(ALLOWED.get(method, ()))) or "a join token")
+    otherwise = "a node's certificate" if method in FOR_NODES else "a join token"
+    return CallError(ErrorKind.NOT_ALLOWED, name, held, " or ".join(sorted(ALLOWED.get(method, ()))) or otherwise)
 
 
 def may_know_reasons(roles: frozenset[Role]) -> bool:

@@ -271,6 +271,8 @@ class State:
         transaction = Transaction(self._store)
         membership.configure(transaction, voters, learners, now_ms)
         self._store.commit(transaction.writes)
+        if transaction.touches_unpacked:
+            self._refresh()
         running = digest.extend(before.running_digest, index, term, stamp_ms, (), _encode((voters, learners)))
         self._position = Position(index, term, now_ms, running)
 

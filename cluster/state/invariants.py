@@ -40,6 +40,8 @@ from cluster.state.members.records import (
     FORMER_MEMBERS_KEPT,
     INVITATION_ID_BYTES,
     INVITATIONS,
+    JOIN_CODES,
+    JOIN_CODES_MAX,
     LAST_BACKUP,
     MEMBERS,
     MEMBERS_MAX,
@@ -369,6 +371,7 @@ _COUNTS: Final[tuple[tuple[Table[Any], int], ...]] = (
     (LEASES, 2 * LEASES_MAX),  # those of nodes are counted separately
     (ROLES, CLIENTS_MAX + 1_000),  # the cluster's initial clients do not count against the limit
     (TRANSFERS, 1),
+    (JOIN_CODES, JOIN_CODES_MAX),
     (LAST_BACKUP, 1),
     (MAILS, MAILS_MAX),
     (MAILS_FAILED, MAILS_MAX),

@@ -28,6 +28,7 @@ from cluster.state.members.records import (
     FORMER_MEMBERS,
     FORMER_MEMBERS_KEPT,
     INVITATIONS,
+    JOIN_CODES,
     KEY_ROTATIONS,
     MEMBER_REPORTS,
     MEMBERS,
@@ -49,7 +50,7 @@ from cluster.state.sign_in.records import (
     Failures,
     RecoveryCodes,
 )
-from cluster.state.site.records import MACHINE_REPORTS
+from cluster.state.site.records import MACHINE_REPORTS, MACHINES
 from cluster.state.tokens.records import COUNTER_MAX, TOKENS, Token, TokenStatus, TokenType
 from factors.otp import step_at
 
@@ -161,6 +162,7 @@ class _Work:
             IDENTITY.name: self._identity,
             INVITATIONS.name: self._invitation,
             LEASES.name: self._lease,
+            MACHINES.name: self._machine,
             MEMBERS.name: self._member,
             PINS.name: self._pin,
             RECOVERY_CODES.name: self._recovery_codes,
@@ -170,6 +172,7 @@ class _Work:
             MEMBER_REPORTS.name: _gone,
             KEY_ROTATIONS.name: _gone,
             TRANSFERS.name: _gone,
+            JOIN_CODES.name: _gone,  # they may have been used
             CONTINUATIONS.name: _gone,  # these sign-ins must start again
             CHALLENGES.name: _gone,  # so must these, because their codes may have been used
             USER_CHALLENGES.name: _gone,
@@ -230,6 +233,9 @@ class _Work:
             self.closed.invitations += 1
         yield from ()
 
+    def _machine(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        yield MACHINES.name, key, _encode(replace(MACHINES.decode(packed), is_restored=True))
+
     def _lease(self, key: bytes, packed: bytes) -> Iterator[Record]:
         lease = LEASES.decode(packed)
         if lease.is_held(self._last_stamp_ms):
@@ -241,6 +247,8 @@ class _Work:
         client, operator = ROLES.decode(packed), self._successor.operator
         if operator is not None and operator[0].encode() == key:
             client = replace(client, certificates=(*client.certificates, operator[1])[-CERTIFICATES_KEPT:])
+        if client.belongs_to_node and not client.revoked_ms:  # that node is no longer a member
+            client = replace(client, revoked_ms=self.now_ms, revoked_by=client.created_by)
         yield ROLES.name, key, _encode(client)
 
     # Codes

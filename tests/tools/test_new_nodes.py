@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from cluster.node.bootstrap import configuration_text
 from cluster.node.certificates.listening import heard_here_only
+from cluster.node.configuration.options import parse_configuration
 from cluster.node.diagnosis import Verdict, check_port
 from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
@@ -44,17 +46,37 @@ def test_an_address_of_another_machine_is_refused(tmp_path: Path, option: str) -
             assert "--without-address-check" in str(raised.value)
 
 
-def test_a_name_that_resolves_to_loopback_is_refused(
+@pytest.mark.parametrize(
+    ("address", "peer", "listen"),
+    [
+        ("vpn-1.example:7400", None, "*"),
+        ("192.0.2.1:7400", "192.0.2.1:99", "*"),
+        ("192.0.2.1:7400", "198.51.100.1:7401", ""),
+        ("127.0.0.2:7400", None, ""),
+        ("localhost:7400", None, ""),
+        ("[::1]:7400", None, ""),
+    ],
+)
+def test_a_new_node_listens_on_all_addresses_unless_its_own_are_special(
+    tmp_path: Path, address: str, peer: str | None, listen: str
+) -> None:
+    text = configuration_text(options_of(tmp_path, address, "n", peer, None).node, "file:kek")
+    loaded = parse_configuration(text, tmp_path / "watchword.toml")
+    assert str(loaded.client) == address
+    assert loaded.ports["client_address"] == Address(listen or loaded.client.host, 7400)
+    assert loaded.ports["peer_address"].host == (listen or loaded.peer.host)
+
+
+def test_a_name_that_resolves_to_loopback_is_refused_if_the_node_listens_on_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Debian's installer maps the machine's own name to 127.0.1.1."""
     found = [(socket.AF_INET, socket.SOCK_STREAM, 6, "", ("127.0.1.1", 7400))]
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_: found)
     with pytest.raises(AddressError, match=r"vpn-2 is 127\.0\.1\.1 on this machine.*correct /etc/hosts.*not used"):
-        try_addresses(options_of(tmp_path / "node", "vpn-2:7400", "n", None, None).node)
-    assert run(["init", "--dir", str(tmp_path / "node"), "--address", "vpn-1:7400"]) == 0, (
-        "a cluster of one node may use it"
-    )
+        try_addresses(options_of(tmp_path / "node", "vpn-2:7400", "n", "vpn-2b:7401", None).node)
+    addresses = ["--address", "vpn-1:7400", "--peer-address", "vpn-1b:7401"]
+    assert run(["init", "--dir", str(tmp_path / "node"), *addresses]) == 0, "a cluster of one node may use it"
     assert "vpn-1 is 127.0.1.1 on this machine" in capsys.readouterr().err
     warned = check_port("client_address", Address("vpn-1", 7400), running=False)
     assert (warned.verdict, "correct /etc/hosts" in warned.text) == (Verdict.WARN, True)

@@ -44,8 +44,8 @@ class ClientFiles:
 
 
 @contextlib.contextmanager
-def making_files(directory: Path, name: str) -> Iterator[ClientFiles]:
-    """Generate the key in a temporary directory, before a certificate is requested from the cluster.
+def making_files(directory: Path, name: str, key: ec.EllipticCurvePrivateKey | None = None) -> Iterator[ClientFiles]:
+    """Write the key, by default a new one, to a temporary directory, before a certificate is requested.
 
     Raises:
         InvalidArgument: the directory is not empty, or cannot be written.
@@ -64,7 +64,7 @@ def making_files(directory: Path, name: str) -> Iterator[ClientFiles]:
     making = directory.with_name(f".{directory.name}.making-{os.getpid()}")
     try:
         making.mkdir(mode=0o700, parents=False)
-        key = ec.generate_private_key(ec.SECP256R1())
+        key = key or ec.generate_private_key(ec.SECP256R1())
         _write(making / f"{name}.key", key_pem(key))
         yield ClientFiles(making, directory, name, signed_request(key))
     except OSError as error:

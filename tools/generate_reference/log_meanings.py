@@ -57,6 +57,7 @@ OF_NODES: Final = {
     " queued.",
     "events_written_again": "The audit trail can be written again.",
     "files_not_watched": "The system does not report changes of files; the node checks them every second instead.",
+    "join_refused": "A request at the bootstrap port was refused.",
     "kept_file_not_sealed_anew": "An existing file could not be encrypted with the new key.",
     "kept_file_sealed_anew": "An existing file was encrypted with the new key.",
     "key_refused": "A key-encryption key in the configuration cannot be used.",
@@ -93,6 +94,7 @@ OF_NODES: Final = {
     "stopped_on_failure": "The node stopped because of an error.",
     "stopping": "The node completes its requests and stops.",
     "unhandled": "A bug; report it with this line.",
+    "waiting_for_name": "The node starts when this host name resolves to this machine.",
 }
 OF_CONNECTORS: Final = {
     "change_failed": "Agent: this machine could not take a change to the site; `why` gives the cause.",

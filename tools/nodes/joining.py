@@ -11,7 +11,7 @@ import os
 import re
 import shutil
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from cryptography.hazmat.primitives import serialization
@@ -27,7 +27,7 @@ from cluster.services.core import fields
 from cluster.services.errors import CallError, invalid
 from cluster.state.apply import State
 from cluster.state.core.commands import VERSION
-from cluster.state.core.names import NODE_NAME, Address, parse_address
+from cluster.state.core.names import ALL_ADDRESSES, NODE_NAME, Address, is_loopback, parse_address
 from cluster.state.core.records import ClusterIdentity, Role
 from cluster.state.genesis import unfilled
 from cluster.state.members.records import Member
@@ -106,6 +106,9 @@ def options_of(
         raise InvalidArgument(
             "the addresses for clients, peers and metrics must differ", field="address", advice="choose different ports"
         )
+    # Different hosts are a deliberate choice of networks, which listening on all addresses would undo.
+    if not is_loopback(client.host) and node.metrics and client.host == node.peer.host == node.metrics.host:
+        node = replace(node, listen=ALL_ADDRESSES)
     directory = directory.absolute()
     return Options(directory, node, write_kek.absolute() if write_kek else directory / KEK_FILE)
 
@@ -203,7 +206,7 @@ def _init(options: Options, kek_file: Path | None, output: Output) -> int:
     }
     output.answer(document, *_next_steps(document, start_line(options, kek_file)))
     _advise_on_kek(options, kek_file, output)
-    if (why := heard_here_only(options.node.client)) is not None:
+    if not options.node.listen and (why := heard_here_only(options.node.client)) is not None:
         output.note(f"{why} before another node joins")
     return ExitCode.OK
 
@@ -245,14 +248,14 @@ async def join_command(
 
 def try_addresses(node: bootstrap.NewNode) -> None:
     """Raise AddressError if this machine cannot listen on an address, before the token is used up."""
-    advice = "correct it; or, if watchword.toml will name another address to listen on, add --without-address-check"
+    advice = "correct it; or, if this machine is behind NAT, add --without-address-check"
     for option, address in (
         ("--address", node.client),
         ("--peer-address", node.peer),
         ("--metrics-address", node.metrics),
     ):
         if address is not None:
-            try_listening(address, option, f"the token was not used; {advice}")
+            try_listening(address, option, f"the token was not used; {advice}", everywhere=bool(node.listen))
 
 
 async def _join(token: join_token.JoinToken, options: Options, kek_file: Path | None, output: Output) -> ExitCode:

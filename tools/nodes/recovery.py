@@ -39,21 +39,32 @@ from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
 from cluster.node.recovery_advice import older_copy
 from cluster.node.storage.last_known_good import Examined, examine, recovery_options
+from cluster.state.clients.certificates import node_operator_name
+from cluster.state.core.names import client_name
 from datastore.errors import DatastoreError
 from datastore.files import Files, RealFiles, write_file
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key
-from tools.cluster.client_files import request_of
+from tools.cluster.client_files import replace_certificate, request_of
 from tools.cluster.status import refusal_of
 from tools.cluster.view import UNREACHABLE, ClusterView, view_of
 from tools.nodes import service
 from tools.nodes.errors import print_files_error
 from tools.nodes.joining import ask_to_join, begin_joining, check_answer, write_member
+from tools.nodes.node_operator import node_client
 from tools.output import ExitCode, command_line
 from tools.ownership import handing_over
 from tools.session import Session
 from watchword import join_token
 from watchword.client import Client
-from watchword.errors import FailedPrecondition, InvalidArgument, NoConnection, NoQuorum, NotFound, WatchwordError
+from watchword.errors import (
+    FailedPrecondition,
+    InvalidArgument,
+    NoConnection,
+    NoQuorum,
+    NotFound,
+    ProfileError,
+    WatchwordError,
+)
 
 READY: Final = "ready"
 INVITATION_S: Final = 600
@@ -105,6 +116,7 @@ async def _recover(recovery: Recovery) -> ExitCode:
     member_id = _member_id(recovery)
     aside = take_places(recovery.files, recovery.configuration, aside_suffix(system_wall_ms()))
     configuration = recovery.configuration
+    await _replace_own_operator(recovery)
     document: dict[str, Any] = {
         "name": configuration.options.name,
         "member_id": member_id,
@@ -121,6 +133,20 @@ async def _recover(recovery: Recovery) -> ExitCode:
     lines += [f"Keep {kept}: {', '.join(aside)}"] if aside else []
     recovery.session.output.answer(document, *lines)
     return ExitCode.OK
+
+
+async def _replace_own_operator(recovery: Recovery) -> None:
+    """If the profile is this node's root@NAME, which was revoked with the old member, get it a new certificate."""
+    try:
+        profile = recovery.session.profile()
+        identity = identity_of(profile.certificate_file.read_bytes())
+    except (ProfileError, OSError):
+        return  # a recovery that only renames files needs no profile
+    if identity is None or client_name(identity.uri) != node_operator_name(recovery.configuration.options.name):
+        return
+    async with node_client(recovery.configuration, profile.endpoints) as client:
+        answer = await client.add_node_operator(request_of(profile.key_file))
+    replace_certificate(profile.certificate_file, answer.certificate_chain)
 
 
 def _member_id(recovery: Recovery) -> str:
@@ -146,8 +172,10 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
         )
     async with session.client(timeout_s=WAIT_S) as client:
         view = await _view(client, examined, configuration)
-        removed = await _remove_old(client, view, configuration)
+        same = _old_members(view, configuration)
+        # The invitation comes first: if the profile is this node's root@NAME, the removal revokes it.
         token = join_token.decode((await client.invite(INVITATION_S)).token)
+        removed = await _remove_old(client, same, configuration.options.name)
     kek = next((kek for kek in keks if kek.id == token.kek_id), None)
     if kek is None:
         raise InvalidArgument(
@@ -195,8 +223,8 @@ async def _view(client: Client, examined: Examined, configuration: LoadedConfigu
     return view
 
 
-async def _remove_old(client: Client, view: ClusterView, configuration: LoadedConfiguration) -> str | None:
-    """Remove the member with this node's name or address: the damaged one, or that of an interrupted recovery."""
+def _old_members(view: ClusterView, configuration: LoadedConfiguration) -> list[dict[str, Any]]:
+    """The members with this node's name or address: the damaged one, or that of an interrupted recovery."""
     options = configuration.options
     same = [node for node in view.nodes if options.name == node["id"] or options.peer_address == node["peer_address"]]
     for node in same:
@@ -205,9 +233,13 @@ async def _remove_old(client: Client, view: ClusterView, configuration: LoadedCo
                 f"{node['id']} runs elsewhere, and this directory is a copy of it; nothing was changed",
                 advice="if this directory is to replace that node, stop it first",
             )
+    return same
+
+
+async def _remove_old(client: Client, same: list[dict[str, Any]], name: str) -> str | None:
     removed = None
-    # By name too: a member that has only just joined is not in the nodes' status yet.
-    for node_id in (*(node["member_id"] for node in same), options.name):
+    # The last one goes by its name: a member that has only just joined is not in the nodes' status yet.
+    for node_id in (*(node["member_id"] for node in same if node["id"] != name), name):
         with contextlib.suppress(NotFound):
             removed = (await client.remove_member(node_id)).member_id
     return removed

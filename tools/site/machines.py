@@ -91,6 +91,45 @@ async def list_(session: Session) -> ExitCode:
     return ExitCode.OK
 
 
+@command(machine, "code")
+async def code(
+    session: Session,
+    machines: Annotated[int, typer.Option(metavar="N", min=1, max=16, help="How many machines may use it.")] = 1,
+    without_node: Annotated[
+        bool, typer.Option("--without-node", help="The machines only run services, as in a DMZ.")
+    ] = False,
+    services: Annotated[str, typer.Option(metavar="LIST", help=SERVICES_HELP, show_default=False)] = "",
+) -> ExitCode:
+    """Print a join code, and the command for the new machines.
+
+    The code is valid for an hour; keep it secret until then. Without --services, a new machine may run all. A new
+    machine must reach TCP port 7403 of the node, which is its port for clients plus 3.
+
+    With --json: {"code", "server", "machines", "with_node"}
+
+    For example: watchword machine code --without-node --services portal,app
+    """
+    from tools.nodes.join_codes import bootstrap_address, create_code
+
+    allowed = _services_of_new(services)
+    async with session.client() as client:
+        text = await create_code(client, machines=machines, with_node=not without_node, services=allowed)
+        server = bootstrap_address((await client.get_status()).node.address)
+    session.output.answer(
+        {"code": text, "server": server, "machines": machines, "with_node": not without_node},
+        f"Within an hour, run this on {'the' if machines == 1 else 'each'} new machine:",
+        f"  watchword join {server} {text}",
+    )
+    return ExitCode.OK
+
+
+def _services_of_new(text: str) -> list[str]:
+    allowed = services_in(text) if text else []
+    if text and not allowed:
+        raise InvalidArgument("a new machine needs a service", advice="name at least one with --services")
+    return allowed
+
+
 @command(machine, "invite")
 async def invite(
     session: Session,
@@ -108,9 +147,7 @@ async def invite(
 
     For example: watchword machine invite dmz-1 --services portal,app --out dmz-1
     """
-    allowed = services_in(services) if services else []
-    if services and not allowed:
-        raise InvalidArgument("a new machine needs a service", advice="name at least one with --services")
+    allowed = _services_of_new(services)
     async with session.client() as client:
         await enroll(client, name, out, session.profile().endpoints, allowed)
     session.output.answer(

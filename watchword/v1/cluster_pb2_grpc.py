@@ -77,6 +77,16 @@ class ClusterStub:
                 request_serializer=watchword_dot_v1_dot_members__pb2.JoinRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_members__pb2.JoinResponse.FromString,
                 _registered_method=True)
+        self.CreateJoinCode = channel.unary_unary(
+                '/watchword.v1.Cluster/CreateJoinCode',
+                request_serializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeResponse.FromString,
+                _registered_method=True)
+        self.AddNodeOperator = channel.unary_unary(
+                '/watchword.v1.Cluster/AddNodeOperator',
+                request_serializer=watchword_dot_v1_dot_members__pb2.AddNodeOperatorRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_members__pb2.AddNodeOperatorResponse.FromString,
+                _registered_method=True)
         self.RemoveMember = channel.unary_unary(
                 '/watchword.v1.Cluster/RemoveMember',
                 request_serializer=watchword_dot_v1_dot_members__pb2.RemoveMemberRequest.SerializeToString,
@@ -168,6 +178,22 @@ class ClusterServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def CreateJoinCode(self, request, context):
+        """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
+        plus 3, and is open only until a day after the last code has expired.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AddNodeOperator(self, request, context):
+        """Requires a node's certificate. Issues a certificate to the client root@NAME, which has the operator role and is
+        revoked when the node is removed.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RemoveMember(self, request, context):
         """Returns when the node is no longer a member. FAILED_PRECONDITION (QUORUM_AT_RISK) if too few of the others answer.
         """
@@ -246,6 +272,16 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.Join,
                     request_deserializer=watchword_dot_v1_dot_members__pb2.JoinRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_members__pb2.JoinResponse.SerializeToString,
+            ),
+            'CreateJoinCode': grpc.unary_unary_rpc_method_handler(
+                    servicer.CreateJoinCode,
+                    request_deserializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeResponse.SerializeToString,
+            ),
+            'AddNodeOperator': grpc.unary_unary_rpc_method_handler(
+                    servicer.AddNodeOperator,
+                    request_deserializer=watchword_dot_v1_dot_members__pb2.AddNodeOperatorRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_members__pb2.AddNodeOperatorResponse.SerializeToString,
             ),
             'RemoveMember': grpc.unary_unary_rpc_method_handler(
                     servicer.RemoveMember,
@@ -489,6 +525,60 @@ class Cluster:
             '/watchword.v1.Cluster/Join',
             watchword_dot_v1_dot_members__pb2.JoinRequest.SerializeToString,
             watchword_dot_v1_dot_members__pb2.JoinResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CreateJoinCode(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/CreateJoinCode',
+            watchword_dot_v1_dot_members__pb2.CreateJoinCodeRequest.SerializeToString,
+            watchword_dot_v1_dot_members__pb2.CreateJoinCodeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AddNodeOperator(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/AddNodeOperator',
+            watchword_dot_v1_dot_members__pb2.AddNodeOperatorRequest.SerializeToString,
+            watchword_dot_v1_dot_members__pb2.AddNodeOperatorResponse.FromString,
             options,
             channel_credentials,
             insecure,

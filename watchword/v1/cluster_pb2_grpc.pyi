@@ -59,6 +59,14 @@ class ClusterStub:
     """
     Join: _grpc.UnaryUnaryMultiCallable[_members_pb2.JoinRequest, _members_pb2.JoinResponse]
     """Uses up the invitation and adds the node. The node receives the log, and votes when it has caught up."""
+    CreateJoinCode: _grpc.UnaryUnaryMultiCallable[_members_pb2.CreateJoinCodeRequest, _members_pb2.CreateJoinCodeResponse]
+    """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
+    plus 3, and is open only until a day after the last code has expired.
+    """
+    AddNodeOperator: _grpc.UnaryUnaryMultiCallable[_members_pb2.AddNodeOperatorRequest, _members_pb2.AddNodeOperatorResponse]
+    """Requires a node's certificate. Issues a certificate to the client root@NAME, which has the operator role and is
+    revoked when the node is removed.
+    """
     RemoveMember: _grpc.UnaryUnaryMultiCallable[_members_pb2.RemoveMemberRequest, _members_pb2.RemoveMemberResponse]
     """Returns when the node is no longer a member. FAILED_PRECONDITION (QUORUM_AT_RISK) if too few of the others answer."""
     TransferLeadership: _grpc.UnaryUnaryMultiCallable[_members_pb2.TransferLeadershipRequest, _members_pb2.TransferLeadershipResponse]
@@ -101,6 +109,14 @@ class ClusterAsyncStub(ClusterStub):
     """
     Join: _aio.UnaryUnaryMultiCallable[_members_pb2.JoinRequest, _members_pb2.JoinResponse]  # type: ignore[assignment]
     """Uses up the invitation and adds the node. The node receives the log, and votes when it has caught up."""
+    CreateJoinCode: _aio.UnaryUnaryMultiCallable[_members_pb2.CreateJoinCodeRequest, _members_pb2.CreateJoinCodeResponse]  # type: ignore[assignment]
+    """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
+    plus 3, and is open only until a day after the last code has expired.
+    """
+    AddNodeOperator: _aio.UnaryUnaryMultiCallable[_members_pb2.AddNodeOperatorRequest, _members_pb2.AddNodeOperatorResponse]  # type: ignore[assignment]
+    """Requires a node's certificate. Issues a certificate to the client root@NAME, which has the operator role and is
+    revoked when the node is removed.
+    """
     RemoveMember: _aio.UnaryUnaryMultiCallable[_members_pb2.RemoveMemberRequest, _members_pb2.RemoveMemberResponse]  # type: ignore[assignment]
     """Returns when the node is no longer a member. FAILED_PRECONDITION (QUORUM_AT_RISK) if too few of the others answer."""
     TransferLeadership: _aio.UnaryUnaryMultiCallable[_members_pb2.TransferLeadershipRequest, _members_pb2.TransferLeadershipResponse]  # type: ignore[assignment]
@@ -188,6 +204,26 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_members_pb2.JoinResponse, _abc.Awaitable[_members_pb2.JoinResponse]]:
         """Uses up the invitation and adds the node. The node receives the log, and votes when it has caught up."""
+
+    @_abc_1.abstractmethod
+    def CreateJoinCode(
+        self,
+        request: _members_pb2.CreateJoinCodeRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_members_pb2.CreateJoinCodeResponse, _abc.Awaitable[_members_pb2.CreateJoinCodeResponse]]:
+        """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
+        plus 3, and is open only until a day after the last code has expired.
+        """
+
+    @_abc_1.abstractmethod
+    def AddNodeOperator(
+        self,
+        request: _members_pb2.AddNodeOperatorRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_members_pb2.AddNodeOperatorResponse, _abc.Awaitable[_members_pb2.AddNodeOperatorResponse]]:
+        """Requires a node's certificate. Issues a certificate to the client root@NAME, which has the operator role and is
+        revoked when the node is removed.
+        """
 
     @_abc_1.abstractmethod
     def RemoveMember(

@@ -217,6 +217,119 @@ class JoinResponse(_message.Message):
 Global___JoinResponse: _TypeAlias = JoinResponse  # noqa: Y015
 
 @_typing.final
+class CreateJoinCodeRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    SECRET_DIGEST_FIELD_NUMBER: _builtins.int
+    MACHINES_FIELD_NUMBER: _builtins.int
+    WITH_NODE_FIELD_NUMBER: _builtins.int
+    SERVICES_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    secret_digest: _builtins.bytes
+    """The SHA-256 of the code's secret, which the caller has generated."""
+    machines: _builtins.int
+    """How many machines may use the code: 1 to 16."""
+    with_node: _builtins.bool
+    """Whether these machines get a node."""
+    @_builtins.property
+    def services(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The services that they may run. Empty: all, or after a restore those of the machine that had the name."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        secret_digest: _builtins.bytes = ...,
+        machines: _builtins.int = ...,
+        with_node: _builtins.bool = ...,
+        services: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["machines", b"machines", "request_id", b"request_id", "secret_digest", b"secret_digest", "services", b"services", "with_node", b"with_node"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CreateJoinCodeRequest: _TypeAlias = CreateJoinCodeRequest  # noqa: Y015
+
+@_typing.final
+class CreateJoinCodeResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ROOT_CERTIFICATE_FIELD_NUMBER: _builtins.int
+    EXPIRES_MS_FIELD_NUMBER: _builtins.int
+    root_certificate: _builtins.bytes
+    """In PEM. The code contains a hash of it."""
+    expires_ms: _builtins.int
+    """Unix time in milliseconds."""
+    def __init__(
+        self,
+        *,
+        root_certificate: _builtins.bytes = ...,
+        expires_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["expires_ms", b"expires_ms", "root_certificate", b"root_certificate"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CreateJoinCodeResponse: _TypeAlias = CreateJoinCodeResponse  # noqa: Y015
+
+@_typing.final
+class AddNodeOperatorRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    CSR_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    csr: _builtins.bytes
+    """A certificate signing request (PKCS #10) in PEM. Only its key is used."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        csr: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["csr", b"csr", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AddNodeOperatorRequest: _TypeAlias = AddNodeOperatorRequest  # noqa: Y015
+
+@_typing.final
+class AddNodeOperatorResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CERTIFICATE_CHAIN_FIELD_NUMBER: _builtins.int
+    ROOT_CERTIFICATE_FIELD_NUMBER: _builtins.int
+    ENDPOINTS_FIELD_NUMBER: _builtins.int
+    certificate_chain: _builtins.bytes
+    """In PEM: the client's certificate, then that of the issuing authority."""
+    root_certificate: _builtins.bytes
+    @_builtins.property
+    def endpoints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """HOST:PORT of all members, for clients."""
+
+    def __init__(
+        self,
+        *,
+        certificate_chain: _builtins.bytes = ...,
+        root_certificate: _builtins.bytes = ...,
+        endpoints: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificate_chain", b"certificate_chain", "endpoints", b"endpoints", "root_certificate", b"root_certificate"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AddNodeOperatorResponse: _TypeAlias = AddNodeOperatorResponse  # noqa: Y015
+
+@_typing.final
 class RemoveMemberRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

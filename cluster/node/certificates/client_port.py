@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from grpc import aio
 
-from cluster.node.certificates.listening import cannot_listen, listen
+from cluster.node.certificates.listening import bound_address, cannot_listen, listen
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.services import limits
 from cluster.services.server import TlsIdentity, server_credentials
@@ -65,7 +65,7 @@ class ClientPort:
     async def _listen(self, tls: TlsFiles) -> None:
         server = self._make_server()
         identity = TlsIdentity(key_pem=tls.key_pem, chain_pem=tls.chain_pem, root_pem=tls.root_pem)
-        server.add_secure_port(str(self._address), server_credentials(identity))
+        server.add_secure_port(str(bound_address(self._address)), server_credentials(identity))
         await server.start()
         self._servers.append(server)
 

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
 import socket
+from collections.abc import Callable, Iterable
 
 from cluster.node.errors import AddressError
-from cluster.state.core.names import Address
+from cluster.state.core.names import ALL_ADDRESSES, Address, is_ip_address
 
 BACKLOG = 128
+NAME_RETRY_S = 1.0
 ANOTHER = "stop the process that uses it, or configure another address"
 
 
@@ -19,9 +22,11 @@ def listen(address: Address, option: str, advice: str = ANOTHER) -> socket.socke
     Raises:
         AddressError: the address is in use, or not this machine's.
     """
-    family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+    bound = bound_address(address)
+    family = socket.AF_INET6 if ":" in bound.host else socket.AF_INET
+    is_dual = address.host == ALL_ADDRESSES and family == socket.AF_INET6
     try:
-        listening = socket.create_server(address, family=family, backlog=BACKLOG)
+        listening = socket.create_server(bound, family=family, backlog=BACKLOG, dualstack_ipv6=is_dual)
     except OSError as error:
         # The text of Python's error repeats the address.
         number = error.errno or 0
@@ -33,12 +38,46 @@ def listen(address: Address, option: str, advice: str = ANOTHER) -> socket.socke
     return listening
 
 
+def bound_address(address: Address) -> Address:
+    """The address as sockets need it. `*` stands for IPv4 and IPv6, or for IPv4 on a machine without IPv6."""
+    if address.host != ALL_ADDRESSES:
+        return address
+    return Address("::" if socket.has_dualstack_ipv6() else "0.0.0.0", address.port)  # noqa: S104 - as configured
+
+
+async def wait_for_names(hosts: Iterable[str], on_wait: Callable[[str, str], None]) -> None:
+    """Return when all host names resolve to this machine. Calls `on_wait(host, reason)` once for each reason.
+
+    After a power failure, the DNS servers may start later than the node.
+    """
+    for host in dict.fromkeys(hosts):
+        reported = None
+        while (reason := await asyncio.to_thread(_name_problem, host)) is not None:
+            if reason != reported:
+                on_wait(host, reason)
+            reported = reason
+            await asyncio.sleep(NAME_RETRY_S)
+
+
+def _name_problem(host: str) -> str | None:
+    if host == ALL_ADDRESSES or is_ip_address(host):
+        return None
+    try:
+        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
+            probe.bind((host, 0))
+    except socket.gaierror:
+        return "the name does not resolve"
+    except OSError as error:
+        return "the name resolves to another machine" if error.errno == errno.EADDRNOTAVAIL else None
+    return None
+
+
 def heard_here_only(address: Address) -> str | None:
     """Explain why other machines cannot reach a host name that resolves to loopback here; None if they can.
 
     Debian maps a machine's own name to 127.0.1.1 in /etc/hosts. `localhost` is assumed to be intentional.
     """
-    if address.host == "localhost":
+    if address.host in {"localhost", ALL_ADDRESSES}:
         return None
     try:
         found = str(socket.getaddrinfo(address.host, address.port, socket.AF_INET, socket.SOCK_STREAM)[0][4][0])
@@ -49,15 +88,17 @@ def heard_here_only(address: Address) -> str | None:
     return f"{address.host} is {found} on this machine, and other machines cannot reach that; correct /etc/hosts"
 
 
-def try_listening(address: Address, option: str, advice: str) -> None:
-    """Check that a node could listen on the address.
+def try_listening(address: Address, option: str, advice: str, *, everywhere: bool) -> None:
+    """Check that the address is this machine's, and that a node could listen on it, or `everywhere` at its port.
 
     Raises:
         AddressError: it could not, or other machines could not reach it.
     """
-    if (why := heard_here_only(address)) is not None:
+    if not everywhere and (why := heard_here_only(address)) is not None:
         raise AddressError(f"{option} {address}: {why}; {advice}")
     listen(address, option, advice).close()
+    if everywhere:
+        listen(Address(ALL_ADDRESSES, address.port), option, advice).close()
 
 
 def cannot_listen(address: Address, option: str, why: str, advice: str = ANOTHER) -> AddressError:

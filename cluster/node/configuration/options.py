@@ -17,7 +17,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.node.errors import ConfigurationError
-from cluster.state.core.names import NODE_NAME, Address, parse_address
+from cluster.state.core.names import ALL_ADDRESSES, NODE_NAME, Address, is_ip_address, parse_address
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
 from watchword.text_files import UnusableFile, renaming
@@ -193,8 +193,8 @@ class NodeConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     name: Annotated[
         str, Meta(description="The node's name in its log. `watchword status` shows the name it was created with.")
     ]
-    client_address: Annotated[str, Meta(description="`HOST:PORT` to listen on for clients (gRPC, mutual TLS).")]
-    peer_address: Annotated[str, Meta(description="`HOST:PORT` to listen on for the other nodes.")]
+    client_address: Annotated[str, Meta(description="`HOST:PORT` for clients (gRPC, mutual TLS).")]
+    peer_address: Annotated[str, Meta(description="`HOST:PORT` for the other nodes.")]
     kek: Annotated[
         str,
         Meta(
@@ -214,9 +214,15 @@ class NodeConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
     ] = "."
     metrics_address: Annotated[
         str,
+        Meta(description="`HOST:PORT` for metrics and health checks (plain HTTP; see docs/metrics.md). Empty: none."),
+    ] = ""
+    listen: Annotated[
+        str,
         Meta(
-            description="`HOST:PORT` to listen on for metrics and health checks (plain HTTP; see docs/metrics.md). "
-            "Empty: none."
+            description="Where the node listens, at the ports of these three addresses: `*` for all addresses of the "
+            "machine, or one IP address. Empty: on the host of each address; the node waits until a host name resolves "
+            "to this machine. `init`, `node join` and `restore` write `*`, unless the addresses are loopback addresses "
+            "or have different hosts."
         ),
     ] = ""
     certificates: CertificateFiles = msgspec.field(default_factory=CertificateFiles)
@@ -250,6 +256,16 @@ class LoadedConfiguration(NamedTuple):
     def tls_files(self) -> tuple[Path, Path, Path]:
         """Root certificate, certificate chain and private key."""
         return self.ca_file, self.certificate_file, self.key_file
+
+    def listening(self, advertised: Address) -> Address:
+        """The address to listen on, for one by which others reach the node."""
+        return Address(self.options.listen or advertised.host, advertised.port)
+
+    @property
+    def ports(self) -> dict[str, Address]:
+        """The addresses that the node always listens on, by the option that names each."""
+        named = {"client_address": self.client, "peer_address": self.peer, "metrics_address": self.metrics}
+        return {option: self.listening(address) for option, address in named.items() if address is not None}
 
 
 def load_configuration(path: Path) -> LoadedConfiguration:
@@ -333,6 +349,8 @@ def _resolve(options: NodeConfiguration, path: Path) -> LoadedConfiguration:
     metrics = address("metrics_address", options.metrics_address) if options.metrics_address else None
     if client == peer or metrics in (client, peer):
         raise wrong("client_address, peer_address and metrics_address must differ; choose another port")
+    if options.listen not in {"", ALL_ADDRESSES} and not is_ip_address(options.listen):
+        raise wrong(f'listen must be "{ALL_ADDRESSES}" or an IP address')
     raft = options.raft
     if raft.election_timeout_min_ms <= 3 * raft.heartbeat_ms:
         least = f"more than 3 heartbeats, {3 * raft.heartbeat_ms}"

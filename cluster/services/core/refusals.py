@@ -25,6 +25,7 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.NOT_FOUND, "lease"): ErrorKind.NO_SUCH_LEASE,
     (Code.NOT_FOUND, "member_id"): ErrorKind.NO_SUCH_NODE,
     (Code.NOT_FOUND, "invitation"): ErrorKind.NO_INVITATION,
+    (Code.NOT_FOUND, "join_code"): ErrorKind.NO_JOIN_CODE,
     (Code.NOT_FOUND, "mail_id"): ErrorKind.NO_SUCH_MAIL,
     (Code.NOT_FOUND, "sign_in"): ErrorKind.NO_SUCH_SIGN_IN,
     (Code.NOT_FOUND, "connector"): ErrorKind.NO_SUCH_CONNECTOR,
@@ -32,6 +33,7 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.ALREADY_EXISTS, "secret"): ErrorKind.TOKEN_EXISTS,
     (Code.ALREADY_EXISTS, "serial"): ErrorKind.SERIAL_NUMBER_EXISTS,
     (Code.ALREADY_EXISTS, "name"): ErrorKind.CLIENT_EXISTS,
+    (Code.ALREADY_EXISTS, "machine"): ErrorKind.MACHINE_EXISTS,
     Code.ALREADY_EXISTS: ErrorKind.NODE_EXISTS,  # its id, its name or one of its addresses
     (Code.PERMISSION_DENIED, "user_id"): ErrorKind.HELPDESK_LIMIT,
     (Code.PERMISSION_DENIED, "without_code"): ErrorKind.HELPDESK_PIN_LIMIT,

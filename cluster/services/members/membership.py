@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.clients.authority import Authority, requested_key
+from cluster.services.clients.authority import Authority, Terms, requested_key
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
@@ -18,15 +18,25 @@ from cluster.services.core.refusals import check, subject_of
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_older
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.site.agents import services_in
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
+from cluster.state.clients.certificates import node_operator_name, serial_of
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import joining
 from cluster.state.members import reads as member_reads
-from cluster.state.members.commands import AcceptClock, Invite, Join, RemoveMember, TransferLeadership
+from cluster.state.members.commands import (
+    AcceptClock,
+    AddNodeOperator,
+    CreateJoinCode,
+    Invite,
+    Join,
+    RemoveMember,
+    TransferLeadership,
+)
 from cluster.state.members.key_rotation import rotation
-from cluster.state.members.records import INVITATION_ID_BYTES, MEMBER_ID_BYTES, Member
+from cluster.state.members.records import INVITATION_ID_BYTES, JOIN_CODE_MACHINES_MAX, MEMBER_ID_BYTES, Member
 from watchword import join_token
 from watchword.v1 import cluster_pb2_grpc
 from watchword.v1 import members_pb2 as messages
@@ -67,8 +77,43 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         secret = self._secret(request.request_id, bytes.fromhex(invitation_id))
         if invitation is None or sha256(secret).digest() != invitation.secret_digest:
             raise CallError(ErrorKind.NO_INVITATION)
-        return messages.InviteResponse(
-            token=self._token(state, invitation_id, secret, invitation.expires_ms), expires_ms=invitation.expires_ms
+        token = token_of(state, self._hosting, invitation_id, secret, invitation.expires_ms, self._wall_ms())
+        return messages.InviteResponse(token=token, expires_ms=invitation.expires_ms)
+
+    async def CreateJoinCode(
+        self, request: messages.CreateJoinCodeRequest, context: Context
+    ) -> messages.CreateJoinCodeResponse:
+        command = CreateJoinCode(
+            fields.exactly("secret_digest", request.secret_digest, joining.SECRET_DIGEST_BYTES),
+            fields.within("machines", request.machines, 1, JOIN_CODE_MACHINES_MAX),
+            request.with_node,
+            services_in(request.services),
+        )
+        result = await self._gateway.change(command, request.request_id, context)
+        root = client_reads.issuing_key(self._gateway.state).root_certificate
+        return messages.CreateJoinCodeResponse(root_certificate=root, expires_ms=int(result.token_id))
+
+    async def AddNodeOperator(
+        self, request: messages.AddNodeOperatorRequest, context: Context
+    ) -> messages.AddNodeOperatorResponse:
+        if not self._gateway.state.position.index:
+            raise CallError(ErrorKind.NOT_FILLED)
+        authority, node = self._hosting.authority, current_caller().identity
+        key, issuing = requested_key(authority, request.csr), client_reads.issuing_key(self._gateway.state)
+        command = AddNodeOperator(sha256(key).digest(), limits.CLIENT_LIFETIME_MS, authority.valid_until_ms(issuing))
+        await self._gateway.change(command, request.request_id, context)
+        state = self._gateway.state
+        member = member_reads.members(state).get(node.rpartition("/")[2])
+        name = node_operator_name(member.name if member else "")
+        found = client_reads.client_with(state, name, serial_of(node, request.request_id, command.key_digest))
+        if found is None:
+            raise CallError(ErrorKind.NO_SUCH_CLIENT, name)
+        client, issued = found
+        terms = Terms(client.identity, issued.serial, issued.issued_ms, issued.valid_until_ms)
+        return messages.AddNodeOperatorResponse(
+            certificate_chain=authority.sign_client(issuing, key, terms),
+            root_certificate=issuing.root_certificate,
+            endpoints=sorted(each.client_address for each in member_reads.members(state).values()),
         )
 
     async def Join(self, request: messages.JoinRequest, context: Context) -> messages.JoinResponse:
@@ -179,27 +224,6 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         client = current_caller().identity
         return joining.secret_of(self._gateway.state, client, fields.request_id(request_id), invitation_id)
 
-    def _token(self, state: State, invitation_id: str, secret: bytes, expires_ms: int) -> str:
-        issuing, cluster_id = client_reads.issuing_key(state), state.identity.cluster_id
-        until_ms = expires_ms + limits.INVITATION_CERTIFICATE_MS
-        identity = f"watchword://{cluster_id}/join/{invitation_id}"
-        chain, key = self._hosting.authority.issue_joiner(issuing, identity, until_ms, self._wall_ms())
-        leader = self._hosting.membership.leader()
-        # The leader comes first: it answers without asking another node.
-        members = sorted(member_reads.members(state).items(), key=lambda item: (item[0] != leader, item[0]))
-        return join_token.encode(
-            join_token.JoinToken(
-                cluster_id,
-                tuple(member.client_address for _, member in members if member.settled),
-                issuing.root_certificate,
-                chain,
-                key,
-                secret,
-                self._hosting.membership.kek_id(),
-                expires_ms,
-            )
-        )
-
     @staticmethod
     def _join_response(state: State, member_id: str, chain: bytes, kek: str) -> messages.JoinResponse:
         identity = state.identity
@@ -215,6 +239,23 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
             members=[member_message(each, member) for each, member in member_reads.members(state).items()],
             kek=kek,
         )
+
+
+def token_of(state: State, hosting: Hosting, invitation_id: str, secret: bytes, expires_ms: int, now_ms: int) -> str:
+    """The join token for an invitation."""
+    issuing, cluster_id = client_reads.issuing_key(state), state.identity.cluster_id
+    identity = f"watchword://{cluster_id}/join/{invitation_id}"
+    chain, key = hosting.authority.issue_joiner(
+        issuing, identity, expires_ms + limits.INVITATION_CERTIFICATE_MS, now_ms
+    )
+    leader = hosting.membership.leader()
+    # The leader comes first: it answers without asking another node.
+    members = sorted(member_reads.members(state).items(), key=lambda item: (item[0] != leader, item[0]))
+    endpoints = tuple(member.client_address for _, member in members if member.settled)
+    kek_id = hosting.membership.kek_id()
+    return join_token.encode(
+        join_token.JoinToken(cluster_id, endpoints, issuing.root_certificate, chain, key, secret, kek_id, expires_ms)
+    )
 
 
 def member_message(member_id: str, member: Member) -> messages.Member:

@@ -89,15 +89,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         return self._signed(identity, key, request.request_id)
 
     def _signed(self, identity: str, key: bytes, request_id: str) -> messages.MachineCertificate:
-        issuing, now_ms = client_reads.issuing_key(self._gateway.state), self._wall_ms()
-        until_ms = min(now_ms + limits.CLIENT_LIFETIME_MS, self._authority.valid_until_ms(issuing))
-        if until_ms <= now_ms:
-            raise CallError(ErrorKind.ISSUER)
-        terms = Terms(identity, serial_of(identity, request_id, sha256(key).digest()), now_ms, until_ms)
-        return messages.MachineCertificate(
-            certificate_chain=self._authority.sign_client(issuing, key, terms),
-            root_certificate=issuing.root_certificate,
-        )
+        return machine_certificate(self._gateway.state, self._authority, identity, key, request_id, self._wall_ms())
 
     async def Follow(self, request: messages.FollowRequest, context: Context) -> messages.SiteProgress:
         name = self._machine()
@@ -142,6 +134,20 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
             return machines.name_of_agent(self._gateway.state, current_caller().identity.split("/", 3)[3])
         except Refused:
             raise CallError(ErrorKind.NOT_THIS_MACHINE) from None
+
+
+def machine_certificate(
+    state: State, authority: Authority, identity: str, key: bytes, request_id: str, now_ms: int
+) -> messages.MachineCertificate:
+    """Sign a certificate for an agent or one of its programs. Raises CallError."""
+    issuing = client_reads.issuing_key(state)
+    until_ms = min(now_ms + limits.CLIENT_LIFETIME_MS, authority.valid_until_ms(issuing))
+    if until_ms <= now_ms:
+        raise CallError(ErrorKind.ISSUER)
+    terms = Terms(identity, serial_of(identity, request_id, sha256(key).digest()), now_ms, until_ms)
+    return messages.MachineCertificate(
+        certificate_chain=authority.sign_client(issuing, key, terms), root_certificate=issuing.root_certificate
+    )
 
 
 def _progress(state: State, name: str) -> messages.SiteProgress:

@@ -72,6 +72,33 @@ def add_client(transaction: Transaction, command: AddClient, context: Context) -
     return context.changed("client_added", _short(identity))
 
 
+def node_operator_name(node_name: str) -> str:
+    return f"root@{node_name.replace(':', '-')}"[:64]
+
+
+def certify_node_operator(transaction: Transaction, command: AddClient, context: Context) -> Result:
+    """Add the calling node's operator, or give it another certificate."""
+    key, client = _latest_client(transaction, command.name)
+    if client is None or client.revoked_ms or client.created_by != context.client_short:
+        return add_client(transaction, command, context)
+    _check_certificate(command)
+    certificates = (*client.certificates, _certificate(command, context))[-CERTIFICATES_KEPT:]
+    transaction.write(ROLES, key, replace(client, certificates=certificates))
+    return context.changed("client_renewed", _short(key.decode()))
+
+
+def revoke_node_operator(transaction: Transaction, member_id: str, node_name: str, now_ms: int) -> None:
+    """Revoke the operator of a node that was removed, if it has one."""
+    key, client = _latest_client(transaction, node_operator_name(node_name))
+    if client is not None and not client.revoked_ms and client.created_by == f"node/{member_id}":
+        transaction.write(ROLES, key, replace(client, revoked_ms=now_ms, revoked_by=client.created_by))
+
+
+def _latest_client(transaction: Transaction, name: str) -> tuple[bytes, Roles | None]:
+    key = _identity(transaction, name, max(1, _latest(transaction, name))).encode()
+    return key, transaction.read(ROLES, key)
+
+
 @handles(RevokeClient)
 def revoke_client(transaction: Transaction, command: RevokeClient, context: Context) -> Result:
     """Revoke all certificates of a name, immediately and permanently. It also succeeds if they were already revoked."""

@@ -94,10 +94,14 @@ def list_clients(state: State, after: str, limit: int) -> ClientPage:
 
 
 def operators(state: State) -> dict[str, str]:
-    """The identities of all operators that are not revoked, by name."""
+    """The identities of all operators that are not revoked, by name. Those of nodes are left out."""
     clients = list_clients(state, "", CLIENTS_MAX).clients
     return {
-        client.name: client.identity for client in clients if Role.OPERATOR in client.roles and not client.revoked_ms
+        client.name: client.identity
+        for client in clients
+        if Role.OPERATOR in client.roles
+        and not client.revoked_ms
+        and not ((record := state.read(ROLES, client.identity.encode())) and record.belongs_to_node)
     }
 
 

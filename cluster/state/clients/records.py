@@ -40,6 +40,11 @@ class Roles(Record, frozen=True):
     revoked_by: str = ""
     certificates: tuple[IssuedCertificate, ...] = ()  # the latest, oldest first; empty for initial clients
 
+    @property
+    def belongs_to_node(self) -> bool:
+        """Whether this is the operator `root@NAME` of a node, which is revoked when that node leaves the cluster."""
+        return self.created_by.startswith("node/")
+
     def is_current(self, now_ms: int) -> bool:
         """Whether the client may have a valid certificate."""
         ended = bool(self.certificates) and max(each.valid_until_ms for each in self.certificates) <= now_ms

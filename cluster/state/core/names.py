@@ -11,6 +11,7 @@ A staff member in the console has the identity watchword://CLUSTER/person/USER. 
 assigns it to calls that have a session (`staff.console`).
 """
 
+import ipaddress
 import re
 from typing import Final, Literal, NamedTuple
 
@@ -28,6 +29,7 @@ PERSON: Final = "person/"  # after the prefix of a cluster
 MACHINE: Final = "machine/"
 SERVICE: Final = "service/"  # the identity in the log of all programs that agents run for the same services
 PORT_MAX: Final = 65_535
+ALL_ADDRESSES: Final = "*"  # as a host to listen on
 _IDENTITY: Final = re.compile(
     r"watchword://(?P<cluster>[0-9a-f]{32})/"
     rf"(?:node/(?P<node>{CLIENT_NAME.pattern})"
@@ -97,6 +99,18 @@ def parse_address(text: str) -> Address:
     if match is None or not 1 <= int(match["port"]) <= PORT_MAX:
         raise ValueError("not HOST:PORT")
     return Address(match["v6"] or match["host"], int(match["port"]))
+
+
+def is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def is_loopback(host: str) -> bool:
+    return host == "localhost" or (is_ip_address(host) and ipaddress.ip_address(host).is_loopback)
 
 
 def parse_identity(uri: str) -> CertificateIdentity | None:

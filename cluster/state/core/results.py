@@ -204,6 +204,8 @@ EVENT_KINDS: Final = (
     "machine_removed",
     "secrets_delivered",
     "machine_certificate_issued",
+    "join_code_created",
+    "join_code_redeemed",
 )
 
 

@@ -131,3 +131,40 @@ class AcceptClock(Command, frozen=True):
     KIND = 97
     ACCESS = allow(Role.OPERATOR)
     member_id: str
+
+
+class CreateJoinCode(Command, frozen=True):
+    """Makes a join code valid for an hour. `secret_digest` is the SHA-256 of its secret."""
+
+    KIND = 320
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    secret_digest: bytes
+    machines: int
+    with_node: bool
+    services: tuple[str, ...] = ()
+
+
+class RedeemJoinCode(Command, frozen=True):
+    """A node admits the machine that has presented a join code. `host` is only for the audit trail.
+
+    `generated`: the id of an invitation, then the digest of its secret. Both are the same if the machine asks again.
+    """
+
+    KIND = 321
+    SINCE = 7
+    ACCESS = allow(proposer="node/")
+    secret_digest: bytes
+    name: str
+    host: str
+
+
+class AddNodeOperator(Command, frozen=True):
+    """Issues a certificate to the operator `root@NAME` of the calling node. The fields are those of AddClient."""
+
+    KIND = 322
+    SINCE = 7
+    ACCESS = allow(proposer="node/")
+    key_digest: bytes
+    lifetime_ms: int
+    issuer_until_ms: int

@@ -26,6 +26,7 @@ from cluster.state.members.records import (
     Invitation,
     Member,
 )
+from cluster.state.site import machines
 
 SECRET_DIGEST_BYTES: Final = 32
 _PURPOSE: Final = b"watchword invitation"  # separates this key from others derived from the same secret
@@ -37,6 +38,14 @@ def invite(transaction: Transaction, command: Invite, context: Context) -> Resul
     """Make an invitation; the result has its id. FAILED_PRECONDITION: `invitations_max`."""
     if not INVITATION_MS_MIN <= command.lifetime_ms <= INVITATION_MS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "lifetime")
+    invitation_id = add_invitation(transaction, context, context.now_ms + command.lifetime_ms)
+    return context.changed("node_invited", invitation_id, invitation_id)
+
+
+def add_invitation(
+    transaction: Transaction, context: Context, expires_ms: int, name: str = "", services: tuple[str, ...] = ()
+) -> str:
+    """Store the invitation that `context.generated` describes, and return its id."""
     if len(context.generated) != INVITE_GENERATED_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     for key in transaction.keys(INVITATIONS):
@@ -46,11 +55,10 @@ def invite(transaction: Transaction, command: Invite, context: Context) -> Resul
     if len(transaction.keys(INVITATIONS)) >= INVITATIONS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "invitations_max")
     invitation_id = context.generated[:INVITATION_ID_BYTES].hex()
-    invitation = Invitation(
-        context.generated[INVITATION_ID_BYTES:], context.now_ms + command.lifetime_ms, context.client_short
-    )
+    secret_digest = context.generated[INVITATION_ID_BYTES:]
+    invitation = Invitation(secret_digest, expires_ms, context.client_short, name=name, services=services)
     transaction.write(INVITATIONS, invitation_id.encode(), invitation)
-    return context.changed("node_invited", invitation_id, invitation_id)
+    return invitation_id
 
 
 @handles(Join)
@@ -74,8 +82,19 @@ def join(transaction: Transaction, command: Join, context: Context) -> Result:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     member_id = context.generated.hex()
     membership.add(transaction, member_id, new)
+    if invitation.name:
+        _join_by_code(transaction, command.name, invitation, context)
     transaction.write(INVITATIONS, key, replace(invitation, member_id=member_id, key_digest=command.key_digest))
     return context.changed("member_added", member_id, member_id)
+
+
+def _join_by_code(transaction: Transaction, name: str, invitation: Invitation, context: Context) -> None:
+    """Hold a node to the name and the services for which its join code has admitted it."""
+    if name != invitation.name:
+        raise Refused(Code.INVALID_ARGUMENT, "name")
+    if machines.is_taken(transaction, name):
+        raise Refused(Code.ALREADY_EXISTS, "machine")
+    machines.enroll(transaction, name, invitation.services, context)
 
 
 def _again(transaction: Transaction, command: Join, invitation: Invitation, new: Member) -> Result:

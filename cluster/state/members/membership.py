@@ -13,11 +13,21 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.clients import certificates
+from cluster.state.clients.commands import AddClient
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.members.commands import AcceptClock, AddMember, RemoveMember, SettleMember, TransferLeadership
+from cluster.state.members.commands import (
+    AcceptClock,
+    AddMember,
+    AddNodeOperator,
+    RemoveMember,
+    SettleMember,
+    TransferLeadership,
+)
 from cluster.state.members.records import (
     FORMER_MEMBERS,
     FORMER_MEMBERS_KEPT,
@@ -123,6 +133,14 @@ def accept_clock(transaction: Transaction, command: AcceptClock, context: Contex
     return context.changed("clock_accepted", command.member_id)
 
 
+@handles(AddNodeOperator)
+def add_node_operator(transaction: Transaction, command: AddNodeOperator, context: Context) -> Result:
+    """This gives a node's machine no new power: it holds the key-encryption key, and with it the issuing CA's key."""
+    name = certificates.node_operator_name(members_of(transaction)[own_member(transaction, context)].name)
+    client = AddClient(name, (Role.OPERATOR,), command.key_digest, command.lifetime_ms, command.issuer_until_ms)
+    return certificates.certify_node_operator(transaction, client, context)
+
+
 def configure(transaction: Transaction, voters: Sequence[str], learners: Sequence[str], now_ms: int) -> None:
     """Update the member records to match a configuration from the log.
 
@@ -140,6 +158,7 @@ def _forget(transaction: Transaction, member_id: str, member: Member, now_ms: in
     """Delete a member's record, and remember its id, so that the node is told if it comes back."""
     transaction.delete(MEMBERS, member_id.encode())
     transaction.delete(MEMBER_REPORTS, member_id.encode())
+    certificates.revoke_node_operator(transaction, member_id, member.name, now_ms)
     transaction.write(FORMER_MEMBERS, member_id.encode(), FormerMember(member.name, now_ms))
     kept = transaction.keys(FORMER_MEMBERS)
     if len(kept) > FORMER_MEMBERS_KEPT:

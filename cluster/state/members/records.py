@@ -18,6 +18,9 @@ INVITATION_MS_MAX: Final = 7 * 24 * 3600 * 1000
 INVITATION_KEPT_MS: Final = 24 * 3600 * 1000  # after expiry, so that a node that comes too late is told why
 INVITATION_ID_BYTES: Final = 16
 INVITATION_SECRET_BYTES: Final = 16
+JOIN_CODE_MS: Final = 3600 * 1000
+JOIN_CODES_MAX: Final = 64  # including used and expired ones that are still kept
+JOIN_CODE_MACHINES_MAX: Final = 16
 MEMBER_ID_BYTES: Final = 16
 BACKUP_RECIPIENTS_MAX: Final = 16
 RECIPIENT_ID_BYTES_MAX: Final = 64
@@ -65,6 +68,25 @@ class Invitation(Record, frozen=True):
     invited_by: str  # an identity, stored as in Attempt
     member_id: str = ""  # of the node that joined with it
     key_digest: bytes = b""  # of that node's public key
+    name: str = ""  # set if the invitation came from a join code: the only name that the node may take
+    services: tuple[str, ...] = ()  # of that join code
+
+
+class Admitted(Record, frozen=True):
+    """A machine that has used a join code. `enrolled_ms` is that of its record if it has no node."""
+
+    name: str
+    enrolled_ms: int = 0
+
+
+class JoinCode(Record, frozen=True):
+    """Lets a number of machines join. The table's key is the SHA-256 of the code's secret."""
+
+    expires_ms: int
+    machines: int
+    with_node: bool
+    services: tuple[str, ...]  # empty: all, or after a restore those of the machine's name
+    admitted: tuple[Admitted, ...] = ()
 
 
 class Transfer(Record, frozen=True):
@@ -98,7 +120,8 @@ class LastBackup(Record, frozen=True):
 MEMBERS: Final = Table("members", Member)  # by member id
 MEMBER_REPORTS: Final = Table("member_reports", MemberReport)  # by member id
 FORMER_MEMBERS: Final = Table("former_members", FormerMember)  # by member id
-INVITATIONS: Final = Table("invitations", Invitation)  # by id
+INVITATIONS: Final = Table("invitations", Invitation, later_fields=2)  # by id
+JOIN_CODES: Final = Table("join_codes", JoinCode)
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
 TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE
 KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation)  # at most one, under SINGLE

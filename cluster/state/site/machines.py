@@ -104,9 +104,21 @@ def add_machine(transaction: Transaction, command: AddMachine, context: Context)
         member = transaction.read(MEMBERS, context.client_short.removeprefix(_NODE).encode())
         if member is None or member.name != command.name or command.services:
             raise Refused(Code.PERMISSION_DENIED, "machine")
-    key = command.name.encode()
+    enrolled_ms = enroll(transaction, command.name, command.services, context)
+    return context.changed("machine_added", command.name, str(enrolled_ms))
+
+
+def is_taken(reads: Reads, name: str) -> bool:
+    """Whether a machine has this name. One that has not been heard from since a restore does not count."""
+    machine = reads.read(MACHINES, name.encode())
+    return machine is not None and (not machine.is_restored or reads.packed(MACHINE_REPORTS, name.encode()) is not None)
+
+
+def enroll(transaction: Transaction, name: str, wanted: tuple[str, ...], context: Context) -> int:
+    """Write a machine's record as AddMachine describes it, and return its `enrolled_ms`."""
+    key = name.encode()
     before = transaction.read(MACHINES, key) or Machine(tuple(sorted(SERVICE_ROLES)), 0)
-    services = _checked(command.services) or before.services
+    services = checked_services(wanted) or before.services
     head = revisions.head_of(transaction)
     enrolled_ms = max(context.now_ms, head.enrolled_ms + 1)
     transaction.write(HEAD, SINGLE, replace(head, enrolled_ms=enrolled_ms))
@@ -116,7 +128,7 @@ def add_machine(transaction: Transaction, command: AddMachine, context: Context)
     transaction.delete(MACHINE_REPORTS, key)
     if SINGLY in services or SINGLY in before.services:
         _note_change(transaction, context, only_if=SINGLY)
-    return context.changed("machine_added", command.name, str(enrolled_ms))
+    return enrolled_ms
 
 
 def _note_change(transaction: Transaction, context: Context, only_if: str) -> None:
@@ -125,7 +137,7 @@ def _note_change(transaction: Transaction, context: Context, only_if: str) -> No
         revisions.note_change(transaction, context)
 
 
-def _checked(services: tuple[str, ...]) -> tuple[str, ...]:
+def checked_services(services: tuple[str, ...]) -> tuple[str, ...]:
     if not set(services) <= SERVICE_ROLES.keys():
         raise Refused(Code.INVALID_ARGUMENT, "services")
     return tuple(sorted(set(services)))
@@ -140,7 +152,7 @@ def _existing(reads: Reads, name: str) -> Machine:
 
 @handles(SetMachine)
 def set_machine(transaction: Transaction, command: SetMachine, context: Context) -> Result:
-    machine = replace(_existing(transaction, command.name), services=_checked(command.services))
+    machine = replace(_existing(transaction, command.name), services=checked_services(command.services))
     transaction.write(MACHINES, command.name.encode(), machine)
     revisions.note_change(transaction, context)
     return context.changed("machine_changed", " ".join((command.name, *machine.services)))

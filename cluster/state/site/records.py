@@ -99,6 +99,7 @@ class Machine(Record, frozen=True):
 
     services: tuple[str, ...]  # that it may run
     enrolled_ms: int
+    is_restored: bool = False  # it has not enrolled since the cluster was restored
 
 
 class ProgramReport(Record, frozen=True):
