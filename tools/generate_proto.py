@@ -6,6 +6,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from grpc_tools import protoc
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -18,24 +19,32 @@ class GenerationError(Exception):
 
 def generate(output: Path) -> list[Path]:
     """Write the generated files to the existing directory `output`; return their paths relative to it, sorted."""
-    sources = sorted((ROOT / "proto" / PACKAGE).glob("*.proto"))
     # mypy-protobuf's plugins are beside the interpreter, which may be outside of PATH.
     scripts = Path(sys.executable).parent
-    arguments = [
-        "protoc",
-        f"--proto_path={ROOT / 'proto'}",
-        f"--proto_path={importlib.resources.files('grpc_tools') / '_proto'}",
+    _compile(
         f"--plugin=protoc-gen-mypy={scripts / 'protoc-gen-mypy'}",
         f"--plugin=protoc-gen-mypy_grpc={scripts / 'protoc-gen-mypy_grpc'}",
         f"--python_out={output}",
         f"--mypy_out=quiet:{output}",
         f"--grpc_python_out={output}",
         f"--mypy_grpc_out=quiet:{output}",
-        *(str(source) for source in sources),
-    ]
-    if protoc.main(arguments) != 0:
-        raise GenerationError("protoc failed: correct the file and line that it names above")
+    )
     return sorted(path.relative_to(output) for path in output.rglob("*") if path.is_file())
+
+
+def descriptors() -> FileDescriptorSet:
+    """The contract with its comments."""
+    with tempfile.TemporaryDirectory() as directory:
+        file = Path(directory) / "descriptors"
+        _compile(f"--descriptor_set_out={file}", "--include_source_info")
+        return FileDescriptorSet.FromString(file.read_bytes())
+
+
+def _compile(*outputs: str) -> None:
+    sources = sorted((ROOT / "proto" / PACKAGE).glob("*.proto"))
+    paths = (f"--proto_path={each}" for each in (ROOT / "proto", importlib.resources.files("grpc_tools") / "_proto"))
+    if protoc.main(["protoc", *paths, *outputs, *map(str, sources)]) != 0:
+        raise GenerationError("protoc failed: correct the file and line that it names above")
 
 
 def main() -> None:

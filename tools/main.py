@@ -65,6 +65,7 @@ MODULES: Final = {
     "people.tokens": {"token"},
     "people.codes": {"pin", "bypass", "token", "user"},
     "cluster.clients": {"client"},
+    "cluster.api_keys": {"api-key"},
     "cluster.leases": {"lease"},
     "people.verify": {"verify"},
     "cluster.settings": {"settings"},
@@ -92,7 +93,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 # In the order in which help lists the commands.
 SECTIONS: Final = {
     "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export", "report", "mail", "phones", "directory"),
-    "Cluster": ("status", "events", "settings", "client", "key", "lease"),
+    "Cluster": ("status", "events", "settings", "client", "api-key", "key", "lease"),
     "Site": ("site", "application", "secret", "machine", "agent"),
     "Nodes": ("up", "init", "node", "serve", "config", "diagnose"),
     "Backup and restore": ("backup", "archive", "restore", "drill"),

@@ -12,6 +12,7 @@ from watchword import errors
 from watchword.failover import FailoverPolicy
 from watchword.incarnation import IncarnationMemory
 from watchword.v1.administration_pb2_grpc import AdministrationStub
+from watchword.v1.api_keys_pb2_grpc import ApiKeysStub
 from watchword.v1.app_pb2_grpc import AppStub
 from watchword.v1.authentication_pb2_grpc import AuthenticationStub
 from watchword.v1.backup_pb2_grpc import BackupStub
@@ -67,6 +68,7 @@ class Stubs:
         self.store_app = StoreAppStub(self.channel)
         self.console = ConsoleStub(self.channel)
         self.site = SiteStub(self.channel)
+        self.api_keys = ApiKeysStub(self.channel)
 
 
 class Calls:
@@ -74,6 +76,7 @@ class Calls:
 
     _metadata: tuple[tuple[str, str | bytes], ...] = ()
     _timeout_s: float
+    _first: int
     _policy: FailoverPolicy
     _incarnations: IncarnationMemory
 

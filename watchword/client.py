@@ -26,6 +26,7 @@ from google.protobuf.message import Message
 
 from watchword import errors
 from watchword.account_calls import AccountCalls
+from watchword.api_key_calls import ApiKeyCalls
 from watchword.app_calls import AppCalls
 from watchword.backup_calls import BackupCalls
 from watchword.calls import Stubs
@@ -71,6 +72,7 @@ Response = TypeVar("Response", bound=Message)
 
 class Client(
     AccountCalls,
+    ApiKeyCalls,
     ClientCalls,
     CodeCalls,
     ContinuationCalls,

@@ -50,6 +50,7 @@ from cluster.node.storage.snapshot_policy import SnapshotPolicy, disk_space_prob
 from cluster.node.view import ClusterViews, Leadership
 from cluster.raft.errors import RaftError
 from cluster.services.administration import AdministrationService
+from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.app.app import AppService
 from cluster.services.app.store_app import StoreAppService
 from cluster.services.audit.events import EventsService
@@ -235,6 +236,7 @@ class Node:
             roles_of=self._roles_of,
             is_revoked=self._is_revoked,
             sessions=ConsoleSessions(self._gateway, self._clock.wall_ms),
+            api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             is_current=lambda: self._consensus.state.position.index > 0 and self._views.is_ready(),
             incarnation=f"{self._opened.identity.incarnation_counter}-{self._opened.identity.incarnation_id}",
             log=self._log,
@@ -359,6 +361,7 @@ class Node:
             phones=self._phones,
             self_service=self._self_service,
             console=self._console,
+            api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             site=self._site,
             connections_max=connections_max(raise_limit()),
         )

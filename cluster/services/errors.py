@@ -19,6 +19,7 @@ from google.rpc.status_pb2 import Status
 from grpc import StatusCode, aio
 
 from cluster.services.limits import RETRY_AFTER_S
+from cluster.state.api_keys import records as api_key_records
 from cluster.state.app import records as app_records
 from cluster.state.challenges import records as challenge_records
 from cluster.state.clients import records as client_records
@@ -67,6 +68,7 @@ def _missing(kind: str, command: str) -> Row:
 
 _INVITE: Final = "ask an operator for a new token (`watchword node invite`)"
 _NEW_CODE: Final = "run `watchword machine code` on a machine of the cluster for a new one"
+_NEW_KEY: Final = "ask an operator for a new key (`watchword api-key add`)"
 _NEXT_CODE: Final = "try the token's next code"
 
 
@@ -90,6 +92,9 @@ class ErrorKind(Enum):
         "the certificate {belongs to another cluster}", "use a certificate that this cluster issued"
     )
     CERTIFICATE_REVOKED = _unauthenticated("the certificate of {client} is revoked", "ask an operator for a new one")
+    API_KEY_UNKNOWN = _unauthenticated("this cluster does not know the API key", _NEW_KEY)
+    API_KEY_EXPIRED = _unauthenticated("the API key {name} has expired", _NEW_KEY)
+    API_KEY_REVOKED = _unauthenticated("the API key {name} is revoked", _NEW_KEY)
 
     NOT_THIS_MACHINE = _denied(
         "only a machine's own agent may do this, and only for that machine's services",
@@ -113,6 +118,28 @@ class ErrorKind(Enum):
         "changing a staff member's devices, email address or phones requires an operator's certificate",
         "use the command line, with a certificate",
         reason="CERTIFICATE_NEEDED",
+    )
+    NOT_WITH_KEY = _denied(
+        "this action is not available with an API key",
+        "use the command line, with a certificate",
+        reason="CERTIFICATE_NEEDED",
+    )
+    STAFF_BY_KEY = _denied(
+        "an API key can't change a staff member's account",
+        "use the command line, with an operator's certificate",
+        reason="CERTIFICATE_NEEDED",
+    )
+    KEY_ROLE_NEEDED = _denied(
+        "the API key has {the role x}; this call needs {the role y}",
+        "ask an operator for a key with that role",
+        reason="NOT_ALLOWED",
+    )
+    OTHER_NETWORK = _denied(
+        "the API key {name} can't be used from this IP address", "see its networks with `watchword api-key list`"
+    )
+    API_ROLE_NEEDED = _denied(
+        "only a certificate with the role api may forward an API key",
+        "give the web server a certificate with that role",
     )
     HELPDESK_LIMIT = _denied(
         "staff can't do this for themselves, and a helpdesk can't do it for other staff or an operator",
@@ -178,6 +205,9 @@ class ErrorKind(Enum):
         "NO_SUCH_TOKEN",
     )
     NO_SUCH_CLIENT = _missing("client", "client list")
+    NO_SUCH_API_KEY = Row(
+        StatusCode.NOT_FOUND, "there is no API key {name}", "look for it with `watchword api-key list`", "ApiKey"
+    )
     NO_SUCH_MACHINE = _missing("machine", "machine list")
     NO_SUCH_SECRET = _missing("secret", "secret list")
     NO_SUCH_REVISION = _missing("revision", "site history")
@@ -208,6 +238,9 @@ class ErrorKind(Enum):
     )
     CLIENT_EXISTS = _exists(
         "there is already a client {name}", "choose another name, or revoke that one first", "Client"
+    )
+    API_KEY_EXISTS = _exists(
+        "there is already an API key {name}", "choose another name, or revoke that one first", "ApiKey"
     )
     NODE_EXISTS = _exists(
         "another node already has the name or an address of {node}",
@@ -418,6 +451,12 @@ class ErrorKind(Enum):
     CLIENTS_MAX = _precondition(
         f"the cluster already has {client_records.CLIENTS_MAX:,} clients, including revoked ones: the maximum",
         "use one of them",
+        "name",
+        "LIMIT_REACHED",
+    )
+    API_KEYS_MAX = _precondition(
+        f"the cluster already has {api_key_records.KEYS_MAX:,} API keys, including revoked ones: the maximum",
+        "use the name of an expired or revoked key",
         "name",
         "LIMIT_REACHED",
     )

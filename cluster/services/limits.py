@@ -131,6 +131,7 @@ CALLS_IN_FLIGHT_MAX: Final = {
     "watchword.v1.StoreApp": 128,
     "watchword.v1.Console": 64,
     "watchword.v1.Site": 128,
+    "watchword.v1.ApiKeys": 16,
     "grpc.health.v1.Health": 256,
     "grpc.reflection.v1alpha.ServerReflection": 16,
 }

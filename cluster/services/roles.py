@@ -8,6 +8,8 @@ from types import MappingProxyType
 from typing import Final
 
 from cluster.services.errors import CallError, ErrorKind
+from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
+from cluster.state.api_keys.records import KEY_ROLES
 from cluster.state.app.commands import (
     Activate,
     AnswerByKey,
@@ -37,7 +39,7 @@ from cluster.state.clients.commands import (
     RevokeClient,
 )
 from cluster.state.core.commands import Access, allow
-from cluster.state.core.names import PERSON
+from cluster.state.core.names import KEY, PERSON
 from cluster.state.core.records import Role
 from cluster.state.mail.commands import FinishMail, RetryMail, TakeMail
 from cluster.state.members.commands import (
@@ -125,6 +127,7 @@ from cluster.state.users.commands import (
     UnblockUser,
     UnlockUser,
 )
+from watchword import api_keys
 
 READERS: Final = frozenset({Role.OPERATOR, Role.HELPDESK, Role.AUDITOR})  # they also see why a sign-in was rejected
 AUDIT: Final = frozenset({Role.OPERATOR, Role.AUDITOR})
@@ -301,6 +304,11 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "IssueCertificate": IssueToMachine.ACCESS,
         "ReportMachine": ReportMachine.ACCESS,
     },
+    "ApiKeys": {
+        "AddApiKey": AddApiKey.ACCESS,
+        "ListApiKeys": allow(*AUDIT),
+        "RevokeApiKey": RevokeApiKey.ACCESS,
+    },
     "Backup": {
         "Create": RecordBackup.ACCESS,
         "ExportTokens": RecordTokenExport.ACCESS,
@@ -314,6 +322,10 @@ _METHODS: Final = {
 ALLOWED: Final = MappingProxyType({method: access.roles for method, access in _METHODS.items()})
 # The methods that staff may call from the console, if they have one of the method's roles.
 FOR_PERSONS: Final = frozenset(method for method, access in _METHODS.items() if access.console)
+# The methods that a script may call with an API key, if the key has one of the method's roles.
+FOR_KEYS: Final = frozenset(
+    f"/watchword.v1.{service}/{name}" for service, names in api_keys.METHODS.items() for name in names
+)
 
 # Open to every certificate of this cluster, regardless of its roles. The responses contain no user data.
 FOR_ANY_CERTIFICATE: Final = frozenset(
@@ -342,6 +354,8 @@ def not_allowed(identity: str, roles: frozenset[Role], method: str) -> CallError
     name = identity.split("/", 3)[-1]
     name = "this user" if name.startswith(PERSON) else name
     held = f"the role {' and '.join(sorted(roles))}" if roles else "no role"
+    if name.startswith(KEY):
+        return CallError(ErrorKind.KEY_ROLE_NEEDED, held, " or ".join(sorted(ALLOWED[method] & KEY_ROLES)))
     otherwise = "a node's certificate" if method in FOR_NODES else "a join token"
     return CallError(ErrorKind.NOT_ALLOWED, name, held, " or ".join(sorted(ALLOWED.get(method, ()))) or otherwise)
 

@@ -13,6 +13,8 @@ from cluster.services.core.gate import Gate
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
+    api_keys_pb2,
+    api_keys_pb2_grpc,
     app_pb2,
     app_pb2_grpc,
     authentication_pb2,
@@ -61,6 +63,7 @@ HEALTH_NAMES: Final = (
             (store_app_pb2, "StoreApp"),
             (console_pb2, "Console"),
             (site_pb2, "Site"),
+            (api_keys_pb2, "ApiKeys"),
         )
     ),
 )
@@ -149,6 +152,7 @@ def build_server(
     self_service: self_service_pb2_grpc.SelfServiceServicer,
     console: console_pb2_grpc.ConsoleServicer,
     site: site_pb2_grpc.SiteServicer,
+    api_keys: api_keys_pb2_grpc.ApiKeysServicer,
     health_servicer: health_pb2_grpc.HealthServicer,
     connections_max: int = limits.CONNECTIONS_MAX,
 ) -> aio.Server:
@@ -175,6 +179,7 @@ def build_server(
     self_service_pb2_grpc.add_SelfServiceServicer_to_server(self_service, others)
     console_pb2_grpc.add_ConsoleServicer_to_server(console, others)
     site_pb2_grpc.add_SiteServicer_to_server(site, others)
+    api_keys_pb2_grpc.add_ApiKeysServicer_to_server(api_keys, others)
     health_pb2_grpc.add_HealthServicer_to_server(health_servicer, others)
     reflection.enable_server_reflection(
         (*(name for name in HEALTH_NAMES if name), health.SERVICE_NAME, reflection.SERVICE_NAME), server

@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.api_keys import keys as api_keys
 from cluster.state.challenges import challenge_ends, rate_limits
 from cluster.state.clients.records import ROLES
 from cluster.state.core import codec, digest, event_details
@@ -26,7 +27,7 @@ from cluster.state.core.commands import Barrier, Command
 from cluster.state.core.context import Context
 from cluster.state.core.copy_on_write import Frozen, no_pause, sorted_items
 from cluster.state.core.errors import DamagedState, NewerCommand, NewerState
-from cluster.state.core.names import MACHINE, PERSON, SERVICE, client_prefix
+from cluster.state.core.names import KEY, MACHINE, PERSON, SERVICE, client_prefix
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.records import REQUEST_ID_CHARACTERS_MAX, ClusterIdentity, Role
 from cluster.state.core.requests import CLIENTS, REQUESTS, Generation, RequestMemory, records_of
@@ -117,6 +118,7 @@ class State:
     __slots__ = (
         "_counted",
         "_identity",
+        "_keys",
         "_now_ms",
         "_persons",
         "_position",
@@ -181,12 +183,14 @@ class State:
         return self._requests.count
 
     def roles_of(self, client: str) -> frozenset[Role]:
-        """Return the roles of a certificate or a console user; none if it is unknown, revoked or signed out."""
+        """Return the roles of a certificate, console user or API key; none if it is unknown, revoked or signed out."""
         if client.startswith(self._persons):
             return staff_console.roles_of(self, client.removeprefix(self._persons), self._now_ms)
         roles = self._roles.get(client)
         if roles is not None:
             return roles
+        if client.startswith(self._keys):  # not cached, since keys expire
+            return api_keys.roles_of(self, client.removeprefix(self._prefix), self._now_ms)
         if (path := client.removeprefix(self._prefix)).startswith((MACHINE, SERVICE)):
             roles = machines.roles_of(self, path)
             if roles:
@@ -328,7 +332,10 @@ class State:
         return result
 
     def _may_propose(self, client: str, kind: int) -> bool:
-        access = self.vocabulary.rows[kind].command.ACCESS
+        command = self.vocabulary.rows[kind].command
+        access = command.ACCESS
+        if client.startswith(self._keys) and not issubclass(command, api_keys.PROPOSED):
+            return False
         if client.startswith(self._persons) and not access.console:
             return False
         if access.proposer and client.startswith(self._prefix + access.proposer):
@@ -371,6 +378,8 @@ class State:
             self._identity.command_version,
         )
         try:
+            if context.is_api_key:
+                api_keys.check_staff(transaction, command)
             staff_console.check_others(transaction, command, context)
             result = self.vocabulary.rows[envelope.kind].handler(transaction, command, context)
             if context.is_strict:
@@ -390,6 +399,7 @@ class State:
         self._rules = Rules.of(self._settings)
         self._prefix = client_prefix(self._identity.cluster_id)
         self._persons = self._prefix + PERSON
+        self._keys = self._prefix + KEY
         self._roles: dict[str, frozenset[Role]] = {}
 
 

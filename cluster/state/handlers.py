@@ -35,6 +35,7 @@ from cluster.state.core.commands import VERSION
 from cluster.state.core.vocabulary import ROWS, Vocabulary
 
 FEATURES: Final = (
+    "api_keys",
     "app",
     "challenges",
     "clients",

@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterator
 from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
+from cluster.state.api_keys import keys as api_keys
+from cluster.state.api_keys.records import API_KEYS, KEYS_MAX, ApiKey
 from cluster.state.app.records import (
     ACTIVATIONS,
     ACTIVATIONS_MAX,
@@ -207,6 +209,11 @@ def _roles(state: State, key: bytes, roles: Roles) -> str | None:
     return None
 
 
+def _api_key(_state: State, name: bytes, key: ApiKey) -> str | None:
+    wrong = api_keys.out_of_range(name.decode(errors="replace"), key)
+    return f"an API key has an invalid value in {wrong}" if wrong else None
+
+
 def _member(_state: State, key: bytes, member: Member) -> str | None:
     if _MEMBER_KEY.fullmatch(key) is None:
         return "an id is not 32 hexadecimal digits"
@@ -346,6 +353,7 @@ _CHECKS: Final[tuple[tuple[Table[Any], Callable[[State, bytes, Any], str | None]
     (BINDINGS, _binding),
     (BOUND_USERS, _bound_user),
     (ROLES, _roles),
+    (API_KEYS, _api_key),
     (MEMBERS, _member),
     (LEASES, _lease),
     (INVITATIONS, _invitation),
@@ -370,6 +378,7 @@ _COUNTS: Final[tuple[tuple[Table[Any], int], ...]] = (
     (FORMER_MEMBERS, FORMER_MEMBERS_KEPT),
     (LEASES, 2 * LEASES_MAX),  # those of nodes are counted separately
     (ROLES, CLIENTS_MAX + 1_000),  # the cluster's initial clients do not count against the limit
+    (API_KEYS, KEYS_MAX),
     (TRANSFERS, 1),
     (JOIN_CODES, JOIN_CODES_MAX),
     (LAST_BACKUP, 1),

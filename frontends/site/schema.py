@@ -20,6 +20,7 @@ from connectors.push import options as push
 from connectors.sms import options as texts
 from connectors.syslog import options as syslog
 from connectors.voice import options as calls
+from frontends.api.options import ApiOptions
 from frontends.app.options import AppOptions
 from frontends.console.options import ConsoleOptions
 from frontends.entra.options import EntraOptions
@@ -100,6 +101,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "web": _table("web", _ADDRESS, *_TLS, *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level"})),
     "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD),
     "console": _table("console", *_of(ConsoleOptions, but={"ldap"}), _ASKS_PASSWORD),
+    "api": _table("api", *_of(ApiOptions, optional={"networks"})),
     "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),
     "radius": _table("radius", *_of(radius.Options, but={"listen", "state_key", "clients", "ldap"})),
     "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients"})),

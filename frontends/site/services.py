@@ -29,7 +29,7 @@ from frontends.web_server.options import WebOptions
 
 PROFILE: Final = "client.toml"
 SERVICE_OF: Final = {"radius": "radius", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}  # by application kind
-PAGES: Final = ("console", "entra", "oidc", "plugins", "portal")  # one program serves these
+PAGES: Final = ("api", "console", "entra", "oidc", "plugins", "portal")  # one program serves these
 SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oidc-key"}
 RADIUS_STATE: Final = f"{GENERATED}radius-state"
 WEB_STATE: Final = f"{GENERATED}web-state"
@@ -239,6 +239,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
         own = dict(tables[name])
         checks = _password_checks(tables) if own.pop("ask_password", True) else []
         options[name] = own | ({"ldap": checks} if checks else {})
+    if "api" in pages:
+        options["api"] = _only(tables.get("console", {}), ["networks"]) | tables["api"]
     if "plugins" in pages:
         clients = [{"name": name, **each} for name, each in _applications(tables, "plugin")]
         options["plugins"] = {**tables.get("plugins", {}), "clients": clients}

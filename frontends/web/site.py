@@ -132,7 +132,8 @@ class Service:
     - `without_cookies`: a sealed form field is the only credential, so another site gains nothing by posting. Browsers
       that don't report the origin of a post, such as the Windows sign-in window, are accepted.
 
-    `background` has functions that run for as long as the server does.
+    `background` has functions that run for as long as the server does. `refusal` replaces the guard's JSON for
+    programs, and gets the status, the reason and a message.
     """
 
     name: str
@@ -141,6 +142,7 @@ class Service:
     from_programs: tuple[str, ...] = ()
     without_cookies: tuple[str, ...] = ()
     background: tuple[Callable[[], Coroutine[None, None, None]], ...] = ()
+    refusal: Callable[[int, str, str], Response] | None = None
 
 
 def address_of(request: Request) -> str:

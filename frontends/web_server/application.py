@@ -11,6 +11,7 @@ from starlette.responses import FileResponse, PlainTextResponse, Response
 from starlette.routing import Route
 from starlette.types import ASGIApp
 
+from frontends.api.service import api_service
 from frontends.app.service import app_service
 from frontends.console.service import console_service
 from frontends.entra.service import entra_service
@@ -51,6 +52,8 @@ def services_of(configuration: Configuration, site: Site) -> tuple[Service, ...]
         services.append(portal_service(options.portal, site))
     if options.console is not None:
         services.append(console_service(options.console, site))
+    if options.api is not None:
+        services.append(api_service(options.api, site))
     if options.app is not None:
         services.append(app_service(options.app, site, configuration.look))
     if options.mailbox is not None:

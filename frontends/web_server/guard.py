@@ -67,6 +67,7 @@ class Guard:
         self._other_sites = tuple(path for service in services for path in service.from_other_sites)
         self._programs = tuple(path for service in services for path in service.from_programs)
         self._without_cookies = tuple(path for service in services for path in service.without_cookies)
+        self._refusals = [(each.from_programs, each.refusal) for each in services if each.refusal is not None]
         self._pages = pages
         self._proxies = tuple(proxies)
         self._posts = RateLimit(posts_per_second)
@@ -161,6 +162,9 @@ class Guard:
         return bool(scope["path"].startswith(self._without_cookies))
 
     def _refusal(self, scope: Scope, why: Refused) -> Response:
+        for paths, refusal in self._refusals:
+            if scope["path"].startswith(paths):
+                return refusal(why.status, why.reason, why.reason.replace("_", " "))
         if scope["path"].startswith(self._programs):
             return JSONResponse({"error": why.reason}, why.status)
         return self._pages.problem(why.status, why.title, why.text)

@@ -6,6 +6,7 @@ from msgspec import Meta, Struct
 
 from connectors.configuration import Secret
 from connectors.look import Accent, HelpUrl
+from frontends.api.options import ApiOptions
 from frontends.app.options import AppOptions
 from frontends.console.options import ConsoleOptions
 from frontends.entra.options import EntraOptions
@@ -40,5 +41,6 @@ class WebOptions(Struct, frozen=True, forbid_unknown_fields=True):
     oidc: OidcOptions | None = None
     portal: PortalOptions | None = None
     console: ConsoleOptions | None = None
+    api: ApiOptions | None = None
     app: AppOptions | None = None
     mailbox: MailboxOptions | None = None

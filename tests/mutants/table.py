@@ -2,7 +2,18 @@
 
 import re
 
-from tests.mutants import audit_trail, credentials, gateways, hazards, histories, promises, site, site_file, web_tokens
+from tests.mutants import (
+    api,
+    audit_trail,
+    credentials,
+    gateways,
+    hazards,
+    histories,
+    promises,
+    site,
+    site_file,
+    web_tokens,
+)
 from tests.mutants.mutant import Mutant, Scenario
 
 
@@ -19,6 +30,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *promises.PROMISES,
     *audit_trail.AUDIT_TRAIL,
     *credentials.CREDENTIALS,
+    *api.API,
     *gateways.GATEWAYS,
     *site_file.SITE_FILE,
     *site.SITE,

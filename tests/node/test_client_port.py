@@ -72,6 +72,7 @@ async def make_server() -> Callable[[], aio.Server]:
             self_service=services.self_service,
             console=services.console,
             site=services.site,
+            api_keys=services.api_keys,
             health_servicer=health_servicer,
         )
 

@@ -4,6 +4,7 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
+from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.staff.console_sessions import ConsoleSessions
 from tests.services.certificates import Authority
@@ -26,5 +27,8 @@ def node() -> Iterator[DirectNode]:
 @pytest.fixture
 async def server(authority: Authority, node: DirectNode) -> AsyncIterator[RunningServer]:
     sessions = ConsoleSessions(StateGateway(node), lambda: node.now_ms)
-    async with run_server(authority, node.roles_of, node.services, node.is_revoked, sessions=sessions) as running:
+    keys = ApiKeysService(StateGateway(node), lambda: node.now_ms)
+    async with run_server(
+        authority, node.roles_of, node.services, node.is_revoked, sessions=sessions, api_keys=keys
+    ) as running:
         yield running

@@ -9,6 +9,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.services.administration import AdministrationService
+from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.app.app import AppService
 from cluster.services.app.store_app import StoreAppService
 from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Wanted
@@ -223,6 +224,7 @@ class DirectNode:
             ),
             people=PeopleService(proposals, self.hashes, Random(0).randbytes),
             phones=self.phones(proposals),
+            api_keys=ApiKeysService(proposals, lambda: self.now_ms),
             site=SiteService(proposals, IssuingAuthority(), lambda: self.now_ms),
             console=ConsoleService(proposals, sign_ins, self.passkeys(proposals), status, self, lambda: self.now_ms),
             self_service=SelfService(

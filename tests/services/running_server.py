@@ -15,6 +15,7 @@ from cluster.services.audit.event_source import EventBatch, Wanted
 from cluster.services.audit.events import EventsService
 from cluster.services.core.gate import INCARNATION_KEY, Gate
 from cluster.services.core.health import Health
+from cluster.services.core.ports import ApiKeys
 from cluster.services.errors import DETAILS_KEY
 from cluster.services.server import HEALTH_NAMES, PhoneServicers, build_server, server_credentials
 from cluster.services.staff.console_sessions import ConsoleSessions
@@ -22,6 +23,7 @@ from cluster.state.core.records import Role
 from tests.services.certificates import CLUSTER_ID, Authority, Leaf, client_uri
 from watchword.v1 import (
     administration_pb2_grpc,
+    api_keys_pb2_grpc,
     app_pb2_grpc,
     authentication_pb2_grpc,
     backup_pb2_grpc,
@@ -77,6 +79,7 @@ class Services:
     )
     console: console_pb2_grpc.ConsoleServicer = field(default_factory=console_pb2_grpc.ConsoleServicer)
     site: site_pb2_grpc.SiteServicer = field(default_factory=site_pb2_grpc.SiteServicer)
+    api_keys: api_keys_pb2_grpc.ApiKeysServicer = field(default_factory=api_keys_pb2_grpc.ApiKeysServicer)
 
 
 class RunningServer:
@@ -115,6 +118,7 @@ async def run_server(
     is_revoked: Callable[[str], bool] = lambda _identity: False,
     is_current: Callable[[], bool] = lambda: True,
     sessions: ConsoleSessions | None = None,
+    api_keys: ApiKeys | None = None,
 ) -> AsyncIterator[RunningServer]:
     log: list[MutableMapping[str, Any]] = []
     logger: FilteringBoundLogger = structlog.wrap_logger(None, processors=[_collect(log)])
@@ -124,6 +128,7 @@ async def run_server(
         is_revoked=is_revoked,
         is_current=is_current,
         sessions=sessions,
+        api_keys=api_keys,
         incarnation=INCARNATION,
         log=logger,
     )
@@ -140,6 +145,7 @@ async def run_server(
         self_service=made.self_service,
         console=made.console,
         site=made.site,
+        api_keys=made.api_keys,
         health_servicer=Health(HEALTH_NAMES),
     )
     port = grpc_server.add_secure_port("127.0.0.1:0", server_credentials(authority.server_identity()))

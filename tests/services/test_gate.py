@@ -34,6 +34,7 @@ from tests.services.running_server import (
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
+    api_keys_pb2,
     app_pb2,
     authentication_pb2,
     authentication_pb2_grpc,
@@ -108,6 +109,7 @@ def every_rpc() -> list[tuple[str, type[Message]]]:
             self_service_pb2,
             console_pb2,
             site_pb2,
+            api_keys_pb2,
             app_pb2,
             store_app_pb2,
         )

@@ -38,6 +38,7 @@ async def node_server(node: DirectNode, connections_max: int = limits.CONNECTION
         self_service=services.self_service,
         console=services.console,
         site=services.site,
+        api_keys=services.api_keys,
         health_servicer=health_servicer,
         connections_max=connections_max,
     )

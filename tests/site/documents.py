@@ -55,6 +55,7 @@ web = {address = "https://mfa.example.org", certificate_file = "secret:web.pem",
 app = {address = "https://app.example.org:8443", certificate_file = "secret:app.pem", key = "secret:app-key.pem"}
 portal = {}
 console = {}
+api = {}
 oidc = {}
 plugins = {}
 push = {contact = "mailto:it@example.org", ca_file = "secret:ca.pem"}

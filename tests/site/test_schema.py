@@ -47,6 +47,7 @@ PLAIN_TEXTS = (
     "texts.*http.unicode_fields.[*]",
     # Parsed as addresses, ports, regular expressions, RADIUS attributes, public keys, or the name of an encoding.
     "web.proxies",
+    "api.networks",
     "radius.upstream.servers",
     "radius.accounting.servers",
     "applications.radius.addresses",
@@ -146,6 +147,7 @@ OF_PAGES = {"web.pem", "web-key.pem", "logo.svg"}
 SECRETS = {
     "radius": {*PASSWORD_CHECKS, "vpn", "upstream", "accounting", "dictionary", "watchword.radius-state"},
     "portal": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
+    "api": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
     "console": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
     "oidc": {*OF_PAGES, "wiki", "watchword.oidc-key", "watchword.signing-state"},
     "plugins": {*OF_PAGES, "adfs", "watchword.web-state"},

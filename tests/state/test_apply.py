@@ -261,7 +261,7 @@ def test_every_kind_asks_for_a_role(kind: Kind, role: Role | None) -> None:
     fields |= {"digest": b"", "visit": b"", "answer": 1, "public_key": b"", "role": None, "addresses": []}
     fields |= {"command_version": 1, "release": "1", "number": 1}
     fields |= {"data": b"x", "replaces": 0, "file": [], "needs": [], "value": [], "services": [], "report": []}
-    fields |= {"account": "entra:1", "token_ids": [], "change": [], "approve": True}
+    fields |= {"account": "entra:1", "token_ids": [], "change": [], "approve": True, "networks": []}
     fields |= {
         "lease": "directory",
         "most": 1,

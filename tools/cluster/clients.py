@@ -37,6 +37,7 @@ class RoleName(StrEnum):
     PORTAL = "portal"
     RELAY = "relay"
     CONSOLE = "console"
+    API = "api"
     EXEMPTIONS = "exemptions"
 
 
@@ -128,7 +129,7 @@ async def add(
     Roles: frontend signs users in; helpdesk unlocks users, grants bypasses and manages existing tokens; operator
     manages the cluster; auditor reads everything except secrets; connector adds and updates users and sends email;
     caller makes phone calls and sends text messages and push notifications; portal lets users manage their own sign-in
-    methods; relay serves the Watchword app; console serves the staff console.
+    methods; relay serves the Watchword app; console serves the staff console; api serves the HTTP API.
 
     With --json: the client as docs/command-line.md describes it, and "profile"; with --csr "certificate" and "ca"
 

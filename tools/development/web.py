@@ -94,6 +94,7 @@ class DevelopmentWeb:
             f"portal   {self.url}",
             f"console  {self.url}/console",
             "         Sign in as helpdesk or operator, with a code from the mailbox.",
+            f"api      {self.base}/api/v1/openapi.json",
             f"further  {shown_path(self.directory / ADDRESSES_FILE)} has the addresses for programs.",
             f"mailbox  {self.url}/mailbox",
             f"app      {self.app}",
@@ -135,6 +136,7 @@ class DevelopmentWeb:
             "web": {"address": self.url, "certificate_file": f"secret:{CERTIFICATE}", "key": f"secret:{KEY}"},
             "portal": {},
             "console": {},
+            "api": {},
             "app": {"address": self.app, "store_app": True},
             "push": {"contact": "mailto:watchword@example.org"},
             "mail": {

@@ -1,6 +1,7 @@
 """The reference pages of the manual, made from the code. `python -m tools.generate_reference` writes them."""
 
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -9,6 +10,7 @@ from cluster.services.core.error_reference import reference as error_reference
 from tools.generate_reference.commands import command_reference
 from tools.generate_reference.languages import template
 from tools.generate_reference.log_events import log_event_reference
+from tools.generate_reference.openapi import method_table, openapi_document
 from tools.generate_reference.settings import settings_reference
 from tools.generate_reference.site import site_reference
 from tools.generate_reference.start_errors import start_error_reference
@@ -18,11 +20,11 @@ COMMANDS_PAGE: Final = "command-line.md"
 MARKER: Final = "<!-- generated: python -m tools.generate_reference -->\n"
 
 
-def _command_page() -> str:
+def _below_marker(page: str, generate: Callable[[], str]) -> str:
     """Keep the handwritten text above the marker, and generate the rest."""
-    written, marker, _ = (DOCS / COMMANDS_PAGE).read_text(encoding="utf-8").partition(MARKER)
-    assert marker, f"docs/{COMMANDS_PAGE} must have the line {MARKER}"
-    return written + marker + command_reference()
+    written, marker, _ = (DOCS / page).read_text(encoding="utf-8").partition(MARKER)
+    assert marker, f"docs/{page} must have the line {MARKER}"
+    return written + marker + generate()
 
 
 def _error_page() -> str:
@@ -35,6 +37,8 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "site-reference.md": site_reference,
     "errors.md": _error_page,
     "log-events.md": log_event_reference,
-    COMMANDS_PAGE: _command_page,
+    COMMANDS_PAGE: partial(_below_marker, COMMANDS_PAGE, command_reference),
+    "api.md": partial(_below_marker, "api.md", method_table),
+    "../frontends/api/openapi.json": openapi_document,
     "../languages/pages.pot": template,
 }

@@ -181,6 +181,7 @@ OF_WEB_PROGRAMS: Final = {
     "page_failed": "A page could not be rendered; this is a bug.",
     "page_refused": "A request was rejected before it reached a page.",
     "page_sent": "A request was answered. The event has neither path nor query.",
+    "api_refused": "The HTTP API refused a call for its key or network, or got no decision from the cluster.",
     "plugin_refused": "A plug-in sent a wrong secret or a name in an ambiguous domain, or called from another network.",
     "ambiguous_domains": "Several `domains` map to one, so names in them are rejected. See `domain_aliases`.",
     "decode_twice_not_set": "A plug-in's user name was decoded twice. Set `decode_twice` for this client.",

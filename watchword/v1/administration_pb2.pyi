@@ -142,6 +142,8 @@ class _RoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Role.ValueType],
     """Together with ROLE_FRONTEND: exempting users from the second factor, based on their network or before they enroll."""
     ROLE_MAILER: _Role.ValueType  # 11
     """Sending the cluster's email, and nothing else."""
+    ROLE_API: _Role.ValueType  # 12
+    """Serving the HTTP API, where each call has the roles of its key (ApiKeys)."""
 
 class Role(_Role, metaclass=_RoleEnumTypeWrapper):
     """What a client may do."""
@@ -169,6 +171,8 @@ ROLE_EXEMPTIONS: Role.ValueType  # 20
 """Together with ROLE_FRONTEND: exempting users from the second factor, based on their network or before they enroll."""
 ROLE_MAILER: Role.ValueType  # 11
 """Sending the cluster's email, and nothing else."""
+ROLE_API: Role.ValueType  # 12
+"""Serving the HTTP API, where each call has the roles of its key (ApiKeys)."""
 Global___Role: _TypeAlias = Role  # noqa: Y015
 
 @_typing.final

@@ -35,6 +35,7 @@ ROLES: Final = {
     messages.ROLE_PORTAL: Role.PORTAL,
     messages.ROLE_RELAY: Role.RELAY,
     messages.ROLE_MAILER: Role.MAILER,
+    messages.ROLE_API: Role.API,
     messages.ROLE_CONSOLE: Role.CONSOLE,
     messages.ROLE_EXEMPTIONS: Role.EXEMPTIONS,
 }

@@ -8,7 +8,7 @@ from __future__ import annotations  # gRPC's types are generic in their stubs on
 import time
 import traceback
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -24,11 +24,12 @@ from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.admission import SIGN_IN, Admission
 from cluster.services.core.identity import certificate_identity
-from cluster.services.core.ports import SESSION_KEY, UNATTENDED_KEY, Sessions
+from cluster.services.core.ports import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
 from cluster.services.errors import CallError, ErrorKind, abort
-from cluster.services.roles import ALLOWED, FOR_INVITED, FOR_NODES, FOR_PERSONS, is_allowed, not_allowed
-from cluster.state.core.names import CertificateIdentity
+from cluster.services.roles import ALLOWED, FOR_INVITED, FOR_KEYS, FOR_NODES, FOR_PERSONS, is_allowed, not_allowed
+from cluster.state.core.names import KEY, CertificateIdentity
 from cluster.state.core.records import Role
+from watchword.api_keys import ADDRESS_METADATA, KEY_METADATA
 
 # gRPC's handlers are of any request and response; their types are checked where they are made.
 Handler: TypeAlias = "grpc.RpcMethodHandler[Any, Any]"
@@ -44,14 +45,18 @@ _LOGGED: Final = frozenset({grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.PER
 class Caller:
     """The client and the method of the current call.
 
-    `identity` is the URI in the client's certificate, or that of the user who calls in the console.
+    `identity` is the URI in the client's certificate, or that of the console user or the API key.
 
     A long call repeats `authorize`, which raises CallError if the client has lost its role meanwhile.
     """
 
     identity: str
     method: str
-    authorise: Callable[[], None]
+    authorise: Callable[[], object]
+
+    @property
+    def is_api_key(self) -> bool:
+        return self.identity.split("/", 3)[-1].startswith(KEY)
 
 
 _caller: ContextVar[Caller] = ContextVar("caller")
@@ -76,6 +81,7 @@ class Gate(aio.ServerInterceptor):
     - `is_current` returns False while the local state may lack clients, because the node is joining or partitioned. An
       unknown client is then told to try another node.
     - `sessions` holds the console sessions of staff. Without it, no call is made on behalf of a user.
+    - `api_keys` checks the keys of scripts. Without it, calls that carry a key are refused.
     - `incarnation` is sent with every response, so that clients recognize a response from before a restore.
     - `on_call(method, status, seconds)` is called when a call has ended. `seconds` is None for streams.
     """
@@ -89,6 +95,7 @@ class Gate(aio.ServerInterceptor):
         log: FilteringBoundLogger,
         is_current: Callable[[], bool] = lambda: True,
         sessions: Sessions | None = None,
+        api_keys: ApiKeys | None = None,
         incarnation: str = "",
         on_call: Callable[[str, str, float | None], None] = lambda _method, _status, _seconds: None,
         monotonic: Callable[[], float] = time.monotonic,
@@ -99,6 +106,7 @@ class Gate(aio.ServerInterceptor):
         self._log = log
         self._is_current = is_current
         self._sessions = sessions
+        self._api_keys = api_keys
         self._metadata = ((INCARNATION_KEY, incarnation),) if incarnation else ()
         self._on_call = on_call
         self._monotonic = monotonic
@@ -138,7 +146,11 @@ class Gate(aio.ServerInterceptor):
             guarded = self._guard_stream(method, stream, requests_stream=handler.request_streaming)
             return make(guarded, deserializer, handler.response_serializer)
         assert handler.unary_unary is not None, "no method of the contract streams only requests"
-        behaviour = self._queued(handler.unary_unary) if method == SIGN_IN else handler.unary_unary
+        behaviour: Callable[..., Any] = handler.unary_unary
+        if method == SIGN_IN:
+            behaviour = self._queued(behaviour)
+        elif method in FOR_KEYS:
+            behaviour = self._caught_up(behaviour)
         return grpc.unary_unary_rpc_method_handler(
             self._guard_unary(method, behaviour), deserializer, handler.response_serializer
         )
@@ -153,6 +165,18 @@ class Gate(aio.ServerInterceptor):
                 return await behaviour(request, context)
             finally:
                 self._admission.leave()
+
+        return answer
+
+    def _caught_up(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap `behaviour` so that a node that lags behind, or is cut off, does not answer a revoked API key."""
+
+        async def answer(request: object, context: Context) -> object:
+            caller = current_caller()
+            if caller.is_api_key and self._api_keys is not None:
+                await self._api_keys.catch_up(context)
+                caller.authorise()
+            return await behaviour(request, context)
 
         return answer
 
@@ -223,12 +247,17 @@ class Gate(aio.ServerInterceptor):
         finally:
             self._in_flight[service] -= 1
 
-    def _entered(self, method: str, identity: CertificateIdentity, context: Context) -> tuple[str, Callable[[], None]]:
-        """Return the identity of the console user (empty for other calls), and a function that authorizes the call."""
+    def _entered(
+        self, method: str, identity: CertificateIdentity, context: Context
+    ) -> tuple[str, Callable[[], object]]:
+        """Return the identity of the console user or API key, if any, and a function that authorizes the call."""
+        metadata = dict(context.invocation_metadata() or ())
+        if KEY_METADATA in metadata:
+            by_key = partial(self._authorise_key, method, identity, metadata)
+            return by_key(), by_key
         as_client = "", partial(self._authorise, method, identity)
         if self._sessions is None or Role.CONSOLE not in self._roles_of(identity.uri):
             return as_client
-        metadata = dict(context.invocation_metadata() or ())
         secret = metadata.get(SESSION_KEY)
         if not isinstance(secret, bytes) or (Role.CONSOLE in ALLOWED.get(method, ()) and method not in FOR_PERSONS):
             return as_client
@@ -236,6 +265,22 @@ class Gate(aio.ServerInterceptor):
         if UNATTENDED_KEY not in metadata:
             self._sessions.note_use(entered, identity.client)
         return entered.identity, partial(self._authorise_person, method, identity, secret)
+
+    def _authorise_key(self, method: str, identity: CertificateIdentity, metadata: Mapping[str, object]) -> str:
+        """Authorize a call by its API key alone, and return the key's identity. The certificate's roles don't count."""
+        if self._api_keys is None or Role.API not in self._roles_of(identity.uri):
+            raise CallError(ErrorKind.API_ROLE_NEEDED) if self._is_current() else CallError(ErrorKind.NOT_FILLED)
+        try:
+            entered = self._api_keys.identity_of(str(metadata[KEY_METADATA]), str(metadata.get(ADDRESS_METADATA, "")))
+        except CallError:
+            if self._is_current():
+                raise
+            raise CallError(ErrorKind.NOT_FILLED) from None
+        if method not in FOR_KEYS:
+            raise CallError(ErrorKind.NOT_WITH_KEY)
+        if not is_allowed(method, roles := self._roles_of(entered)):
+            raise not_allowed(entered, roles, method)
+        return entered
 
     def _authorise_person(self, method: str, identity: CertificateIdentity, secret: bytes) -> None:
         assert self._sessions is not None, "it let the person in"

@@ -3,7 +3,9 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
+
+from grpc import aio
 
 from cluster.state.apply import State
 from cluster.state.core.results import Result
@@ -121,3 +123,15 @@ class Sessions(Protocol):
         ...
 
     def note_use(self, entered: Entered, client: str) -> None: ...
+
+
+class ApiKeys(Protocol):
+    """The keys of the HTTP API; see `api_keys.api_keys`."""
+
+    def identity_of(self, key: str, address: str) -> str:
+        """Return the identity of a key that is used from this IP address. Raises CallError."""
+        ...
+
+    async def catch_up(self, context: aio.ServicerContext[Any, Any]) -> None:
+        """Wait until this node knows of every revocation that was acknowledged before the call."""
+        ...

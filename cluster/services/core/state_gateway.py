@@ -95,7 +95,7 @@ class StateGateway:
 
     async def fresh(self, context: aio.ServicerContext[Any, Any]) -> State:
         """Return a state that includes every change that any node acknowledged before this call."""
-        check(await self._propose(codec.pack(Barrier()), budget_s(context.time_remaining)))
+        await self.barrier(context)
         caller = current_caller()
         # Checked again: the state that admitted the call may have been older than a revocation.
         roles = self.state.roles_of(caller.identity)
@@ -103,6 +103,10 @@ class StateGateway:
             raise not_allowed(caller.identity, roles, caller.method)
         caller.authorise()  # a service's identity keeps its roles when one of its machines is removed
         return self.state
+
+    async def barrier(self, context: aio.ServicerContext[Any, Any]) -> None:
+        """Wait until this node has applied every change that any node acknowledged before this call."""
+        check(await self._propose(codec.pack(Barrier()), budget_s(context.time_remaining)))
 
     async def _propose(self, packed: bytes, timeout_s: float) -> Result:
         try:

@@ -12,11 +12,12 @@ from cluster.services.audit.event_source import EventPage, EventPlace, EventReco
 from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, client_shown, person_in
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
+from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.errors import invalid
+from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.staff import overview, reports
 from cluster.services.staff.people_index import NO_PIN, STATES, Found, PeopleIndex, signed_in_ms, wanted
 from cluster.state.apply import State
@@ -217,6 +218,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         if request.since_ms < 0 or request.until_ms < 0:
             raise invalid("since_ms" if request.since_ms < 0 else "until_ms", "must not be negative")
         if request.kind == messages.REPORT_KIND_STAFF:
+            if current_caller().is_api_key:
+                raise CallError(ErrorKind.NOT_WITH_KEY)
             rows = await in_slices(reports.of_staff(state, now_ms))
             return _report(reports.STAFF_COLUMNS, rows)
         if (of_users := reports.OF_USERS.get(request.kind)) is not None:

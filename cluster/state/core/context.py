@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Protocol, TypeVar
 
-from cluster.state.core.names import PERSON
+from cluster.state.core.names import KEY, PERSON
 from cluster.state.core.records import STRICT_SINCE, Record, Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Result
 from cluster.state.core.store import Table
@@ -30,14 +30,18 @@ class Context(Record, frozen=True):
         return self.client_short.removeprefix(PERSON) if self.client_short.startswith(PERSON) else None
 
     @property
+    def is_api_key(self) -> bool:
+        return self.client_short.startswith(KEY)
+
+    @property
     def is_strict(self) -> bool:
         """Whether the rules of STRICT_SINCE apply. Earlier logs must give the results that they gave then."""
         return self.command_version >= STRICT_SINCE
 
     @property
     def is_operator_certificate(self) -> bool:
-        """Whether an operator issued the command with a certificate, not in the console."""
-        return Role.OPERATOR in self.roles and self.person is None
+        """Whether an operator issued the command with a certificate, not in the console or with an API key."""
+        return Role.OPERATOR in self.roles and self.person is None and not self.is_api_key
 
     def event(self, kind: str, user_id: str, token_id: str = "") -> Event:
         """An event about a user."""

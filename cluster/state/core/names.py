@@ -8,7 +8,8 @@ A Watchword certificate carries one identity, a URI among its subject alternativ
     watchword://CLUSTER/join/INVITATION is a node that is about to join, by the id of its invitation.
 
 A staff member in the console has the identity watchword://CLUSTER/person/USER. No certificate carries it: the cluster
-assigns it to calls that have a session (`staff.console`).
+assigns it to calls that have a session (`staff.console`). Likewise, calls with an API key have the identity
+watchword://CLUSTER/key/NAME (`api_keys.keys`).
 """
 
 import ipaddress
@@ -26,6 +27,7 @@ SERIAL_NUMBER: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")  # of a 
 KEK_ID: Final = re.compile(r"[0-9a-f]{16}")  # the id of a key-encryption key
 _ADDRESS: Final = re.compile(r"(?:\[(?P<v6>[0-9A-Fa-f:.%]+)\]|(?P<host>[A-Za-z0-9._-]+)):(?P<port>[0-9]{1,5})")
 PERSON: Final = "person/"  # after the prefix of a cluster
+KEY: Final = "key/"
 MACHINE: Final = "machine/"
 SERVICE: Final = "service/"  # the identity in the log of all programs that agents run for the same services
 PORT_MAX: Final = 65_535

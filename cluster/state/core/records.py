@@ -37,6 +37,7 @@ class Role(StrEnum):
     CONSOLE = "console"
     EXEMPTIONS = "exemptions"
     MAILER = "mailer"
+    API = "api"  # forwards calls that carry an API key
     AGENT = "agent"  # only the certificates of machines have it
 
 

@@ -140,6 +140,8 @@ EVENT_KINDS: Final = (
     "client_added",
     "client_revoked",
     "client_renewed",
+    "api_key_added",
+    "api_key_revoked",
     "lease_acquired",
     "lease_released",
     "node_invited",

@@ -33,7 +33,7 @@ from cluster.state.users.fields import version_needed_by
 # The command version from which each role exists.
 ROLES_SINCE: Final = {
     **dict.fromkeys((Role.CALLER, Role.PORTAL, Role.RELAY, Role.CONSOLE), 6),
-    **dict.fromkeys((Role.EXEMPTIONS, Role.MAILER, Role.AGENT), 7),
+    **dict.fromkeys((Role.EXEMPTIONS, Role.MAILER, Role.API, Role.AGENT), 7),
 }
 
 

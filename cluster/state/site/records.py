@@ -34,6 +34,7 @@ SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
     "oidc": frozenset({Role.FRONTEND}),
     "plugins": frozenset({Role.FRONTEND}),
     "entra": frozenset({Role.FRONTEND}),
+    "api": frozenset({Role.API}),
     "app": frozenset({Role.RELAY}),
     "directory": frozenset({Role.CONNECTOR}),
     "mail": frozenset({Role.MAILER}),

@@ -1,0 +1,24 @@
+"""The commands that manage API keys, with the roles that may propose them."""
+
+from cluster.state.core.commands import Command, allow
+from cluster.state.core.records import Role
+
+
+class AddApiKey(Command, frozen=True):
+    """Adds a key by its digest. The name may be that of an expired or revoked key."""
+
+    KIND = 400
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    name: str
+    digest: bytes
+    roles: tuple[Role, ...]
+    networks: tuple[str, ...]
+    lifetime_ms: int
+
+
+class RevokeApiKey(Command, frozen=True):
+    KIND = 401
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    name: str

@@ -1,0 +1,1 @@
+"""The HTTP API: calls of the gRPC contract as JSON, for scripts."""
