@@ -147,7 +147,7 @@ OF_PAGES = {"web.pem", "web-key.pem", "logo.svg"}
 SECRETS = {
     "radius": {*PASSWORD_CHECKS, "vpn", "upstream", "accounting", "dictionary", "watchword.radius-state"},
     "portal": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
-    "api": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
+    "api": {*OF_PAGES, "watchword.web-state"},
     "console": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
     "oidc": {*OF_PAGES, "wiki", "watchword.oidc-key", "watchword.signing-state"},
     "plugins": {*OF_PAGES, "adfs", "watchword.web-state"},
