@@ -19,7 +19,7 @@ from watchword import errors
 
 WORKER: Final = (Path(__file__).parent / "worker.js").read_text(encoding="utf-8")
 # The text omits details of the sign-in, since notifications also appear on the lock screen.
-NOTIFICATION: Final = (said("Is that you?"), said("Somebody signs in. Press here to answer."))
+NOTIFICATION: Final = (said("Are you trying to sign in?"), said("Tap to approve or deny the sign-in."))
 KEY_MAX: Final = 128
 
 

@@ -10,28 +10,30 @@ Activated = app_pb2.ActivateResponse
 Answered = app_pb2.AnswerResponse
 
 DONE: Final[Mapping[str, str]] = {
-    "mistake": said("All right. The sign-in was stopped, and nothing else happens."),
+    "mistake": said("The sign-in was denied. No further action is needed."),
 }
 WRONG: Final[Mapping[str, str]] = {
-    "code": said("This code does not work. Each works once, for 10 minutes. Get a new one."),
-    "passkey_not_made": said("That did not work. Try again."),
-    "full": said("You have as many devices as you may. Remove one in the portal, and try again."),
-    "not_opened": said("That did not work. Try again, or set up this device with a new code."),
-    "visit_over": said("The app is not open here any more. Open it again, or set up this device with a new code."),
-    "not_confirmed": said("That did not work. Try again."),
-    "digits": said("Type the two digits that you see where you sign in."),
+    "code": said("This code is invalid or has expired. Get a new activation code."),
+    "passkey_not_made": said("That didn’t work. Try again."),
+    "full": said("You’ve reached the maximum number of devices. Remove one in the portal, and try again."),
+    "not_opened": said("That didn’t work. Try again, or set up this device with a new activation code."),
+    "visit_over": said(
+        "Your session has expired. Open the app again, or set up this device with a new activation code."
+    ),
+    "not_confirmed": said("That didn’t work. Try again."),
+    "digits": said("Enter the two digits shown on the sign-in screen."),
 }
 # The result pages of an approval request, each with a title and a sentence.
 ENDS: Final[Mapping[str, tuple[str, str]]] = {
-    "approved": (said("Approved"), said("Go on where you wanted to sign in.")),
+    "approved": (said("Approved"), said("You can return to your sign-in.")),
     "wrong_number": (
-        said("That was another number"),
-        said("So the sign-in was stopped. Was it yours? Then begin it again, and type the number that you see there."),
+        said("The number didn’t match"),
+        said("The sign-in was denied. If it was you, sign in again and enter the number shown."),
     ),
-    "over": (said("Too late"), said("This sign-in has ended already. If it was yours, begin it again.")),
+    "over": (said("Request expired"), said("This sign-in request is no longer valid. If it was you, sign in again.")),
     "blocked": (
-        said("Nobody can sign in as you now"),
-        said("Call your helpdesk. They let you in again, and help you to change your password."),
+        said("Your account is blocked"),
+        said("Contact your helpdesk to unblock your account and change your password."),
     ),
 }
 

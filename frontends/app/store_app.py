@@ -28,7 +28,7 @@ DONE: Final = {
     app.AnswerResponse.OUTCOME_DECLINED,
     app.AnswerResponse.OUTCOME_BLOCKED,
 }
-FAILED: Final = said("That did not work. Try again.")
+FAILED: Final = said("That didn’t work. Try again.")
 Fields = Mapping[str, str]
 
 

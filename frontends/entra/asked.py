@@ -34,8 +34,8 @@ SATISFIED: Final = frozenset(
 # Microsoft accepts exactly one value of `amr`, from a list of its own. That has only "otp" for one-time passcodes.
 AMR: Final = methods.AMR | dict.fromkeys(methods.FALLBACKS, methods.AMR[methods.CODE])
 TENANT_ID: Final = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-ASK_HELPDESK: Final = said("Tell your helpdesk.")
-BEGIN_AGAIN: Final = said("Begin again where you wanted to sign in.")
+ASK_HELPDESK: Final = said("Contact your helpdesk.")
+BEGIN_AGAIN: Final = said("Go back to the application and sign in again.")
 
 
 class NotAsked(Exception):
@@ -84,34 +84,34 @@ class Person:
 def asked(form: Mapping[str, str], options: EntraOptions, cloud: Cloud) -> tuple[Asked, frozenset[str]]:
     """Validate the request, except for the hint, and return it with the allowed methods. Raises NotAsked."""
     if form.get("client_id") != options.client_id:
-        raise NotAsked("other_client", said("This request was made for another program."), ASK_HELPDESK)
+        raise NotAsked("other_client", said("This request is for a different application."), ASK_HELPDESK)
     if form.get("redirect_uri") != cloud.redirect_uri:
         raise NotAsked(
             "other_redirect_uri",
-            said("This request does not come from your organisation's Microsoft cloud."),
+            said("This request didn’t come from your organization’s Microsoft cloud."),
             ASK_HELPDESK,
         )
     if form.get("response_type", "").lower() != "id_token" or form.get("response_mode", "form_post") != "form_post":
         raise NotAsked(
-            "other_response_type", said("Microsoft asked in a way that this server does not know."), ASK_HELPDESK
+            "other_response_type", said("Microsoft sent a request that this server doesn’t support."), ASK_HELPDESK
         )
     if "openid" not in form.get("scope", "").split():
-        raise NotAsked("other_scope", said("Microsoft asked in a way that this server does not know."), ASK_HELPDESK)
+        raise NotAsked("other_scope", said("Microsoft sent a request that this server doesn’t support."), ASK_HELPDESK)
     nonce, state = form.get("nonce", ""), form.get("state")
     if not 0 < len(nonce) <= NONCE_MAX or len(state or "") > STATE_MAX:
-        raise NotAsked("no_nonce" if not nonce else "too_long", said("The request was not complete."), BEGIN_AGAIN)
+        raise NotAsked("no_nonce" if not nonce else "too_long", said("The request is incomplete."), BEGIN_AGAIN)
     acr, wanted = _wanted(form.get("claims", ""))
     return Asked(nonce=nonce, acr=acr, state=state), wanted & methods.methods_of(options.methods)
 
 
 def other_factor() -> NotAsked:
     return NotAsked(
-        "other_factor", said("Microsoft wants another kind of proof than the codes of this server."), ASK_HELPDESK
+        "other_factor", said("Microsoft requires a verification method that isn’t available here."), ASK_HELPDESK
     )
 
 
 def other_tenant() -> NotAsked:
-    return NotAsked("other_tenant", said("Your account belongs to another organisation."), ASK_HELPDESK)
+    return NotAsked("other_tenant", said("Your account belongs to a different organization."), ASK_HELPDESK)
 
 
 def _wanted(claims: str) -> tuple[str, frozenset[str]]:
@@ -119,7 +119,7 @@ def _wanted(claims: str) -> tuple[str, frozenset[str]]:
     try:
         wanted = msgspec.json.decode(claims or "{}", type=_Claims).id_token
     except msgspec.DecodeError as error:
-        raise NotAsked("no_claims", said("The request was not complete."), BEGIN_AGAIN) from error
+        raise NotAsked("no_claims", said("The request is incomplete."), BEGIN_AGAIN) from error
     acr = next((each for each in wanted.acr.values if each in SATISFIED), None)
     if acr is None:
         raise other_factor()
@@ -159,22 +159,24 @@ def claims_of(hint: str, key: RSAKey | None) -> dict[str, Any]:
             return dict(jwt.decode(hint, key, algorithms=["RS256"]).claims)
     except (JoseError, ValueError):
         pass
-    raise NotAsked("hint_not_signed", said("Microsoft did not confirm who you are."), BEGIN_AGAIN)
+    raise NotAsked("hint_not_signed", said("The request from Microsoft couldn’t be verified."), BEGIN_AGAIN)
 
 
 def person_of(claims: Mapping[str, Any], options: EntraOptions, cloud: Cloud, now_s: float) -> Person:
     """Validate a hint's audience, issuer and age, and return the account that it identifies. Raises NotAsked."""
     text = {name: value for name, value in claims.items() if isinstance(value, str) and len(value) <= NAME_MAX}
     if text.get("aud", "") not in {options.client_id, options.application_id or options.client_id}:
-        raise NotAsked("hint_for_another", said("This request was made for another program."), ASK_HELPDESK)
+        raise NotAsked("hint_for_another", said("This request is for a different application."), ASK_HELPDESK)
     any_tenant = TENANT_ID.join(map(re.escape, cloud.issuer.split(options.tenant_id.lower())))
     if not re.fullmatch(any_tenant, text.get("iss", "")):
         raise other_tenant()
     issued_s = claims.get("iat")
     if not isinstance(issued_s, int) or not -CLOCKS_DIFFER_S <= now_s - issued_s <= HINT_AGE_S_MAX:
-        raise NotAsked("hint_too_old", said("This request is too old."), BEGIN_AGAIN)
+        raise NotAsked("hint_too_old", said("This request has expired."), BEGIN_AGAIN)
     if not (text.get("sub") and text.get("oid") and text.get("tid")):
-        raise NotAsked("hint_incomplete", said("Microsoft did not say who you are."), ASK_HELPDESK)
+        raise NotAsked(
+            "hint_incomplete", said("The request from Microsoft doesn’t identify your account."), ASK_HELPDESK
+        )
     return Person(
         subject=text["sub"],
         tenant_id=text["tid"].lower(),

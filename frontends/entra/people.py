@@ -25,7 +25,7 @@ from watchword.text_files import UnusableFile, read_limited, text_of
 HEADER = ("tenant_id", "object_id", "user")
 FILE_BYTES_MAX = 64 << 20
 QUIET_S = 2
-UNKNOWN = said("Your Microsoft account is not known here yet.")
+UNKNOWN = said("Your Microsoft account isn’t registered for two-step verification.")
 
 
 class Match(NamedTuple):

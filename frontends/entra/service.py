@@ -109,7 +109,7 @@ class EntraPages:
 
     def _refuse(self, why: NotAsked, correlation_id: str = "") -> Response:
         self.site.log.warning("sign_in_refused", why=why.reason, correlation_id=correlation_id)
-        title = said("You can’t sign in this way")
+        title = said("We couldn’t sign you in")
         return self.site.pages.problem(400, title, *why.sentences, reference=correlation_id)
 
     async def _question(self, form: dict[str, str]) -> Question:

@@ -63,13 +63,11 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     client = clients.get(fields.get("client_id", ""))
     redirect_uri, state = fields.get("redirect_uri", ""), fields.get("state", "")
     if client is None:
-        raise Unanswerable("unknown_client", said("The application that sent you here is not known."))
+        raise Unanswerable("unknown_client", said("The application that sent you here isn’t registered."))
     if not client.may_redirect_to(redirect_uri):
-        raise Unanswerable(
-            "redirect_uri", said("The application wants you to go to an address that is not registered.")
-        )
+        raise Unanswerable("redirect_uri", said("The application’s redirect URI isn’t registered."))
     if len(state) > STATE_LENGTH_MAX:
-        raise Unanswerable("state_too_long", said("The application sent too much."))
+        raise Unanswerable("state_too_long", said("The application’s request is too large."))
 
     def refuse_if(wrong: bool, error: str, text: str) -> None:
         if wrong:

@@ -55,5 +55,5 @@ class PushedRequests:
         sealed = fields["request_uri"].removeprefix(PREFIX)
         wanted = self._site.forms.open(PURPOSE, sealed, Asked)
         if wanted is None or wanted.client != fields.get("client_id"):
-            raise Unanswerable("request_uri", said("This request is too old."))
+            raise Unanswerable("request_uri", said("This request has expired."))
         return wanted

@@ -121,7 +121,7 @@ class OidcPages:
         except Unanswerable as why:
             self._site.log.warning("sign_in_refused", why=why.reason)
             return self._site.pages.problem(
-                400, said("You can’t sign in this way"), why.sentence, said("Tell your helpdesk.")
+                400, said("We couldn’t sign you in"), why.sentence, said("Contact your helpdesk.")
             )
         except Refused as why:
             return self._refuse(why, why.error, why.text)
@@ -133,11 +133,13 @@ class OidcPages:
         form = await form_of(request)
         wanted = self._site.forms.open(NAME, form.get("page", ""), Asked)
         if wanted is None:
-            text = said("It was open for too long. Begin again where you wanted to sign in.")
-            return self._site.pages.problem(410, said("This page is no longer valid"), text)
+            text = said("Go back to the application and sign in again.")
+            return self._site.pages.problem(410, said("This page has expired"), text)
         name = form.get("user", "").strip()
         return (
-            await self._ask(request, wanted, name) if name else self._ask_for_name(wanted, said("Type your user name."))
+            await self._ask(request, wanted, name)
+            if name
+            else self._ask_for_name(wanted, said("Enter your user name."))
         )
 
     def _ask_for_name(self, wanted: Asked, problem: str = "") -> Response:
@@ -160,7 +162,7 @@ class OidcPages:
             )
         user = normalised_name(self._domains.full_name(typed))
         if not is_visible(user) or len(user.encode()) > NAME_BYTES_MAX:
-            return self._ask_for_name(wanted, "This can’t be a user name.")
+            return self._ask_for_name(wanted, said("This isn’t a valid user name."))
         client = self._clients[wanted.client].options
         if client.subject == "permanent_id":
             wanted = msgspec.structs.replace(wanted, permanent_id=await self._site.cluster.get_permanent_id(user))

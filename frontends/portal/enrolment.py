@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from frontends.methods import BY_API_VALUE, METHODS
 from frontends.pins import without_separators
-from frontends.portal.pages import APPLICATION, Portal, signed_in, ways_of
+from frontends.portal.pages import APPLICATION, Portal, signed_in
 from frontends.portal.sign_in import SignIn
 from frontends.portal.visit import Visit, browser_of, new_browser
 from frontends.web import languages
@@ -57,7 +57,7 @@ class Enrolment:
             link = self_service.Link(secret=visit.link, browser=bytes.fromhex(browser))
             found = await self.portal.cluster.get_link(link)
         if found is None or not found.user_id:
-            return self.portal.show("link-over", visit)
+            return self.portal.show("link-over", visit, elsewhere=found is not None and found.in_other_browser)
         own = languages.supported([found.language])
         if own and languages.COOKIE not in request.cookies and own != languages.current():
             return language_set(self.portal.go("/enrol", visit), own)
@@ -142,13 +142,14 @@ class Enrolment:
     @signed_in
     async def portal_second(self, _: Request, visit: Visit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
-        has_passkey = any(each.type == self_service.DEVICE_TYPE_PASSKEY for each in own.devices)
-        return self.portal.show("second", visit, own=own, ways=ways_of(own), has_passkey=has_passkey)
+        return self.portal.show("second", visit, own=own, advice=self.portal.advice(own))
 
     @signed_in
     async def portal_codes(self, _: Request, visit: Visit) -> Response:
-        """Redirect a GET request, since codes are shown only in response to the button."""
-        return self.portal.go("/add/second" if visit.is_new else "/me", visit)
+        """Ask for confirmation before the codes are replaced. Codes are shown only in response to the button."""
+        if visit.is_new:
+            return self.portal.go("/add/second", visit)
+        return self.portal.show("sure", visit, device=None, field="", action="/recovery-codes")
 
     @signed_in
     async def portal_codes_issued(self, request: Request, visit: Visit) -> Response:
@@ -161,6 +162,8 @@ class Enrolment:
 
     @signed_in
     async def portal_done(self, _: Request, visit: Visit) -> Response:
+        if visit.is_new and self.portal.advice(await self.portal.cluster.get_self(visit.session)).cannot_return:
+            return self.portal.go("/add/second", visit)
         notice = "all_set" if visit.is_new else "saved"
         return self.portal.go("/me", visit.but(is_new=False, has_first=False, notice=notice))
 

@@ -10,58 +10,57 @@ Pin = self_service.SetOwnPinResponse
 
 # DONE holds the success messages, and WRONG the error messages.
 DONE: Final[Mapping[str, str]] = {
-    "all_set": said("You’re all set. From now on you confirm your sign-ins with what you set up here."),
-    "app_added": said("Your app works."),
-    "passkey_added": said("Your passkey works."),
-    "phone_app_added": said("Your phone is ready. From now on it asks you when you sign in."),
-    "phone_added": said("Your phone works."),
-    "renamed": said("The new name is saved."),
-    "removed": said("It is removed, and can’t be used any more."),
-    "pin_set": said("Your new PIN works from now on."),
-    "first_pin_set": said("Your PIN works from now on. Type it right before each code."),
+    "all_set": said("You’re all set. Two-step verification now protects your account."),
+    "app_added": said("Authenticator app added."),
+    "passkey_added": said("Passkey added."),
+    "phone_app_added": said("Watchword app added. You can now approve sign-ins on your phone."),
+    "phone_added": said("Phone number added."),
+    "renamed": said("The device was renamed."),
+    "removed": said("The sign-in method was removed."),
+    "pin_set": said("Your new PIN is set."),
+    "first_pin_set": said("Your PIN is set. When you sign in, enter it directly before the code."),
     "code_mailed": said("We sent a code to your email address. It may take a minute to arrive."),
     "confirmed": said("Your identity is verified. You can make changes now."),
-    "saved": said("Saved."),
+    "saved": said("Your changes were saved."),
     "reported": said(
-        "Thank you. All your other visits here have ended. Change your password now, and tell your helpdesk."
+        "Thanks for your report. Your other sessions were signed out. Change your password now, and contact"
+        " your helpdesk."
     ),
     "signed_out": said("You are signed out."),
 }
 WRONG: Final[Mapping[str, str]] = {
-    "try_again": said("That did not work. Wait for the next code, and try again."),
-    "passkey_failed": said("That did not work. Try again, or sign in another way."),
-    "no_code": said("Type your code."),
-    "no_user": said("Type your user name."),
-    "password_wrong": said("That did not work. Check your password, and try again."),
-    "no_directory": said("Your password can’t be checked at the moment. Try again in a minute."),
-    "session_over": said("You were signed out, because 15 minutes have passed. Sign in again."),
-    "not_confirmed": said("That did not work. Check your entry. After several wrong entries, you have to wait."),
+    "try_again": said("That code didn’t work. Wait for a new code and try again."),
+    "passkey_failed": said("We couldn’t verify your passkey. Try again, or use another method."),
+    "no_code": said("Enter your code."),
+    "no_user": said("Enter your user name."),
+    "password_wrong": said("That didn’t work. Check your password and try again."),
+    "no_directory": said("We can’t check your password right now. Try again in a minute."),
+    "session_over": said("Your session has expired. Sign in again."),
+    "not_confirmed": said("That didn’t work. Check your entry. After several failed attempts, you’ll have to wait."),
     "not_mailed": said("We can’t send you another code right now. Try again in 15 minutes."),
-    "not_by_oneself": said("Your organisation leaves this to your helpdesk."),
-    "last_way": said("This is your only way to sign in. Add another one first."),
-    "no_factor": said("Add a device first. Then you get recovery codes for the day when you lose it."),
-    "limit_reached": said("You have as many devices as you may. Remove one first."),
+    "not_by_oneself": said("In your organization, only the helpdesk can make this change."),
+    "last_way": said("You can’t remove your only sign-in method. Add another one first."),
+    "no_factor": said("Add a sign-in method before you create recovery codes."),
+    "limit_reached": said("You’ve reached the maximum number of devices. Remove one first."),
     "code_wrong": said(
-        "This is not the code that your app shows now. Check that you scanned the picture on this page,"
-        " and that the clock of your phone is right."
+        "That code is incorrect. Make sure that you scanned the QR code on this page, and that your phone’s"
+        " clock is correct."
     ),
-    "code_used": said("This code was used already. Wait until the app shows the next one, at most 30 seconds."),
-    "passkey_not_added": said("The passkey could not be added. Try again."),
+    "code_used": said("This code has already been used. Wait up to 30 seconds for a new code."),
+    "passkey_not_added": said("We couldn’t add the passkey. Try again."),
     "name_refused": said("This name is too long. Choose a shorter one."),
-    "number_refused": said(
-        "This is not a phone number that we can reach. Check it, and begin with + and your country, such as +49."
-    ),
-    "no_answer": said("We did not reach you. Check the number, and try again."),
-    "not_reached": said("That did not work. Check what you typed, and that your phone is at hand."),
-    "text_wrong": said("This is not the code in our text. Check it, or begin again."),
-    "pins_differ": said("The two new PINs were not the same."),
-    "pin_wrong": said("Your present PIN was not right."),
-    "pin_no_pin": said("A PIN has 4 to 16 digits, and nothing else."),
+    "number_refused": said("We can’t use this phone number. Check it, and include the country code, such as +49."),
+    "no_answer": said("We couldn’t reach you. Check the number and try again."),
+    "not_reached": said("That didn’t work. Check your entry, and make sure that you have your phone with you."),
+    "text_wrong": said("That code doesn’t match the text message. Check it, or start over."),
+    "pins_differ": said("The PINs don’t match."),
+    "pin_wrong": said("Your current PIN is incorrect."),
+    "pin_no_pin": said("A PIN must be 4 to 16 digits."),
     "pin_too_short": said("This PIN is too short."),
     "pin_repeated": said("This PIN is easy to guess, because a digit is repeated. Choose another one."),
     "pin_sequential": said("This PIN is easy to guess, because its digits count up or down. Choose another one."),
-    "pin_phone": said("This PIN is a part of your phone number. Choose another one."),
-    "pin_recent": said("You had this PIN before. Choose another one."),
+    "pin_phone": said("This PIN is part of your phone number. Choose a different PIN."),
+    "pin_recent": said("You’ve used this PIN before. Choose a different PIN."),
 }
 PIN_NOTICES: Final = {
     Pin.OUTCOME_WRONG: "pin_wrong",

@@ -1,6 +1,5 @@
 """The user's account page, and the forms on it."""
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -10,10 +9,10 @@ from starlette.routing import Route
 
 from frontends.pins import without_separators
 from frontends.portal.notices import PIN_NOTICES
-from frontends.portal.pages import Portal, signed_in, ways_of
+from frontends.portal.pages import Portal, signed_in
 from frontends.portal.visit import Visit
 from frontends.web import languages, method_labels
-from frontends.web.form_pages import language_set, shown_time
+from frontends.web.form_pages import language_set
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
@@ -21,13 +20,8 @@ from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as self_service
 
-DEVICES: Final[Mapping[int, str]] = {
-    self_service.DEVICE_TYPE_APP: said("Authenticator app"),
-    self_service.DEVICE_TYPE_PASSKEY: said("Passkey"),
-    self_service.DEVICE_TYPE_HARDWARE: said("Token"),
-}
-PROOFS: Final = {**method_labels.PROOFS, authentication.PROOF_BYPASS: said("Code from the helpdesk")}
-METHODS: Final = {**method_labels.METHODS, people.METHOD_OATH_TOKEN: said("Code from your app or token")}
+PROOFS: Final = {**method_labels.PROOFS, authentication.PROOF_BYPASS: said("Bypass code")}
+METHODS: Final = {**method_labels.METHODS, people.METHOD_OATH_TOKEN: said("Authenticator app or hardware token")}
 PLACES: Final = {"first": self_service.PHONE_PLACE_FIRST, "backup": self_service.PHONE_PLACE_BACKUP}
 CODES_LOW: Final = 3
 
@@ -40,7 +34,8 @@ class OwnPage:
         return (
             *self.portal.route("/me", self.portal_me),
             *self.portal.route("/pin", self.portal_pin, self.portal_pin_sent),
-            self.portal.form("/device", self.portal_device),
+            *self.portal.route("/device", self.portal_rename, self.portal_device),
+            *self.portal.route("/remove", self.portal_remove),
             self.portal.form("/settings", self.portal_settings),
             self.portal.form("/not-me", self.portal_not_me),
         )
@@ -55,14 +50,29 @@ class OwnPage:
             "me",
             visit,
             own=own,
-            ways=ways_of(own),
+            advice=self.portal.advice(own),
             needs_first_pin=self.portal.needs_first_pin(own),
             codes_low=0 < own.recovery_codes <= CODES_LOW,
-            device_types=DEVICES,
             proofs=PROOFS,
             methods=METHODS,
-            time=shown_time,
         )
+
+    @signed_in
+    async def portal_rename(self, request: Request, visit: Visit) -> Response:
+        device = _device_in(request, await self.portal.cluster.get_self(visit.session))
+        return self.portal.show("rename", visit, device=device) if device else self.portal.go("/me", visit)
+
+    @signed_in
+    async def portal_remove(self, request: Request, visit: Visit) -> Response:
+        """Ask for confirmation before a device or a phone is removed."""
+        own, place = await self.portal.cluster.get_self(visit.session), request.query_params.get("phone", "")
+        if device := _device_in(request, own):
+            return self.portal.show("sure", visit, device=device, action="/device", field="remove", value="1")
+        if phone := {"first": own.phone, "backup": own.backup_phone}.get(place):
+            return self.portal.show(
+                "sure", visit, device=None, phone=phone, action="/settings", field="without_phone", value=place
+            )
+        return self.portal.go("/me", visit)
 
     @signed_in
     async def portal_device(self, request: Request, visit: Visit) -> Response:
@@ -131,3 +141,7 @@ class OwnPage:
         if visit.for_pin:
             return self.portal.go("/", Visit(notice="first_pin_set"))
         return self.portal.go("/add/second" if visit.is_new else "/me", visit.but(notice="pin_set"))
+
+
+def _device_in(request: Request, own: self_service.Self) -> self_service.Device | None:
+    return next((each for each in own.devices if each.token_id == request.query_params.get("id")), None)

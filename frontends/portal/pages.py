@@ -1,23 +1,31 @@
 """Code shared by all portal pages: the cluster client, the session, and error handling."""
 
 import functools
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 
+from frontends.portal.advice import Advice, advice_for
 from frontends.portal.notices import DONE, WRONG
 from frontends.portal.password import Passwords
 from frontends.portal.visit import Visit
-from frontends.web.form_pages import FormPages
+from frontends.web.form_pages import FormPages, shown_time
+from frontends.web.languages import said
 from frontends.web.passkeys import PasskeyDomain
 from watchword import errors
 from watchword.self_service_calls import SelfServiceCalls
+from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1.self_service_pb2 import Self
 
 APPLICATION: Final = "portal"
+KINDS: Final[Mapping[int, tuple[str, str]]] = {
+    self_service.DEVICE_TYPE_APP: ("CODE", said("Authenticator app")),
+    self_service.DEVICE_TYPE_PASSKEY: ("PASSKEY", said("Passkey")),
+    self_service.DEVICE_TYPE_HARDWARE: ("TOKEN", said("Hardware token")),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +45,13 @@ class Portal(FormPages[Visit]):
         """Whether the user should choose a PIN now: for signing in, or as the second proof in this portal."""
         return not own.has_pin and (own.needs_pin or (own.needs_portal_pin and self.passwords is None))
 
+    def advice(self, own: Self) -> Advice:
+        """A phone opens this portal only after a password or a PIN."""
+        return advice_for(own, phones_open_portal=self.phones and (self.passwords is not None or own.has_pin))
+
+    def show(self, page: str, visit: Visit, **values: Any) -> Response:
+        return FormPages.show(self, page, visit, time=shown_time, kind_of=kind_of, **values)
+
     def refused(self, error: errors.WatchwordError, visit: Visit) -> Response:
         match error.reason:
             case "SESSION_OVER":
@@ -50,9 +65,9 @@ class Portal(FormPages[Visit]):
         raise error
 
 
-def ways_of(own: Self) -> int:
-    """Count the devices and phones with which the user can sign in."""
-    return sum(each.enabled for each in own.devices) + bool(own.phone and own.phone_methods)
+def kind_of(device: self_service.Device) -> tuple[str, str]:
+    """Return the name of a device's icon, and the label of its kind."""
+    return ("APP", said("Watchword app")) if device.HasField("app") else KINDS.get(device.type, ("CODE", said("Code")))
 
 
 def signed_in(page: Callable[[Any, Request, Visit], Awaitable[Response]]) -> Callable[[Any, Request, Visit], Any]:

@@ -41,7 +41,9 @@ class SignIn:
         user = (await form_of(request)).get("user", "").strip()[:256]
         return self.portal.go("/code", Visit(user=user)) if user else self.portal.go("/", Visit(notice="no_user"))
 
-    async def portal_code(self, _: Request, visit: Visit) -> Response:
+    async def portal_code(self, request: Request, visit: Visit) -> Response:
+        if use := request.query_params.get("use"):
+            return self.portal.go("/code", visit.but(by_fallback=use == "fallback"))
         return self.portal.show("code", visit, phones=self.portal.phones) if visit.user else self.portal.go("/", visit)
 
     async def portal_code_sent(self, request: Request, visit: Visit) -> Response:
@@ -60,8 +62,9 @@ class SignIn:
         except errors.InvalidArgument:  # no passcode at all, or no name: too long, or with control characters
             return self.portal.go("/code", visit.but(notice="try_again"))
         again = "/phone/answer" if visit.by_text else "/code"
+        notice = "text_wrong" if visit.by_text else "not_confirmed" if visit.by_fallback else "try_again"
         return await self.open(opened, has_password=visit.has_password) or self.portal.go(
-            again, visit.but(notice="text_wrong" if visit.by_text else "try_again")
+            again, visit.but(notice=notice)
         )
 
     async def portal_passkey_options(self, _: Request, _visit: Visit) -> Response:

@@ -26,6 +26,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
       message or the Watchword app. `where`: the phone. `number`: the digits to enter on it.
     - `has_password`: the password was correct. `pin_due`: it was correct, and the PIN is required next.
     - `is_mailed`: a code for the second proof was sent by email.
+    - `by_fallback`: the sign-in page asks for a recovery code or a bypass.
     - `notice`: the message for the next page; see `notices.py`.
     """
 
@@ -45,6 +46,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     has_first: bool = False
     for_pin: bool = False
     is_mailed: bool = False
+    by_fallback: bool = False
 
     def __repr__(self) -> str:
         return "Visit()"  # without names and secrets

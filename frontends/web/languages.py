@@ -14,6 +14,7 @@ from typing import Final
 
 LANGUAGES: Final = Path(__file__).resolve().parents[2] / "languages"
 PAGES: Final = "pages.po"
+REWORDED: Final = "reworded.po"
 ENGLISH: Final = "en"
 COOKIE: Final = "__Host-language"
 NAMES: Final = {"en": "English", "de": "Deutsch", "fr": "Français"}  # other languages are shown by their tag
@@ -49,7 +50,14 @@ def messages_of(path: Path) -> dict[str, str]:
 @cache
 def catalogues() -> Mapping[str, Mapping[str, str]]:
     """The translations of each language, by its tag."""
-    return {path.parent.name: messages_of(path) for path in sorted(LANGUAGES.glob(f"*/{PAGES}"))}
+    earlier = messages_of(LANGUAGES / REWORDED)
+    return {path.parent.name: _catalog(path, earlier) for path in sorted(LANGUAGES.glob(f"*/{PAGES}"))}
+
+
+def _catalog(path: Path, earlier: Mapping[str, str]) -> dict[str, str]:
+    """Read a catalog. If it was written for an earlier release, its translations also serve the reworded texts."""
+    own = messages_of(path)
+    return own | {text: own[former] for text, former in earlier.items() if own.get(former) and not own.get(text)}
 
 
 def tags() -> tuple[str, ...]:

@@ -14,8 +14,8 @@ _LABELS: Final = {
     TEXT: said("Text message"),
     RECOVERY_CODE: said("Recovery code"),
     BYPASS: said("Bypass"),
-    "LINK": said("Link in a mail"),
-    APP: said("Approval in the app"),
+    "LINK": said("Setup link"),
+    APP: said("Watchword app"),
 }
 # The method that a sign-in used.
 PROOFS: Final[Mapping[int, str]] = {authentication.Proof.Value(f"PROOF_{each}"): _LABELS[each] for each in _LABELS}

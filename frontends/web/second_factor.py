@@ -60,23 +60,25 @@ SAME = "same-origin"
 ELSEWHERE = "web/pages/elsewhere.html"
 TEMPLATES = {CALL: ELSEWHERE, APP: ELSEWHERE, PIN: "web/pages/pin.html"}
 
-TRY_AGAIN = said("That did not work. Wait for the next code, and try again.")
+TRY_AGAIN = said("That code didn’t work. Wait for a new code and try again.")
 # Only the attempts on this page are counted, so the message reveals nothing about the account.
-TOO_OFTEN = said("That did not work. After several wrong codes nothing works for a while, so ask your helpdesk now.")
+TOO_OFTEN = said(
+    "That code didn’t work. Too many failed attempts will temporarily lock your account. Contact your helpdesk."
+)
 TOO_OFTEN_AFTER = 4
-UNAVAILABLE = said("Signing in is not possible at the moment. Try again in a minute, with a new code.")
+UNAVAILABLE = said("Sign-in is temporarily unavailable. Try again in a minute with a new code.")
 # The PIN may have been changed anyway. The same entries are the same attempt, and get the same result.
 PIN_UNCERTAIN = said(
-    "Signing in is not possible at the moment. Type the same new PIN and the same code again. If that does not work,"
-    " begin again, and use your new PIN."
+    "Sign-in is temporarily unavailable. Enter the same new PIN and the same code again. If that doesn’t"
+    " work, start over and use your new PIN."
 )
-NOT_BY_PASSKEY = said("That did not work. Try again, or sign in another way.")
-NOT_CONFIRMED = said("The call was not confirmed. Try again, or choose another way.")
-NOT_APPROVED = said("That was not approved in the app. Try again, or choose another way.")
-NOT_REACHED = said("We can’t reach your phone at the moment. Choose another way.")
+NOT_BY_PASSKEY = said("We couldn’t verify your passkey. Try again, or use another method.")
+NOT_CONFIRMED = said("The call wasn’t confirmed. Try again, or use another method.")
+NOT_APPROVED = said("The sign-in wasn’t approved. Try again, or use another method.")
+NOT_REACHED = said("We can’t reach your phone right now. Use another method.")
 NOT_ALLOWED = said("This application does not accept this method. Use another one, or contact your helpdesk.")
-PINS_DIFFER = said("The two PINs were not the same.")
-PIN_REFUSED = said("This PIN is not allowed, or was yours before. Choose another one.")
+PINS_DIFFER = said("The PINs don’t match.")
+PIN_REFUSED = said("This PIN isn’t allowed, or you’ve used it before. Choose a different PIN.")
 
 
 class Question(msgspec.Struct, frozen=True, array_like=True):
@@ -233,8 +235,8 @@ class SecondFactor:
         return self._over() if page is None else await self._wait(page, WAIT_S)
 
     def _over(self) -> Response:
-        text = said("It was open for too long. Begin again where you wanted to sign in.")
-        return self._site.pages.problem(410, said("This page is no longer valid"), text)
+        text = said("Go back to the application and sign in again.")
+        return self._site.pages.problem(410, said("This page has expired"), text)
 
     async def _take(self, page: _Page, form: dict[str, str], address: str) -> Response | Answered:
         """Process the user's choice of method, new PIN, passkey or code."""
@@ -246,7 +248,7 @@ class SecondFactor:
             return await self._verify(page, address, passkey=passkey)
         code = without_separators(form.get("other") or form.get("code", ""))
         if not code:
-            return self._again(page, said("Type your code."))
+            return self._again(page, said("Enter your code."))
         if FALLBACKS.isdisjoint(page.question.methods) and any(map(str.isalpha, code)):
             return self._again(page, NOT_ALLOWED)  # the cluster would use up the recovery code or bypass
         return await self._verify(page, address, code=code)
@@ -394,7 +396,7 @@ class SecondFactor:
         if isinstance(step, steps.Ask) and step.problem is not None:
             return self._again(page, PINS_DIFFER)
         if not new_pin or not code:
-            return self._again(page, said("Type a new PIN twice, and the next code."))
+            return self._again(page, said("Enter your new PIN twice, and the next code."))
         user, application = page.question.user, page.question.application
         request_id = self._site.forms.request_id("pin", page.attempt.hex(), code, new_pin)
         if await self._earlier_outcome(page, request_id) is not None:

@@ -75,28 +75,26 @@ def application(
         return FileResponse(file, headers=CACHED) if file else not_found()
 
     def not_found() -> Response:
-        return site.pages.problem(
-            404, said("There is no such page"), said("Check the address, or ask your helpdesk for it.")
-        )
+        return site.pages.problem(404, said("Page not found"), said("Check the URL, or contact your helpdesk."))
 
     async def on_http_error(_: Request, error: Exception) -> Response:
         if isinstance(error, HTTPException) and error.status_code == 405:
-            text = said("This page only works as a step of a sign-in. Begin again where you wanted to sign in.")
-            return site.pages.problem(405, said("Nothing to see here"), text)
+            text = said("Go back to the application and sign in again.")
+            return site.pages.problem(405, said("This page can’t be opened directly"), text)
         return not_found()
 
     async def on_form_error(_: Request, _error: Exception) -> Response:
-        text = said("The request was not understood. Begin again where you wanted to sign in.")
-        return site.pages.problem(400, said("That did not work"), text)
+        text = said("Go back to the application and sign in again.")
+        return site.pages.problem(400, said("Invalid request"), text)
 
     async def on_cluster_error(_: Request, error: Exception) -> Response:
         assert isinstance(error, WatchwordError)
         site.log.warning("no_decision", why=error.reason)
-        text = said("Try again in a minute, with a new code.")
-        return site.pages.problem(503, said("Signing in is not possible at the moment"), text)
+        text = said("Try again in a minute with a new code.")
+        return site.pages.problem(503, said("Sign-in is temporarily unavailable"), text)
 
     async def on_defect(_: Request, _error: Exception) -> Response:
-        text = said("This is our fault. Try again, or tell your helpdesk.")
+        text = said("The server encountered an error. Try again, or contact your helpdesk.")
         return site.pages.problem(500, said("Something went wrong"), text)
 
     app = Starlette(

@@ -137,14 +137,12 @@ class Guard:
             return
         if not limit.allows(scope["client"][0], self._monotonic()):
             text = said("Too many requests came from your network. Wait a moment, and try again.")
-            raise Refused(429, reason, said("One moment, please"), text)
+            raise Refused(429, reason, said("Too many requests"), text)
 
     def _check_sender(self, scope: Scope, headers: Headers) -> None:
         if not scope["path"].startswith(self._programs + self._other_sites) and not self._is_own(scope, headers):
-            text = said(
-                "This request came from another site, and was ignored. Go back to where you began, and try again."
-            )
-            raise Refused(403, "from_another_site", said("Not from this page"), text)
+            text = said("This request came from another site. Go back and try again.")
+            raise Refused(403, "from_another_site", said("Request blocked"), text)
 
     def _is_own(self, scope: Scope, headers: Headers) -> bool:
         """Whether one of our own pages sent the post.
@@ -188,7 +186,7 @@ def _page_of(scope: Scope) -> str:
 
 async def _body(receive: Receive, headers: Headers) -> bytes:
     """Read the whole body. Raises Refused if it is too large or too slow."""
-    too_large = Refused(413, "body_too_large", said("Too much"), said("This form has more than we take."))
+    too_large = Refused(413, "body_too_large", said("Request too large"), said("The form contains too much data."))
     declared = headers.get("content-length", "0")
     if not declared.isdecimal() or int(declared[:12]) > BODY_BYTES_MAX:
         raise too_large
@@ -198,7 +196,9 @@ async def _body(receive: Receive, headers: Headers) -> bytes:
             while True:
                 received = await receive()
                 if received["type"] != "http.request":
-                    raise Refused(400, "gone", said("Not complete"), said("The connection ended too early. Try again."))
+                    raise Refused(
+                        400, "gone", said("Incomplete request"), said("The connection was interrupted. Try again.")
+                    )
                 parts.append(received.get("body", b""))
                 size += len(parts[-1])
                 if size > BODY_BYTES_MAX:
@@ -206,8 +206,8 @@ async def _body(receive: Receive, headers: Headers) -> bytes:
                 if not received.get("more_body"):
                     return b"".join(parts)
     except TimeoutError:
-        text = said("Your request came too slowly. Try again.")
-        raise Refused(408, "body_too_slow", said("Too slow"), text) from None
+        text = said("Check your connection and try again.")
+        raise Refused(408, "body_too_slow", said("Request timed out"), text) from None
 
 
 def _again(body: bytes, receive: Receive) -> Receive:

@@ -39,7 +39,7 @@ def activated(site: Web) -> Visitor:
 def asked(site: Web, cluster: FakeAppCluster) -> Visitor:
     visitor = activated(site)
     cluster.waiting.questions.append(a_question())
-    assert title(visitor.get("/")) == "Was this you?"
+    assert title(visitor.get("/")) == "Are you trying to sign in?"
     return visitor
 
 
@@ -93,7 +93,7 @@ def test_an_approval_that_does_not_count(site: Web, cluster: FakeAppCluster, out
 
 def test_no_takes_one_tap_and_then_says_why(site: Web, cluster: FakeAppCluster) -> None:
     visitor = asked(site, cluster)
-    assert title(visitor.post("/answer", question="q1", no="1")) == "The sign-in is stopped"
+    assert title(visitor.post("/answer", question="q1", no="1")) == "Sign-in denied"
     assert cluster.calls[-2] == ("answer", "q1", app.ANSWER_DECLINE, "", "")
     assert alert(visitor.post("/mistake")) == DONE["mistake"]
     cluster.waiting.questions.append(a_question())
@@ -139,7 +139,7 @@ def test_what_makes_it_an_app(site: Web) -> None:
     assert all(visitor.get(each["src"]).headers["content-type"] == each["type"] for each in manifest["icons"])
     worker = visitor.get("/worker.js")
     assert worker.headers["content-type"].startswith("text/javascript")
-    assert worker.text.startswith('const [TITLE, TEXT] = ["Sind Sie das?"')
+    assert worker.text.startswith('const [TITLE, TEXT] = ["Möchten Sie sich anmelden?"')
     assert "manifest-src 'self'" in visitor.get("/").headers["content-security-policy"]
 
 
@@ -181,6 +181,6 @@ def test_the_cluster_is_away(site: Web, cluster: FakeAppCluster) -> None:
     visitor = activated(site)
     cluster.fails = errors.Unavailable("no quorum")
     answer = visitor.get("/")
-    assert title(answer) == "Signing in is not possible at the moment"
+    assert title(answer) == "Sign-in is temporarily unavailable"
     assert 'href="/"' in answer.text  # on a home screen, there is no other way back
     assert visitor.get("/questions?known=").status_code == 503

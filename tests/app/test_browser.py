@@ -164,11 +164,11 @@ def test_a_program_is_killed_during_an_activation_and_one_during_an_approval(pla
         look(page, "app-start")
         place.start_again()
         question = run(place.sign_in("anna"))
-        sees(page, "Was this you?")  # without a reload
+        sees(page, "Are you trying to sign in?")  # without a reload
         look(page, "app-question")
         kill(place.programs[1])
-        page.get_by_label("The number that you see").fill(question.number)
-        press(page, "Yes, it was me")
+        page.get_by_label("Enter the number shown").fill(question.number)
+        press(page, "Approve sign-in")
         sees(page, "Approved")
         look(page, "app-end")
         assert run(place.end(question)).accepted
@@ -198,19 +198,19 @@ def test_a_wrong_number_and_a_no(place: Place) -> None:
     with context(place) as browser:  # type: ignore[arg-type]
         page = activated(browser, run(place.activation("bert")))
         question = run(place.sign_in("bert"))
-        sees(page, "Was this you?")
-        page.get_by_label("The number that you see").fill(f"{(int(question.number) + 1) % 100:02}")
-        press(page, "Yes, it was me")
-        sees(page, "That was another number")
+        sees(page, "Are you trying to sign in?")
+        page.get_by_label("Enter the number shown").fill(f"{(int(question.number) + 1) % 100:02}")
+        press(page, "Approve sign-in")
+        sees(page, "The number didn’t match")
         assert run(place.end(question)).decision == "REJECT"
         question = run(place.sign_in("bert"))
-        sees(page, "Was this you?")
-        press(page, "No")
-        sees(page, "The sign-in is stopped")
+        sees(page, "Are you trying to sign in?")
+        press(page, "Deny")
+        sees(page, "Sign-in denied")
         look(page, "app-declined")
         assert run(place.end(question)).decision == "REJECT"
-        press(page, "It was somebody else")
-        sees(page, "Nobody can sign in as you now")
+        press(page, "Report suspicious sign-in")
+        sees(page, "Your account is blocked")
         assert run(place.sign_in("bert")).decision == "REJECT"
 
 
@@ -276,11 +276,11 @@ def test_a_push_message_and_no_network(place: Place) -> None:
         worker.evaluate(NOTED)
         push(browser, page, place.base)
         wait_for(lambda: worker.evaluate("noted") != [], "a notification")
-        assert worker.evaluate("noted") == [["Is that you?", "Somebody signs in. Press here to answer."]]
+        assert worker.evaluate("noted") == [["Are you trying to sign in?", "Tap to approve or deny the sign-in."]]
         browser.set_offline(True)
         page.reload()
         look(page, "app-offline")
-        sees(page, "No network")
+        sees(page, "You’re offline")
 
 
 def push(browser: BrowserContext, page: Page, base: str) -> None:
@@ -306,18 +306,19 @@ def test_a_phone_gets_the_app_from_the_portal(place: Place) -> None:
         page.goto(portal)
         page.get_by_label("User name").fill("rosa")
         press(page, "Continue")
-        page.get_by_label("Type the code").fill(code(0))
+        page.get_by_label("Code", exact=True).fill(code(0))
         press(page, "Continue")
         press(page, "Verify your identity")
         page.get_by_label("Your PIN").fill("735219")
         press(page, "Continue")
-        press(page, "Approval on your phone")
+        press(page, "Add sign-in method")
+        press(page, "Set up Watchword app")
         look(page, "portal-phone-app")
         authenticator(phone, app)
         app.goto(scan(page))
         press(app, "Set up")
         sees(app, "Ready")
-        page.get_by_text("Your phone is ready").wait_for()
+        page.get_by_text("Watchword app added").wait_for()
 
 
 def test_people_without_a_phone_see_simulated_ones_answer(place: Place) -> None:

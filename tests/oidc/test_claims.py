@@ -101,7 +101,7 @@ def test_the_operator_chooses_the_methods_of_an_acr(tmp_path: Path) -> None:
 
 def test_a_client_limits_the_methods(tmp_path: Path) -> None:
     flow = flow_with(tmp_path, client='methods = ["code", "recovery_code"]', method="BYPASS")
-    assert "Use a passkey" not in flow.authorize().text
+    assert "Sign in with a passkey" not in flow.authorize().text
     assert REFUSED in sign_in(flow).text, "the client got a method that it excludes"
     flow.web.cluster.accepted = accepted_by("PASSKEY")
     assert REFUSED in sign_in(flow, "passkey").text

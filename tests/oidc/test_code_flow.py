@@ -190,9 +190,9 @@ def test_a_person_whom_the_application_does_not_know(flow: Flow) -> None:
     page = flow.authorize(("login_hint",))
     assert "User name" in page.text
     page = flow.answer(page, user=" ")
-    assert "Type your user name" in page.text
+    assert "Enter your user name" in page.text
     page = flow.answer(page, user="\u202ealice")
-    assert "can&#39;t be a user name" in page.text.replace("’", "&#39;")
+    assert "isn’t a valid user name" in page.text
     page = flow.answer(page, user=r"CORP\Alice")
     code = answer_in(flow.answer(page, code=CODE))["code"]
     assert claims_of(flow, flow.token(code).json()["id_token"])["sub"] == "alice@corp.example"
@@ -205,7 +205,7 @@ def test_it_was_not_me(flow: Flow) -> None:
 
 def test_a_wrong_code(flow: Flow) -> None:
     page = flow.answer(flow.authorize(), code="000000")
-    assert "did not work" in page.text
+    assert "didn’t work" in page.text
     assert answer_in(flow.answer(page, code=CODE))["code"]
 
 

@@ -54,11 +54,11 @@ def test_a_call(flow: Flow) -> None:
 
 
 def test_no_phone_rings_for_a_name_that_a_browser_brings(flow: Flow) -> None:
-    assert "The digits that your app" in flow.authorize().text
+    assert "Enter the code from your authenticator app" in flow.authorize().text
     nobody = come(flow, push(flow, login_hint=""))
-    assert "The digits that your app" in flow.answer(nobody, user="alice").text
+    assert "Enter the code from your authenticator app" in flow.answer(nobody, user="alice").text
     odd = come(flow, push(flow, login_hint="a\u202eb"))
-    assert "The digits that your app" in flow.answer(odd, user="alice").text
+    assert "Enter the code from your authenticator app" in flow.answer(odd, user="alice").text
     assert flow.web.cluster.begun == []
 
 
@@ -89,5 +89,5 @@ def test_a_request_is_for_one_client_and_a_minute(flow: Flow, monkeypatch: pytes
     assert come(flow, pushed, "phone").status_code == 400
     monkeypatch.setattr(FormSealer, "open", lambda *_: None)
     late = come(flow, pushed)
-    assert (late.status_code, "too old" in late.text) == (400, True)
+    assert (late.status_code, "has expired" in late.text) == (400, True)
     assert BASE not in late.text

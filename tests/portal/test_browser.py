@@ -75,7 +75,7 @@ def link_for(place: Place, user: str, **person: Any) -> str:
 
 def scan(page: Page) -> str:
     """Scan the QR code, as a phone does."""
-    pixels = page.get_by_role("img", name="A QR code").evaluate(PIXELS, SIDE)
+    pixels = page.get_by_role("img", name="QR code").evaluate(PIXELS, SIDE)
     (found,) = zxingcpp.read_barcodes(memoryview(bytes(pixels)).cast("B", (SIDE, SIDE)))
     return found.text
 
@@ -94,7 +94,7 @@ def next_code(app: pyotp.TOTP) -> str:
 def open_link(page: Page, link: str) -> None:
     """Without a leader for a moment, the page says that it is not possible now."""
     wait_for(lambda: page.goto(link).ok, "the page of the link")
-    sees(page, "Set up your second factor")
+    sees(page, "Set up two-step verification")
 
 
 def test_from_the_mail_to_two_factors_while_a_node_and_a_portal_are_killed(place: Place) -> None:
@@ -103,27 +103,31 @@ def test_from_the_mail_to_two_factors_while_a_node_and_a_portal_are_killed(place
         page = browser.new_page()
         authenticator(browser, page)
         open_link(page, link)
-        press(page, "Begin")
-        press(page, "Use an app")
+        press(page, "Get started")
+        press(page, "Set up authenticator app")
         app = scan_app(page)
         kill(place.programs[0])
         place.cluster.kill(run(place.cluster.leader()))
-        page.get_by_label("Now type the code").fill(app.now())
+        page.get_by_label("Enter the code shown").fill(app.now())
         press(page, "Continue")
-        sees(page, "A lost phone must not lock you out")
-        press(page, "Use a passkey")
-        sees(page, "You have a second way to sign in")
-        press(page, "Show them")
+        sees(page, "Add a backup method")
+        press(page, "Add sign-in method")
+        press(page, "Create a passkey")
+        sees(page, "Add a backup method")  # the passkey may be on the same phone
+        press(page, "Create recovery codes")
         recovery_code = page.get_by_role("listitem").first.inner_text()
+        with page.expect_download() as download:
+            press(page, "Download")
+        assert recovery_code in download.value.path().read_text()
         page.get_by_role("checkbox").check()
         press(page, "Done")
         page.get_by_text("You’re all set").wait_for()
         press(page, "Sign out")
         press(page, "Sign in with a passkey")
-        sees(page, "Your sign-in")
+        sees(page, "Security info")
         press(page, "Sign out")
         place.code_page(page, "anna")  # Microsoft's page takes the same passkey
-        press(page, "Use a passkey")
+        press(page, "Sign in with a passkey")
         sees(page, "Signed in")
     sign_in_without_scripts(place, next_code(app), recovery_code)
     assert any("portal_me" in each for each in logs(place)), "the fixture looks for names in these logs"
@@ -135,11 +139,11 @@ def test_a_passkey_of_the_portal_is_the_second_factor_at_microsoft(place: Place)
         page = browser.new_page()
         authenticator(browser, page)
         open_link(page, link)
-        press(page, "Begin")
-        press(page, "Use a passkey")
-        sees(page, "A lost phone must not lock you out")
+        press(page, "Get started")
+        press(page, "Create a passkey")
+        sees(page, "Add a backup method")
         place.code_page(page, "erna@example.org")
-        press(page, "Use a passkey")
+        press(page, "Sign in with a passkey")
         page.get_by_role("heading", name="Signed in", exact=True).wait_for()
     token = place.microsoft.answers[-1]["id_token"]
     assert jwt.decode(token, options={"verify_signature": False})["amr"] == ["fido"]
@@ -153,17 +157,18 @@ def sign_in_without_scripts(place: Place, code: str, recovery_code: str) -> None
         page.get_by_label("User name").focus()
         page.keyboard.type("anna")
         page.keyboard.press("Enter")
-        sees(page, "Confirm that it is you")
+        sees(page, "Enter your code")
         page.keyboard.type(code)
         page.keyboard.press("Enter")
-        sees(page, "Your sign-in")
+        sees(page, "Security info")
         press(page, "Sign out")
         page.get_by_label("User name").fill("anna")
         press(page, "Continue")
-        page.get_by_text("I don’t have my phone").click()
+        page.get_by_text("Other options").click()
+        press(page, "Use a recovery or bypass code")
         page.get_by_label("Recovery code").fill(recovery_code)
         page.keyboard.press("Enter")
-        sees(page, "Your sign-in")
+        sees(page, "Security info")
         assert page.get_by_text("9 of 10 left").is_visible()
 
 
@@ -188,18 +193,18 @@ def test_enrolment_without_scripts(place: Place) -> None:
     with context(place, javascript=False) as browser:
         page = browser.new_page()
         open_link(page, link)
-        press(page, "Begin")
-        sees(page, "How do you want to confirm that it is you?")
-        assert page.get_by_text("This browser can’t make passkeys.").is_visible()
-        press(page, "Use an app")
-        page.get_by_text("I can’t scan it").click()
+        press(page, "Get started")
+        sees(page, "Choose a sign-in method")
+        assert page.get_by_text("This browser can’t create passkeys.").is_visible()
+        press(page, "Set up authenticator app")
+        page.get_by_text("Can’t scan the QR code?").click()
         app = pyotp.TOTP(page.locator(".secret").inner_text().replace(" ", ""))
-        page.get_by_label("Now type the code").fill("000000")
+        page.get_by_label("Enter the code shown").fill("000000")
         press(page, "Continue")
-        page.get_by_text("This is not the code that your app shows now").wait_for()
-        page.get_by_label("Now type the code").fill(app.now())
+        page.get_by_text("That code is incorrect").wait_for()
+        page.get_by_label("Enter the code shown").fill(app.now())
         press(page, "Continue")
-        press(page, "Show them")
+        press(page, "Create recovery codes")
         assert page.locator(".codes li").count() == 10
         page.get_by_role("checkbox").check()
         press(page, "Done")
@@ -210,10 +215,10 @@ def test_enrolment_without_scripts(place: Place) -> None:
 
 def enroll_with_an_app(page: Page, link: str) -> pyotp.TOTP:
     open_link(page, link)
-    press(page, "Begin")
-    press(page, "Use an app")
+    press(page, "Get started")
+    press(page, "Set up authenticator app")
     app = scan_app(page)
-    page.get_by_label("Now type the code").fill(app.now())
+    page.get_by_label("Enter the code shown").fill(app.now())
     press(page, "Continue")
     return app
 
@@ -224,11 +229,11 @@ def sign_in_for_changes(place: Place, page: Page, user: str, app: pyotp.TOTP) ->
     page.goto(place.base)
     page.get_by_label("User name").fill(user)
     press(page, "Continue")
-    sees(page, "Confirm that it is you")
+    sees(page, "Enter your code")
     page.keyboard.type(next_code(app))
     page.keyboard.press("Enter")
-    sees(page, "Your sign-in")
-    assert not page.get_by_role("link", name="Add a device").count()
+    sees(page, "Security info")
+    assert not page.get_by_role("link", name="Add sign-in method").count()
     page.goto(f"{place.base}/add/app")
     sees(page, "Verify your identity")
 
@@ -243,7 +248,7 @@ def test_after_a_code_an_emailed_one_allows_changes(place: Place) -> None:
         mail = mailbox.get_by_role("article").filter(has_text="Your confirmation code")
         page.get_by_label("Code from the email").fill(re.search(r"\b\d{8}\b", mail.inner_text())[0])
         press(page, "Continue")
-        page.get_by_role("link", name="Add a device").wait_for()
+        page.get_by_role("link", name="Add sign-in method").wait_for()
 
 
 def test_a_user_without_email_gets_a_shown_link_and_chooses_a_pin_for_later_changes(place: Place) -> None:
@@ -257,12 +262,12 @@ def test_a_user_without_email_gets_a_shown_link_and_chooses_a_pin_for_later_chan
         app = enroll_with_an_app(page, f"{place.base}/enrol?t={run(shown())}")
         sees(page, "Choose a PIN")
         page.get_by_label("New PIN", exact=True).fill("735219")
-        page.get_by_label("The new PIN once more").fill("735219")
-        press(page, "Save the PIN")
+        page.get_by_label("Confirm PIN").fill("735219")
+        press(page, "Save PIN")
         sign_in_for_changes(place, page, "gerd", app)
         page.get_by_label("Your PIN").fill("735219")
         press(page, "Continue")
-        page.get_by_role("link", name="Add a device").wait_for()
+        page.get_by_role("link", name="Add sign-in method").wait_for()
 
 
 def test_thirty_presses_of_one_link_at_three_portals_let_one_in(place: Place) -> None:
@@ -282,8 +287,10 @@ def test_thirty_presses_of_one_link_at_three_portals_let_one_in(place: Place) ->
 
     pages = run(press_all())
     assert len(portals) == 3
-    assert sum("Use an app" in page for page in pages) == 1
-    assert sum("This link no longer works" in page for page in pages) == 29
+    assert sum("Set up authenticator app" in page for page in pages) == 1
+    elsewhere = sum("Continue in the browser where you started" in page for page in pages)
+    assert elsewhere > 0
+    assert elsewhere + sum("This link no longer works" in page for page in pages) == 29
 
 
 def test_a_wrong_code_takes_as_long_for_a_name_that_nobody_has(place: Place) -> None:

@@ -25,9 +25,9 @@ def test_people_confirm_that_it_is_them_and_see_no_other_page(tmp_path: Path) ->
     assert (title(done), alert(done)) == ("Sign in", DONE["first_pin_set"])
 
     visitor.get(f"/enrol?t={LINK}")
-    assert title(visitor.post("/enrol/confirm", call="1")) == "Your phone rings now"
+    assert title(visitor.post("/enrol/confirm", call="1")) == "We’re calling you"
     cluster.phone_answers = False
     assert alert(visitor.post("/enrol/confirm")) == WRONG["no_answer"]
-    assert title(visitor.post("/enrol/confirm", text="1")) == "Type the code in our text"
+    assert title(visitor.post("/enrol/confirm", text="1")) == "Enter your code"
     assert alert(visitor.post("/enrol/confirm", code="12")) == WRONG["text_wrong"]
     assert alert(visitor.post("/enrol/confirm", code="")) == WRONG["no_code"]

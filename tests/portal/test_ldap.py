@@ -28,6 +28,6 @@ def test_a_code_then_a_password_of_a_directory(tmp_path: Path, ldap: OpenLdap) -
     visitor = Visitor(web(place, f"[portal.ldap]\n{options}", cluster))
     visitor.post("/", user="alice")
     visitor.post("/code", code=CODE)
-    assert title(visitor.post("/password", password="wrong")) == "And your Windows password"
-    assert title(visitor.post("/password", password=PASSWORD)) == "Your sign-in"
+    assert title(visitor.post("/password", password="wrong")) == "Enter your Windows password"
+    assert title(visitor.post("/password", password=PASSWORD)) == "Security info"
     assert alert(visitor.get("/me")) == ""

@@ -94,14 +94,14 @@ def signed_in(site: Web) -> Visitor:
     visitor = Visitor(site)
     site.cluster.codes.add(CODE)
     visitor.post("/", user="anna")
-    assert title(visitor.post("/code", code=CODE)) == "Your sign-in"
+    assert title(visitor.post("/code", code=CODE)) == "Security info"
     return visitor
 
 
 def test_from_the_mail_to_an_app_and_recovery_codes(site: Web, cluster: FakePortalCluster) -> None:
     visitor = Visitor(site)
     assert "<strong>anna</strong>" in visitor.get(f"/enrol?t={LINK}").text
-    assert title(visitor.post("/enrol")).startswith("How do you want")
+    assert title(visitor.post("/enrol")).startswith("Choose a sign-in method")
     page = visitor.get("/add/app")
     assert "otpauth://" in page.text
     assert "JBSW Y3DP" in page.text
@@ -119,14 +119,14 @@ def test_from_the_mail_to_an_app_and_recovery_codes(site: Web, cluster: FakePort
 def test_only_the_button_uses_a_link_and_only_in_its_browser(site: Web, cluster: FakePortalCluster) -> None:
     first, second = Visitor(site), Visitor(site)
     for _ in range(3):  # mail scanners
-        assert title(Visitor(site).get(f"/enrol?t={LINK}")) == "Set up your second factor"
+        assert title(Visitor(site).get(f"/enrol?t={LINK}")) == "Set up two-step verification"
     first.get(f"/enrol?t={LINK}")
     second.get(f"/enrol?t={LINK}")
-    assert title(first.post("/enrol")).startswith("How do you want")
+    assert title(first.post("/enrol")).startswith("Choose a sign-in method")
     assert title(second.post("/enrol")) == "This link no longer works"
     first.cookies.delete("__Host-portal")  # the browser was closed, and the link is opened again
     first.get(f"/enrol?t={LINK}")
-    assert title(first.post("/enrol")).startswith("How do you want")
+    assert title(first.post("/enrol")).startswith("Choose a sign-in method")
 
 
 def test_the_address_of_a_page_after_the_link_has_no_secret(site: Web) -> None:
@@ -168,7 +168,7 @@ def test_enrolment_asks_for_a_pin_if_one_is_required(site: Web, cluster: FakePor
     cluster.pin_outcome = self_service.SetOwnPinResponse.OUTCOME_SEQUENTIAL
     assert alert(visitor.post("/pin", new_pin="1234", new_pin_again="1234")) == WRONG["pin_sequential"]
     cluster.pin_outcome = self_service.SetOwnPinResponse.OUTCOME_SET
-    assert title(visitor.post("/pin", new_pin="2581", new_pin_again="2581")) == "A lost phone must not lock you out"
+    assert title(visitor.post("/pin", new_pin="2581", new_pin_again="2581")) == "Add a backup method"
 
 
 def test_names_that_nobody_has_get_the_same_pages(site: Web) -> None:
@@ -196,7 +196,7 @@ def test_a_passkey_signs_in_without_a_name(site: Web) -> None:
     visitor = Visitor(site)
     assert visitor.get("/passkey").json()["challenge"]
     assert alert(visitor.post("/passkey", passkey='{"right": false}')) == WRONG["passkey_failed"]
-    assert title(visitor.post("/passkey", passkey='{"right": true}')) == "Your sign-in"
+    assert title(visitor.post("/passkey", passkey='{"right": true}')) == "Security info"
 
 
 @pytest.mark.parametrize(
@@ -216,7 +216,7 @@ def test_a_new_passkey_is_named_after_its_system(
 def test_signing_out_ends_the_session_in_the_cluster(site: Web, cluster: FakePortalCluster) -> None:
     visitor = signed_in(site)
     stolen = Visitor(site, httpx.Cookies(visitor.cookies))
-    assert title(stolen.get("/me")) == "Your sign-in"
+    assert title(stolen.get("/me")) == "Security info"
     assert alert(visitor.post("/sign-out")) == DONE["signed_out"]
     assert not cluster.sessions
     assert alert(stolen.get("/me")) == WRONG["session_over"]
@@ -235,8 +235,8 @@ def test_each_proof_gives_a_new_cookie(site: Web) -> None:
     ("reason", "page", "notice"),
     [
         ("SESSION_OVER", "Sign in", "session_over"),
-        ("NOT_BY_ONESELF", "Your sign-in", "not_by_oneself"),
-        ("LAST_WAY", "Your sign-in", "last_way"),
+        ("NOT_BY_ONESELF", "Security info", "not_by_oneself"),
+        ("LAST_WAY", "Security info", "last_way"),
     ],
 )
 def test_refusals_of_the_cluster(site: Web, cluster: FakePortalCluster, reason: str, page: str, notice: str) -> None:
@@ -254,14 +254,22 @@ def test_a_change_that_needs_a_second_proof_asks_for_it(site: Web, cluster: Fake
     assert title(visitor.post("/device", token_id="t1", remove="1")) == "Verify your identity"
     assert alert(visitor.post("/confirm", pin="1")) == WRONG["not_confirmed"]
     assert alert(visitor.post("/confirm/email")) == WRONG["not_mailed"]
-    assert title(visitor.post("/confirm", pin=CODE)) == "Your sign-in"
+    assert title(visitor.post("/confirm", pin=CODE)) == "Security info"
 
 
 def test_the_own_page_shows_everything_and_its_forms_work(site: Web, cluster: FakePortalCluster) -> None:
     cluster.own = settled_person()
     visitor = signed_in(site)
     page = html.unescape(visitor.get("/me").text)
-    for each in ("Anna’s phone", "GALT 1234567", "3 of 10 left", "…4711", "VPN · 192.0.2.7", "not you", "refused"):
+    for each in (
+        "Anna’s phone",
+        "GALT 1234567",
+        "3 of 10 left",
+        "…4711",
+        "VPN · 192.0.2.7",
+        "Reported by you",
+        "Failed",
+    ):
         assert each in page
     cluster.calls.clear()
     visitor.post("/device", token_id="t1", name="Old phone")
@@ -289,19 +297,51 @@ def test_people_see_no_button_for_what_they_may_not_do(site: Web, cluster: FakeP
     cluster.own = settled_person()
     cluster.own.may.CopyFrom(self_service.Permissions())
     page = signed_in(site).get("/me").text
-    for each in ('action="/device"', 'action="/recovery-codes"', 'href="/pin"', 'href="/add', 'name="without_phone"'):
+    for each in ('"/device', '"/recovery-codes"', '"/pin"', '"/add', '"/remove'):
         assert each not in page
+
+
+def test_removing_a_method_and_replacing_recovery_codes_need_confirmation(
+    site: Web, cluster: FakePortalCluster
+) -> None:
+    cluster.own = settled_person()
+    visitor = signed_in(site)
+    page = visitor.get("/me").text
+    assert not re.search('action="/(device|recovery-codes)"|without_phone', page)
+    links = re.findall(r'href="(/remove[^"]*|/recovery-codes)"', page)
+    assert {title(visitor.get(each)) for each in links} == {
+        "Remove this sign-in method?",
+        "Replace your recovery codes?",
+    }
+    assert {each[0] for each in cluster.calls} <= {"get_self", "open_session"}
+    assert title(visitor.get("/remove?id=of-another-user")) == "Security info"
+
+
+def test_enrollment_points_out_what_the_methods_are_not_good_for(tmp_path: Path, cluster: FakePortalCluster) -> None:
+    visitor = Visitor(web(tmp_path, "posts_per_second = 1000\n[portal]\n", cluster))
+    visitor.get(f"/enrol?t={LINK}")
+    visitor.post("/enrol")
+    passkey = self_service.Device(type=self_service.DEVICE_TYPE_PASSKEY, enabled=True)
+    cluster.own.devices.append(passkey)
+    assert "For most VPNs" in visitor.get("/add/second").text
+    cluster.own.devices[0].app.SetInParent()
+    assert "can’t sign in to this portal" in visitor.post("/done").text
+    cluster.own.devices.append(passkey)
+    assert title(visitor.get("/add/second")) == "Add a backup method"  # both may be on one phone
+    cluster.own.recovery_codes = 10
+    assert title(visitor.get("/add/second")) == "You have a backup method"
+    assert title(visitor.post("/done")) == "Security info"
 
 
 def test_a_phone_counts_after_a_call_or_a_text(site: Web, cluster: FakePortalCluster) -> None:
     cluster.own = a_person(phone_methods=[people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE])
     visitor = signed_in(site)
     assert alert(visitor.post("/add/phone", number="12", call="1")) == WRONG["number_refused"]
-    assert title(visitor.post("/add/phone", number="+493012345", call="1")) == "Your phone rings now"
+    assert title(visitor.post("/add/phone", number="+493012345", call="1")) == "We’re calling you"
     cluster.phone_answers = False
     assert alert(visitor.post("/add/phone/test")) == WRONG["no_answer"]
     cluster.phone_answers = True
-    assert title(visitor.post("/add/phone", number="+493012345", text="1")) == "Type the code in our text"
+    assert title(visitor.post("/add/phone", number="+493012345", text="1")) == "Enter your code"
     assert alert(visitor.post("/add/phone/test", code="1")) == WRONG["text_wrong"]
     cluster.codes.add("123456")
     assert alert(visitor.post("/add/phone/test", code="123 456")) == DONE["phone_added"]
@@ -322,7 +362,7 @@ def test_a_phone_becomes_an_app_while_the_page_waits(
     assert visitor.get(waits).status_code == 202
     cluster.own.devices[0].app.push = True
     assert alert(visitor.get(waits)) == DONE["phone_app_added"]
-    assert "App that asks you" in visitor.get("/me").text
+    assert "Watchword app" in visitor.get("/me").text
     visitor.get("/add/phone-app")
     requests = [each[1] for each in cluster.calls if each[0] == "issue_own_activation"]
     assert len(set(requests)) == 2  # another phone gets another code
@@ -363,9 +403,9 @@ def test_the_directory_is_asked_after_the_code_and_never_before(
     visitor.post("/code", code="000000")
     visitor.post("/password", password="a password")
     assert directory.asked == 0
-    assert title(visitor.post("/code", code=CODE)) == "And your Windows password"
+    assert title(visitor.post("/code", code=CODE)) == "Enter your Windows password"
     for path in ("/me", "/add", "/add/app", "/pin"):
-        assert title(visitor.get(path)) == "And your Windows password"
+        assert title(visitor.get(path)) == "Enter your Windows password"
     assert alert(visitor.post("/password", password="wrong")) == WRONG["password_wrong"]
     directory.is_there = False
     assert alert(visitor.post("/password", password="a password")) == WRONG["no_directory"]
@@ -374,12 +414,12 @@ def test_the_directory_is_asked_after_the_code_and_never_before(
     assert alert(visitor.post("/password", password="a password")) == WRONG["password_wrong"]
     assert directory.asked == 1
     cluster.password_allowed = True
-    assert title(visitor.post("/password", password="a password")) == "Your sign-in"
+    assert title(visitor.post("/password", password="a password")) == "Security info"
 
 
 def test_a_proof_of_the_person_needs_no_password(with_password: Web, cluster: FakePortalCluster) -> None:
     cluster.confirmed = True
-    assert title(Visitor(with_password).post("/passkey", passkey='{"right": true}')) == "Your sign-in"
+    assert title(Visitor(with_password).post("/passkey", passkey='{"right": true}')) == "Security info"
 
 
 def test_a_failed_call_is_answered_alike_and_after_as_long(
@@ -413,7 +453,7 @@ def test_an_empty_pin_rings_no_phone(
     answer = visitor.post("/phone", secret=typed, call="1")
     assert cluster.begun == [], "a name alone made the phone ring"
     assert alert(answer) == WRONG["not_reached"]
-    assert title(visitor.post("/phone", secret="2468", call="1")) == "Your phone rings now"
+    assert title(visitor.post("/phone", secret="2468", call="1")) == "We’re calling you"
 
 
 def test_a_call_signs_people_in_after_their_password(
@@ -427,10 +467,10 @@ def test_a_call_signs_people_in_after_their_password(
     assert alert(visitor.post("/phone", secret="wrong", call="1")) == WRONG["not_reached"]
     assert cluster.begun == []
     cluster.challenge = Challenge(accepted=False, decision="PENDING", challenge_id="call", where="…4711")
-    assert title(visitor.post("/phone", secret="a password", call="1")) == "Your phone rings now"
+    assert title(visitor.post("/phone", secret="a password", call="1")) == "We’re calling you"
     assert len(cluster.begun) == 1
     cluster.challenge = Challenge(accepted=True, decision="ACCEPT", challenge_id="call")
-    assert title(visitor.post("/phone/answer")) == "Your sign-in"  # without the password once more
+    assert title(visitor.post("/phone/answer")) == "Security info"  # without the password once more
 
 
 def test_the_app_signs_people_in_after_password_and_pin(
@@ -443,12 +483,12 @@ def test_the_app_signs_people_in_after_password_and_pin(
     assert "Your PIN" in visitor.post("/phone", secret="a password", app="1").text
     cluster.challenge = Challenge(accepted=False, decision="PENDING", challenge_id="q", method="APP", number="47")
     page = visitor.post("/phone", secret="24 68", app="1")
-    assert title(page) == "Your app asks you now"
+    assert title(page) == "Check your phone"
     assert '<p class="number">47</p>' in page.text
     assert cluster.ways == [("APP", ""), ("APP", "2468")]
     assert "Your Windows password" in visitor.get("/phone").text
     cluster.challenge = Challenge(accepted=True, decision="ACCEPT", challenge_id="q", method="APP")
-    assert title(visitor.post("/phone/answer")) == "Your sign-in"
+    assert title(visitor.post("/phone/answer")) == "Security info"
 
 
 def test_no_page_leads_to_another_site(site: Web) -> None:
@@ -468,7 +508,7 @@ def test_the_language_is_the_browsers_then_the_persons(site: Web, cluster: FakeP
     assert title(visitor.get("/")) == "Anmelden"
     visitor = signed_in(site)
     cluster.own.language = "fr"
-    assert title(visitor.get("/me")) == "Votre connexion"
+    assert title(visitor.get("/me")) == "Informations de sécurité"
 
 
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
@@ -512,7 +552,7 @@ def test_the_cluster_is_away(site: Web, cluster: FakePortalCluster) -> None:
     cluster.fails = errors.Unavailable("no quorum")
     answer = visitor.get("/me")
     assert answer.status_code == 503
-    assert title(answer) == "Signing in is not possible at the moment"
+    assert title(answer) == "Sign-in is temporarily unavailable"
 
 
 def test_all_permissions_are_known() -> None:

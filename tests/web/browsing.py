@@ -236,7 +236,7 @@ def send(page: Page, button: str, **fields: str) -> None:
             page.locator(f"[name={name}]").fill(text)
         press(page, button)
         page.wait_for_load_state("domcontentloaded")
-        if not page.get_by_text("not possible at the moment").is_visible():
+        if not page.get_by_text("temporarily unavailable").is_visible():
             return
 
 
@@ -255,6 +255,6 @@ def activated(phone: BrowserContext, address: str) -> Page:
 
 
 def approve(app: Page, number: str) -> None:
-    sees(app, "Was this you?")
-    app.get_by_label("The number that you see").fill(number)
-    press(app, "Yes, it was me")
+    sees(app, "Are you trying to sign in?")
+    app.get_by_label("Enter the number shown").fill(number)
+    press(app, "Approve sign-in")

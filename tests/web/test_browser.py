@@ -139,7 +139,7 @@ def test_without_javascript(place: Place) -> None:
         page = browser.new_page()
         place.code_page(page)
         send(page, "Continue", code=PIN + code(1))
-        page.get_by_role("heading", name="That was right").wait_for()
+        page.get_by_role("heading", name="Identity verified").wait_for()
         page.get_by_role("button", name="Continue").click()
         page.get_by_role("heading", name="Signed in", exact=True).wait_for()
     check_token(place)
@@ -150,9 +150,9 @@ def test_a_new_pin(place: Place) -> None:
         page = browser.new_page()
         place.code_page(page, BERT)
         send(page, "Continue", code=PIN + code(0))
-        save = "Save the PIN, and continue"
+        save = "Save PIN and continue"
         send(page, save, new_pin="3692", new_pin_again="3693", code=code(1))
-        page.get_by_text("The two PINs were not the same").wait_for()
+        page.get_by_text("The PINs don’t match").wait_for()
         send(page, save, new_pin="3692", new_pin_again="3692", code=code(1))
         page.get_by_role("heading", name="Signed in", exact=True).wait_for()
     check_token(place)
@@ -166,8 +166,8 @@ def test_every_other_page(place: Place) -> None:
         place.code_page(page)
         place.microsoft.stand_in.client = client
         place.code_page(page)
-        page.get_by_role("button", name="It was not me").click()
-        page.get_by_role("heading", name="stopped").wait_for()
+        page.get_by_role("button", name="This wasn’t me").click()
+        page.get_by_role("heading", name="canceled").wait_for()
         page.get_by_role("button", name="Back to Microsoft").click()
         page.get_by_role("heading", name="Not signed in").wait_for()
         assert place.microsoft.answers[-1] == {"error": "access_denied", "state": place.microsoft.asked["state"]}

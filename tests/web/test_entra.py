@@ -139,7 +139,7 @@ def test_the_page_says_who_signs_in_to_what(tmp_path: Path) -> None:
     text = entra(tmp_path).ask(hint={"preferred_username": "<b>anna</b>@example.org"}).text
     assert "&lt;b&gt;anna&lt;/b&gt;@example.org" in text
     assert "Microsoft" in text
-    assert "It was not me" in text
+    assert "This wasn’t me" in text
 
 
 def test_discovery_has_what_microsoft_reads(tmp_path: Path) -> None:
@@ -245,7 +245,7 @@ def test_a_form_that_is_sent_twice(tmp_path: Path) -> None:
     first, second = entra(tmp_path, cluster), entra(tmp_path, cluster)
     page = first.page()
     wrong = [each.answer(page, code="111111").text for each in (first, second, first)]
-    assert all("That did not work" in text for text in wrong)
+    assert all("didn’t work" in text for text in wrong)
     assert cluster.failures == 1
     tokens = [form_in(each.answer(page, code=CODE).text)[1]["id_token"] for each in (first, second, first)]
     assert len(set(tokens)) == 1
@@ -290,11 +290,11 @@ def test_a_new_pin_is_asked_for(tmp_path: Path) -> None:
     assert {"new_pin", "new_pin_again", "code"} <= page.keys()
     assert "2468" not in asked.text
     differ = site.answer(page, new_pin="1379", new_pin_again="1378", code="287082")
-    assert "not the same" in differ.text
+    assert "don’t match" in differ.text
     assert cluster.pins == []
     cluster.pin_fails = errors.InvalidArgument("too simple", field="new_pin")
     refused = site.answer(page, new_pin="1111", new_pin_again="1111", code="287082")
-    assert "not allowed" in refused.text
+    assert "isn’t allowed" in refused.text
     cluster.accepted = ACCEPTED
     cluster.pin_fails = errors.NoQuorum("no majority")
     uncertain = site.answer(form_in(refused.text)[1], new_pin="1379", new_pin_again="1379", code="287082")
@@ -315,7 +315,7 @@ def test_without_the_cluster_the_person_may_try_again(tmp_path: Path) -> None:
     assert site.ask().status_code == 503
     answer = site.answer(page, code=CODE)
     assert answer.status_code == 503
-    assert "not possible at the moment" in answer.text
+    assert "temporarily unavailable" in answer.text
     site.web.cluster.fails = None
     assert "id_token" in form_in(site.answer(form_in(answer.text)[1], code=CODE).text)[1]
 
@@ -340,7 +340,7 @@ def test_people_are_known_by_their_accounts(
     answer = site.ask(hint=hint)
     if user is None:
         assert answer.status_code == 400
-        assert "not known here" in answer.text
+        assert "isn’t registered" in answer.text
         return
     site.answer(form_in(answer.text)[1], code=CODE)
     assert site.web.cluster.asked[0]["user"] == user
@@ -355,7 +355,7 @@ def test_a_guest_needs_an_issuer_in_microsofts_cloud(tmp_path: Path) -> None:
 def test_a_reused_name_does_not_get_the_former_holders_factors(tmp_path: Path) -> None:
     site = entra(tmp_path, FakeCluster(codes={CODE, "287082", "359152"}))
     successor = site.page(hint={"oid": GUEST_TENANT})
-    assert "did not work" in site.answer(successor, code="000000").text  # a failure binds nothing
+    assert "didn’t work" in site.answer(successor, code="000000").text  # a failure binds nothing
     assert "id_token" in site.answer(site.page(), code=CODE).text
     assert "id_token" not in site.answer(successor, code="287082").text, "another account got in by an open page"
     assert site.ask(hint={"oid": GUEST_TENANT}).status_code == 400, "another account is asked for the user's code"

@@ -46,6 +46,9 @@ def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = t
     visitor.get("/pin")
     cluster.own = settled_person()
     visitor.get("/me")
+    device = cluster.own.devices[0].token_id
+    for path in (f"/device?id={device}", f"/remove?id={device}", "/remove?phone=first", "/recovery-codes"):
+        visitor.get(path)
     cluster.own.may.CopyFrom(ALL.__class__())
     visitor.get("/me")
     visitor.get("/add")
@@ -62,6 +65,7 @@ def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = t
     visitor.post("/", user="")
     visitor.post("/", user="anna")
     visitor.post("/code", code="1")
+    visitor.get("/code?use=fallback")
     visitor.get("/phone")
     visitor.post("/phone", secret="1")
     cluster.challenge = RINGS

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from frontends.web import languages
 from frontends.web.languages import LANGUAGES, catalogues, messages_of
 from tools.generate_reference.languages import template
 from tools.web.languages import missing
@@ -36,6 +37,19 @@ def test_translations_have_the_same_placeholders() -> None:
             placeholders = re.findall(r"%\(\w+\)s", text)
             assert sorted(re.findall(r"%\(\w+\)s|%", translation)) == sorted(placeholders), f"{tag}: {text}"
             assert not re.search("[<>]", translation), f"{tag}: {text}"
+
+
+def test_a_catalog_of_an_earlier_release_translates_reworded_texts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reworded = LANGUAGES / languages.REWORDED
+    for text, former in messages_of(reworded).items():
+        assert set(re.findall(r"%\(\w+\)s", former)) <= set(re.findall(r"%\(\w+\)s", text)), text
+    (tmp_path / reworded.name).write_bytes(reworded.read_bytes())
+    (tmp_path / "it").mkdir()
+    (tmp_path / "it" / "pages.po").write_text('msgid "Your app asks you now"\nmsgstr "Controlla il telefono"\n')
+    monkeypatch.setattr(languages, "LANGUAGES", tmp_path)
+    assert catalogues.__wrapped__()["it"]["Check your phone"] == "Controlla il telefono"
 
 
 def test_a_translators_file(tmp_path: Path) -> None:

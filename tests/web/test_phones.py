@@ -97,11 +97,11 @@ def test_after_a_call_without_hash_there_are_other_ways(tmp_path: Path) -> None:
     page = site.ask().text
     site.web.cluster.challenge = ENDED
     ended = wait(site, page).text
-    assert "The call was not confirmed" in ended
+    assert "The call wasn’t confirmed" in ended
     assert re.findall('name="way" value="([A-Z_]+)"', ended) == ["PHONE_CALL", "TEXT_MESSAGE"]
     _, fields = form_in(ended)
     site.web.cluster.challenge = RINGS
-    assert "Your phone rings now" in site.answer(fields, way="PHONE_CALL", code="").text
+    assert "We’re calling you" in site.answer(fields, way="PHONE_CALL", code="").text
     (_, first), (_, second) = site.web.cluster.begun
     assert first != second, "the same session would get the end of the first call again"
     assert method_of(site, site.answer(fields, code=CODE).text) == "otp"
@@ -118,7 +118,7 @@ def test_the_phone_stops_ringing(tmp_path: Path, pressed: dict[str, str]) -> Non
 def test_the_app(tmp_path: Path) -> None:
     site = calling(tmp_path, ASKS)
     page = site.ask().text
-    assert "Your app asks you now" in page
+    assert "Check your phone" in page
     assert '<p class="number">47</p>' in page
     assert re.findall('name="way" value="([A-Z_]+)"', page) == ["WAIT", "PHONE_CALL", "CODE"]  # a recovery code
     assert wait(site, page).status_code == 202
@@ -131,22 +131,22 @@ def test_after_a_no_in_the_app_there_are_other_ways(tmp_path: Path) -> None:
     """A code that is typed while the app asks ends the question. If nobody did so, it would count as ignored."""
     site = calling(tmp_path, ASKS)
     page = site.ask().text
-    assert "Type your PIN" not in site.answer(form_in(page)[1], way="CODE", code="").text
+    assert "Enter your PIN" not in site.answer(form_in(page)[1], way="CODE", code="").text
     assert not site.web.cluster.cancelled
     site.answer(form_in(page)[1], not_me="1")
     assert site.web.cluster.cancelled == ["c1"]
     site.web.cluster.challenge = replace(ASKS, decision="REJECT", advice="TRY_AGAIN")
     ended = wait(site, page).text
-    assert "That was not approved in the app" in ended
+    assert "The sign-in wasn’t approved" in ended
     assert re.findall('name="way" value="([A-Z_]+)"', ended) == ["APP", "PHONE_CALL"]
 
 
 def test_a_pin_before_the_app(tmp_path: Path) -> None:
     site = calling(tmp_path, replace(ENDED, method="APP", advice="ASK_PIN", others=()))
     page = site.ask().text
-    assert "Then your app asks you." in page
+    assert "Next, you’ll approve the sign-in in the Watchword app." in page
     site.web.cluster.challenge = ASKS
-    assert "Your app asks you now" in site.answer(form_in(page)[1], way="APP", pin="2468").text
+    assert "Check your phone" in site.answer(form_in(page)[1], way="APP", pin="2468").text
     assert site.web.cluster.ways == [("", ""), ("APP", "2468")]
 
 
@@ -154,11 +154,11 @@ def test_a_text(tmp_path: Path) -> None:
     """It may need a PIN first."""
     site = calling(tmp_path, replace(ENDED, method="TEXT_MESSAGE", advice="ASK_PIN", others=("PHONE_CALL",)))
     asked = site.ask().text
-    assert "Type your PIN" in asked
+    assert "Enter your PIN" in asked
     site.web.cluster.challenge = replace(RINGS, decision="CHALLENGE", method="TEXT_MESSAGE", others=("OATH_TOKEN",))
     texted = site.answer(form_in(asked)[1], way="TEXT_MESSAGE", pin="24 68").text
     assert site.web.cluster.ways == [("", ""), ("TEXT_MESSAGE", "2468")]
-    assert "We sent it in a text to …4711" in texted
+    assert "We texted a code to …4711" in texted
     site.web.cluster.accepted = Verification(
         accepted=True, reason="", advice="", token_id="text-message", method="TEXT_MESSAGE"
     )
@@ -183,9 +183,9 @@ def test_who_prefers_codes_may_choose_the_phone(tmp_path: Path) -> None:
     by_code = Challenge(accepted=False, decision="CHALLENGE", method="OATH_TOKEN", others=("PHONE_CALL",))
     site = calling(tmp_path, by_code)
     page = site.ask().text
-    assert "The digits that your app or token shows now" in page
+    assert "Enter the code from your authenticator app" in page
     site.web.cluster.challenge = RINGS
-    assert "Your phone rings now" in site.answer(form_in(page)[1], way="PHONE_CALL", code="").text
+    assert "We’re calling you" in site.answer(form_in(page)[1], way="PHONE_CALL", code="").text
     assert site.web.cluster.ways == [("", ""), ("PHONE_CALL", "")]
 
 
@@ -213,7 +213,7 @@ def test_without_the_cluster_the_page_waits(tmp_path: Path, monkeypatch: pytest.
     site.web.cluster.fails = errors.NoQuorum("no majority")
     assert wait(site, page).status_code == 202
     monkeypatch.setattr(site.web.cluster, "find_account", FakeCluster().find_account)  # only the call fails
-    assert "The digits that your app or token shows now" in site.ask().text
+    assert "Enter the code from your authenticator app" in site.ask().text
     site.web.cluster.fails = None
     site.web.cluster.challenge = ACCEPTED
     assert method_of(site, wait(site, page).text) == "tel"
@@ -226,7 +226,7 @@ def test_after_several_wrong_codes_the_helpdesk_is_named(tmp_path: Path) -> None
     said = []
     for wrong in ("111111", "111112", "111113", "111114"):
         answer = site.answer(page, code=wrong).text
-        said.append("ask your helpdesk" in answer)
+        said.append("Contact your helpdesk" in answer)
         _, page = form_in(answer)
     assert said == [False, False, False, True]
 
@@ -235,11 +235,11 @@ def test_only_allowed_methods_are_offered_and_started(tmp_path: Path) -> None:
     options = OPTIONS.replace("[entra]", '[entra]\nmethods = ["app", "code"]')
     site = entra(tmp_path, FakeCluster(challenge=ASKS), options=options)
     first = site.ask().text
-    assert ("Use the app" in first, "Call my phone" in first) == (True, False)
+    assert ("Approve in the Watchword app" in first, "Call me" in first) == (True, False)
     assert "does not accept" in site.answer(form_in(first)[1], way="PHONE_CALL").text
     assert site.web.cluster.begun == []
     asking = site.answer(form_in(first)[1], way="APP").text
-    assert "Call my phone" not in asking
+    assert "Call me" not in asking
     site.web.cluster.challenge = ACCEPTED
     assert "does not accept" in wait(site, asking).text
     site.web.cluster.challenge = replace(ACCEPTED, method="APP")

@@ -297,12 +297,15 @@ class GetLinkResponse(_message.Message):
     LANGUAGE_FIELD_NUMBER: _builtins.int
     FOR_PIN_FIELD_NUMBER: _builtins.int
     METHODS_FIELD_NUMBER: _builtins.int
+    IN_OTHER_BROWSER_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     """Empty if the link no longer works in this browser."""
     language: _builtins.str
     """The language of the user's email: a BCP 47 tag, often empty."""
     for_pin: _builtins.bool
     """The user has a device or phone, and lacks only a PIN: pass the link as OpenSessionRequest.pin_link."""
+    in_other_browser: _builtins.bool
+    """The link is still valid, but bound to another browser."""
     @_builtins.property
     def methods(self) -> _containers.RepeatedScalarFieldContainer[_people_pb2.Method.ValueType]:
         """If for_pin is set: the methods with which the user can verify their identity."""
@@ -314,10 +317,11 @@ class GetLinkResponse(_message.Message):
         language: _builtins.str = ...,
         for_pin: _builtins.bool = ...,
         methods: _abc.Iterable[_people_pb2.Method.ValueType] | None = ...,
+        in_other_browser: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["for_pin", b"for_pin", "language", b"language", "methods", b"methods", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["for_pin", b"for_pin", "in_other_browser", b"in_other_browser", "language", b"language", "methods", b"methods", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -148,8 +148,12 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         key, browser = link_of(request.link)
         state = await self._gateway.fresh(context)
         link = links.usable(state, key, browser, state.position.stamp_ms)
-        if link is None or not state.settings.self_enrolment:
+        if not state.settings.self_enrolment:
             return messages.GetLinkResponse()
+        if link is None:
+            held = state.read(LINKS, key)
+            elsewhere = held and links.usable(state, key, held.holder, state.position.stamp_ms)
+            return messages.GetLinkResponse(in_other_browser=elsewhere is not None)
         key = link.user_id.encode()
         person = state.read(PEOPLE, key)
         methods = working_factors.choices(state, key, state.position.stamp_ms) if link.for_pin else ()

@@ -25,7 +25,16 @@ const use = {
 function asJson(credential, names) {
   const id = toBase64(credential.rawId);
   const fields = names.map(name => [name, toBase64(credential.response[name] ?? [])]).filter(([, value]) => value);
-  return {id, rawId: id, type: "public-key", response: Object.fromEntries(fields), clientExtensionResults: {}};
+  return {id, rawId: id, type: "public-key", authenticatorAttachment: attachmentOf(credential),
+    response: Object.fromEntries(fields), clientExtensionResults: {}};
+}
+
+function attachmentOf(credential) {
+  try {
+    return credential.authenticatorAttachment ?? undefined;
+  } catch {
+    return undefined; // the credential comes from an extension
+  }
 }
 
 if (window.PublicKeyCredential) {
@@ -72,6 +81,14 @@ for (const time of document.querySelectorAll("time:not([data-local])")) {
 
 // A page that waits for a call goes on by itself.
 document.querySelector("form[data-waits]")?.submit();
+
+for (const button of navigator.clipboard ? document.querySelectorAll("[data-copy]") : []) {
+  button.hidden = false;
+  button.addEventListener("click", async () => {
+    await navigator.clipboard.writeText(button.dataset.copy);
+    button.textContent = button.dataset.done;
+  });
+}
 
 for (const button of document.querySelectorAll("[data-print]")) {
   button.hidden = false;

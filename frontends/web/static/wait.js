@@ -4,7 +4,8 @@ const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 async function wait() {
   for (;;) {
-    const status = await fetch(address).then((answer) => answer.status, () => 0);
+    // A redirect leads to the application, which a script may not fetch.
+    const status = await fetch(address, {redirect: "manual"}).then((answer) => answer.status || 303, () => 0);
     if (status === 202) continue; // the phone still rings
     if (status && status < 500) return location.replace(address);
     await pause(1000);
