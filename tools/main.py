@@ -51,6 +51,7 @@ OWN: Final = {"help", "version"}
 # The modules that define commands, each with its top-level command names.
 MODULES: Final = {
     "development.commands": {"up"},
+    "install.commands": {"setup", "join", "restart", "leave", "kit"},
     "nodes.commands": {"init", "node", "serve"},
     "restore.commands": {"restore"},
     "cluster.status": {"status"},
@@ -95,8 +96,9 @@ SECTIONS: Final = {
     "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export", "report", "mail", "phones", "directory"),
     "Cluster": ("status", "events", "settings", "client", "api-key", "key", "lease"),
     "Site": ("site", "application", "secret", "machine", "agent"),
+    "Machines": ("setup", "join", "restart", "leave"),
     "Nodes": ("up", "init", "node", "serve", "config", "diagnose"),
-    "Backup and restore": ("backup", "archive", "restore", "drill"),
+    "Backup and restore": ("backup", "archive", "restore", "drill", "kit"),
     "Services": ("connector", "radius", "web"),
     "Help": ("help", "version"),
 }

@@ -23,7 +23,7 @@ SERVICES = (
     "watchword-web@.service",
     "watchword-connector@.service",
 )
-TEMPLATE = re.compile(r"^sed -e '(?P<program>[^']+)'", re.MULTILINE)
+
 RATINGS = {"OK", "SAFE", "PERFECT"}
 
 
@@ -50,26 +50,10 @@ def verify(systemd_analyze: str, *units: Path) -> tuple[int, list[str]]:
     return done.returncode, [line for line in done.stderr.splitlines() if "watchword" in line]
 
 
-def template() -> str:
-    """The unit for several nodes on one machine, made as the manual says."""
-    match = TEMPLATE.search((ROOT / "docs" / "install.md").read_text())
-    assert match is not None
-    return subprocess.run(
-        ["sed", "-e", match["program"], UNITS / NODE], capture_output=True, text=True, check=True
-    ).stdout
-
-
 def test_systemd_accepts_the_services(systemd_analyze: str, tmp_path: Path) -> None:
     for name in SERVICES:
         unit = write_unit(tmp_path, name, (UNITS / name).read_text())
         assert verify(systemd_analyze, unit) == (0, [])
-
-
-def test_systemd_accepts_the_template_for_several_nodes(systemd_analyze: str, tmp_path: Path) -> None:
-    text = template()
-    assert text.count("%i") >= 4
-    assert "LoadCredential=watchword.kek:/etc/watchword/%i.key" in text
-    assert verify(systemd_analyze, write_unit(tmp_path, "watchword@.service", text)) == (0, [])
 
 
 def test_a_node_may_read_what_its_own_metrics_need() -> None:
@@ -79,7 +63,7 @@ def test_a_node_may_read_what_its_own_metrics_need() -> None:
 
 def test_services_wait_for_the_time_and_the_manual_says_what_makes_them() -> None:
     assert [name for name in SERVICES if "time-sync.target" not in (UNITS / name).read_text()] == []
-    assert "systemctl enable systemd-time-wait-sync.service" in (ROOT / "docs" / "install.md").read_text()
+    assert "systemctl enable systemd-time-wait-sync.service" in (ROOT / "docs" / "setup.md").read_text()
 
 
 def test_the_voice_connector_may_ask_for_addresses() -> None:

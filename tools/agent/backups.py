@@ -49,7 +49,17 @@ def table_for(delivery: Delivery, allowed: Sequence[str]) -> Tables | None:
     table = tables_in(delivery.file).get(SERVICE) if SERVICE in delivery.services else None
     if table is None:
         return None
-    given = table.get("directory", "")
+    directory = allowed_folder(table.get("directory", ""), allowed)
+    for recipient in table.get("recipients", ()):
+        try:
+            parse_recipient("it", recipient)
+        except UnusableKey as error:
+            raise SiteError(f"backups.recipients: {error}") from error
+    return {**table, "directory": str(directory)}
+
+
+def allowed_folder(given: str, allowed: Sequence[str]) -> Path:
+    """The folder with links resolved. Blocks on the disk. Raises SiteError."""
     if not (given.startswith("/") and given.isprintable()):
         raise SiteError("backups.directory: this must be an absolute path", advice='write it like "/mnt/backups"')
     directory = Path(os.path.realpath(given))
@@ -58,12 +68,7 @@ def table_for(delivery: Delivery, allowed: Sequence[str]) -> Tables | None:
             f"backups.directory: {given[:120]} is outside the folders that this machine allows",
             advice=f"use a folder in {', '.join(allowed) or 'backup_folders'}, or change backup_folders in agent.toml",
         )
-    for recipient in table.get("recipients", ()):
-        try:
-            parse_recipient("it", recipient)
-        except UnusableKey as error:
-            raise SiteError(f"backups.recipients: {error}") from error
-    return {**table, "directory": str(directory)}
+    return directory
 
 
 def write_table(path: Path, table: Tables | None) -> None:
@@ -95,7 +100,7 @@ def problem_in(node: NodeStatus | None) -> str:
     return "" if node.archive.HasField("archived_index") else _NOT_BEGUN
 
 
-async def _write_to(folder: Path, owner: tuple[int, int] | None) -> str:
+async def write_to(folder: Path, owner: tuple[int, int] | None) -> str:
     """Why `owner` can't write there, or "". A child process tries it, since a mount may hang. Raises OSError."""
     account: dict[str, Any] = {"user": owner[0], "group": owner[1], "extra_groups": _groups_of(*owner)} if owner else {}
     process = await asyncio.create_subprocess_exec(
@@ -172,7 +177,7 @@ class NodeBackups:
         try:
             node = await asyncio.to_thread(load_configuration, Path(self._options.node))
             folder = node.backups
-            problem = await _write_to(folder, other_owner(node.directory)) if folder else "the node has no folder"
+            problem = await write_to(folder, other_owner(node.directory)) if folder else "the node has no folder"
         except NodeError as error:
             problem = str(error)
         except TimeoutError:

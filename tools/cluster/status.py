@@ -117,9 +117,22 @@ async def status(
         session.output.note(line)
     for unsafe in view.unsafe_settings:
         session.output.note(f"warning: {unsafe['text']}")
+    for line in reminders_of(session, view, site):
+        session.output.note(f"warning: {line}")
     if view.waiting_changes:
         session.output.note("warning: a directory wants to change staff: review it with `watchword user approve`")
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
+
+
+def reminders_of(session: Session, view: "ClusterView", site: "ListMachinesResponse") -> Iterator[str]:
+    """The warnings about the recovery kit and this machine. Root's profile also learns the nodes that have joined."""
+    from tools.install import host, reminders
+
+    yield from reminders.about_kit(site, view.keys.kek_id if view.keys else "", now_ms())
+    if session.profile().ca_file.parent == (here := host.this_host()).profile.parent:
+        yield from reminders.about_machine(here, [each["id"] for each in view.nodes])
+        if view.quorum:
+            here.note_nodes([each["address"] for each in view.nodes if each["address"]])
 
 
 def needs_repair(view: "ClusterView", problems: Sequence[str]) -> bool:

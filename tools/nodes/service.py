@@ -52,14 +52,28 @@ def credentials() -> Iterator[None]:
     if not files:
         yield
         return
-    with tempfile.TemporaryDirectory(prefix="watchword-") as directory:
+    with tempfile.TemporaryDirectory(prefix="watchword-") as directory, contextlib.ExitStack() as stack:
         for name, file in files.items():
-            Path(directory, name).symlink_to(file)
+            Path(directory, name).symlink_to(stack.enter_context(_opened(name, file)))
         os.environ[CREDENTIALS_DIRECTORY] = directory
         try:
             yield
         finally:
             del os.environ[CREDENTIALS_DIRECTORY]
+
+
+@contextlib.contextmanager
+def _opened(name: str, file: Path) -> Iterator[Path]:
+    """The file of a credential. If the TPM has sealed it, this is a copy in memory."""
+    from tools.install import host, sealing
+
+    if name != KEK or not sealing.is_sealed(host.this_host()):
+        yield file
+        return
+    with open(os.memfd_create(name), "wb", buffering=0) as copy:
+        os.fchmod(copy.fileno(), 0o400)
+        copy.write(sealing.stored(host.this_host()))
+        yield Path(f"/proc/{os.getpid()}/fd/{copy.fileno()}")
 
 
 def check_key_source(configuration: LoadedConfiguration) -> None:

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from tools.nodes.commands import DirectoryOption, HostsOption, MetricsOption
+from tools.nodes.commands import HostsOption, MetricsOption
 from tools.session import Session, command
 from tools.times import moment_ms
 
@@ -26,6 +26,20 @@ KekOption = Annotated[
     ),
 ]
 
+DirectoryOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--dir", help="A new or empty directory for the node. Not with --kit.", metavar="NODE_DIR", show_default=False
+    ),
+]
+KitOption = Annotated[
+    Path | None,
+    typer.Option(
+        help="The recovery kit. With it, this machine's node and services are set up and started.",
+        metavar="FILE",
+        show_default=False,
+    ),
+]
 SourceArgument = Annotated[
     Path,
     typer.Argument(
@@ -133,7 +147,8 @@ def register(app: typer.Typer) -> None:
 def restore(
     session: Session,
     source: SourceArgument,
-    directory: DirectoryOption,
+    directory: DirectoryOption = None,
+    kit: KitOption = None,
     at: AtOption = None,
     index: IndexOption = None,
     counter_jump: CounterJumpOption = COUNTER_JUMP,
@@ -152,12 +167,13 @@ def restore(
 ) -> int:
     """Restore the cluster from a backup, as its first node.
 
-    Afterward, start the node and add the others with `watchword node invite`. Clients keep their certificates. The
-    former nodes are refused, since the restored cluster is a new incarnation.
+    With --kit, on a machine that has the package, it also starts the node and all services, and prints the command for
+    the other machines. With --dir, start the node yourself, and add the others with `watchword node invite`. Clients
+    keep their certificates. The former nodes are refused, since the restored cluster is a new incarnation.
 
     To prevent the reuse of codes, counter-based tokens skip ahead, time-based tokens pause for about three periods, and
     recovery codes and bypasses become invalid. The command lists what was affected and how much data was lost. It does
-    not change the source or start the node.
+    not change the source.
 
     If clients use a load balancer, give its name again with --host. Clients refuse a node whose certificate lacks that
     name.
@@ -167,13 +183,18 @@ def restore(
 
     With --json: an object that docs/restore.md describes
 
-    For example: watchword restore /backups --dir /var/lib/watchword/node --kek kek.key --address 192.0.2.1:7400
+    For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """
     from tools.restore.restore_run import Asked, restore_command
 
+    if kit is None and directory is None:
+        return session.output.wrong_use("--dir is missing", "add --dir NODE_DIR, or --kit FILE")
+    if kit is not None and (directory or kek or recovery_key or write_kek or operator):
+        advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
+        return session.output.wrong_use("--kit has the keys, and uses the package's directories", advice)
     asked = Asked(
         source=source,
-        directory=directory,
+        directory=directory or Path(),
         at_ms=None if at is None else moment_ms("at", at, zone=True),
         index=index,
         counter_jump=counter_jump,
@@ -190,4 +211,4 @@ def restore(
         operator=operator,
         incarnation=incarnation or 0,
     )
-    return restore_command(session, asked)
+    return restore_command(session, asked, kit)

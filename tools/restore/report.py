@@ -19,6 +19,7 @@ from tools.times import moment
 from watchword.errors import one_line
 
 LISTED_MAX = 20
+VALID_AGAIN = "What was revoked, disabled or deleted after the recovery point is valid again: repeat these changes."
 
 
 def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int) -> dict[str, Any]:
@@ -56,10 +57,10 @@ def document_of(recovered: Recovered, plan: Plan, made: Restoration, now_ms: int
     }
 
 
-def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with_recovery_key: bool) -> list[str]:
-    """The report as lines."""
+def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_key: bool = False) -> list[str]:
+    """What was restored, lost and closed."""
     return [
-        f"{plan.node.name} is the first node of incarnation {document['incarnation']},",
+        f"{document['name']} is the first node of incarnation {document['incarnation']},",
         f"with {document['users']} users, from {recovered.file}.",
         "",
         *(_authenticity_check(document) if with_recovery_key else ()),
@@ -67,6 +68,13 @@ def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with
         *(f"Skipped: {problem}" for problem in recovered.passed_over),
         "",
         *_closed(document),
+    ]
+
+
+def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with_recovery_key: bool) -> list[str]:
+    """The report as lines."""
+    return [
+        *summary_of(document, recovered, with_recovery_key=with_recovery_key),
         "",
         "Start it:",
         f"    {_start(plan, document['config'])}",
@@ -79,7 +87,7 @@ def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with
         f"Clients keep their certificates; {plan.node.client} must be among their endpoints. Operators:"
         f" {', '.join(document['operators']) or 'none'}"
         + (f"; a new profile is {document['profile']}" if document["profile"] else ""),
-        "What was revoked, disabled or deleted after the recovery point is valid again: repeat these changes.",
+        VALID_AGAIN,
     ]
 
 

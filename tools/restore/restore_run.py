@@ -98,9 +98,13 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
             return RestoreExit.NOT_GOOD
 
 
-def restore_command(session: Session, asked: Asked) -> int:
+def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> int:
     """Restore, and return the exit code."""
     try:
+        if kit is not None:
+            from tools.install.restoring import restore_with_kit
+
+            return restore_with_kit(session, asked, kit)
         return _restore(session, asked)
     except (NodeError, DatastoreError) as error:
         error.args = (advised(error),)

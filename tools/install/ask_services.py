@@ -1,0 +1,243 @@
+"""The questions about the web name, email, the gateway and backups. Each answer is tested at once."""
+
+import asyncio
+import contextlib
+import os
+import re
+import socket
+import ssl
+from pathlib import Path
+from typing import Any, Final
+
+import httpx
+
+from connectors.mail.configuration import is_this_machine, load_configuration
+from connectors.mail.delivery import MailServer
+from connectors.outgoing import problem_of
+from datastore.files import RealFiles
+from frontends.addresses import parse_network
+from tools.agent import backups, directory
+from tools.backup.directory import list_backups
+from tools.install import nodes
+from tools.install.certificates import chain_in, check_for_browsers, is_untrusted, pem_in
+from tools.install.dialog import Dialog
+from tools.install.draft import Draft
+from tools.install.host import Host
+from tools.site import changes
+from watchword.errors import AlreadyExists, InvalidArgument, Unavailable, WatchwordError
+
+LETS_ENCRYPT: Final = "https://acme-v02.api.letsencrypt.org/directory"
+LOCAL_BACKUPS: Final = "var/backups/watchword"
+GATEWAY: Final = "vpn"
+TIMEOUT_S: Final = 10.0
+_HOST_NAME: Final = re.compile(r"(?=.{1,253}\Z)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,62}")
+
+
+async def ask_web(dialog: Dialog, draft: Draft, host: Host) -> None:
+    table = dict(draft.tables.get("web", {}))
+
+    async def ask_name() -> str:
+        present = table.get("address", "").removeprefix("https://")
+        answer = dialog.text("web.name", present, required=True).lower().removeprefix("https://").rstrip("/")
+        name = answer.partition(":")[0]
+        if not _HOST_NAME.fullmatch(name):
+            advice = "passkeys need a DNS name, such as mfa.example.org"
+            raise InvalidArgument(f"{name} is not a fully qualified host name", advice=advice)
+        table["address"] = f"https://{answer}"
+        draft.check(web={"address": table["address"]}, portal={})
+        if not await _resolves(name):
+            dialog.say(f"{name} is not in DNS yet. Point it to all machines, or to the load balancer.")
+        return name
+
+    async def ask_organization() -> None:
+        present = draft.tables.get("organization", {})
+        if name := dialog.text("web.organization", present.get("name", "")):
+            draft.check(organization=present | {"name": name})
+            draft.tables["organization"] = present | {"name": name}
+
+    async def ask_proxies() -> None:
+        table.pop("proxies", None)
+        present = " ".join(draft.tables.get("web", {}).get("proxies", ()))
+        if proxies := _networks(dialog.text("web.load_balancer", present)):
+            table["proxies"] = proxies
+
+    name = await dialog.until_right(ask_name)
+    await dialog.until_right(ask_organization)
+    if not host.is_member:
+        draft.host = await dialog.until_right(lambda: _ask_host(dialog, host))
+    certificate = await dialog.until_right(lambda: _ask_certificate(dialog, draft, name))
+    await dialog.until_right(ask_proxies)
+    others = {option: value for option, value in table.items() if option not in {"certificate_file", "key", "acme"}}
+    draft.tables |= {"web": others | certificate} | {each: draft.tables.get(each, {}) for each in ("portal", "console")}
+
+
+async def _ask_host(dialog: Dialog, host: Host) -> str:
+    name = dialog.text("web.host", host.address(), required=True).lower()
+    if not await _resolves(name):
+        raise InvalidArgument(f"{name} is not in DNS", advice="enter this machine's name or IP address")
+    nodes.planned(host, host.name(), name)
+    return name
+
+
+async def _resolves(name: str) -> bool:
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            return bool(await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM))
+    except (OSError, UnicodeError):
+        return False
+
+
+def _networks(answer: str) -> list[str]:
+    from frontends.errors import ConfigurationError
+
+    words = answer.replace(",", " ").split()
+    try:
+        for word in words:
+            parse_network(word, "address")
+    except ConfigurationError as error:
+        problem, advice = error.problem_and_advice()
+        raise InvalidArgument(problem.removeprefix("address: "), advice=advice) from error
+    return words
+
+
+async def _ask_certificate(dialog: Dialog, draft: Draft, name: str) -> dict[str, Any]:
+    """The options of `[web]` that say where its certificate comes from."""
+    answer = dialog.text("web.certificate", "" if "web" in draft.tables else "temporary", required=True)
+    if answer.lower() == "temporary":
+        dialog.say("Browsers warn about a temporary certificate. Replace it later with `watchword setup web`.")
+        return {}
+    if answer.lower() == "acme":
+        return {"acme": await _ask_acme(dialog, draft, name)}
+    chain = chain_in(answer)
+    key = pem_in(dialog.text("web.key", answer if b"PRIVATE KEY" in pem_in(answer) else "", required=True))
+    check_for_browsers(chain, key, name)
+    return {"certificate_file": draft.secret("web-certificate", chain), "key": draft.secret("web-key", key)}
+
+
+async def _ask_acme(dialog: Dialog, draft: Draft, name: str) -> dict[str, Any]:
+    table = {"directory": dialog.text("web.acme_directory", LETS_ENCRYPT, required=True)}
+    draft.check(web={"address": f"https://{name}", "acme": table}, portal={})
+    problem = None if dialog.has("web.acme_ca_file") else await _acme_problem(table["directory"], None)
+    if dialog.has("web.acme_ca_file") or is_untrusted(problem):
+        chain = chain_in(dialog.text("web.acme_ca_file", required=True))
+        table["ca_file"] = draft.secret("acme-ca", chain)
+        problem = await _acme_problem(table["directory"], chain)
+    if problem is not None:
+        why = "it is no ACME directory" if isinstance(problem, ValueError) else problem_of(problem)
+        raise Unavailable(f"{table['directory']} can't be used: {why}", advice="check the URL and the firewall")
+    if email := dialog.text("web.acme_email"):
+        table["email"] = email
+    draft.check(web={"address": f"https://{name}", "acme": table}, portal={})
+    dialog.say(f"The certificate authority must reach port 80 of {name}.")
+    return table
+
+
+async def _acme_problem(url: str, authority: bytes | None) -> Exception | None:
+    trust = ssl.create_default_context(cadata=authority.decode() if authority else None)
+    try:
+        async with httpx.AsyncClient(verify=trust, timeout=TIMEOUT_S) as client:
+            return None if b'"newOrder"' in (await client.get(url)).content else ValueError(url)
+    except (OSError, httpx.HTTPError, httpx.InvalidURL) as error:
+        return error
+
+
+async def ask_mail(dialog: Dialog, draft: Draft, host: Host) -> None:
+    async def ask() -> None:
+        if not (answer := dialog.text("mail.server")):
+            return
+        name, _, port = answer.rpartition(":") if answer.count(":") == 1 else (answer, "", "587")
+        if not port.isdecimal():
+            raise InvalidArgument(f"{port} is not a port", advice="enter it like mail.example.org:587")
+        tls = "first" if port == "465" else "none" if is_this_machine(name) else "starttls"
+        domain = draft.tables.get("web", {}).get("address", "").partition(".")[2].partition(":")[0]
+        table = {"sender": f"mfa@{domain or name}", "server": {"host": name, "port": int(port), "tls": tls}}
+        try:
+            await _connect(draft, host, table)
+        except WatchwordError as error:
+            if not is_untrusted(error):
+                raise
+            dialog.say("This machine does not trust the mail server's certificate.")
+            table["server"]["ca_file"] = draft.secret("mail-ca", chain_in(dialog.text("mail.ca_file", required=True)))
+            await _connect(draft, host, table)
+        draft.tables["mail"] = await dialog.until_right(lambda: _ask_account(dialog, draft, host, table))
+        if draft.tables.get("directory", {}).get("items"):
+            await dialog.until_right(ask_welcome)
+
+    async def ask_welcome() -> None:
+        if dialog.flag("mail.welcome"):
+            for item in draft.tables["directory"]["items"]:
+                item["mail"] = True
+        else:
+            dialog.say("To send them later, add mail = true to the directory's item with `watchword site edit`.")
+
+    await dialog.until_right(ask)
+
+
+async def _ask_account(dialog: Dialog, draft: Draft, host: Host, reached: dict[str, Any]) -> dict[str, Any]:
+    table = reached | {"server": dict(reached["server"])}
+    if user := dialog.text("mail.user"):
+        table["server"] |= {"user": user, "password": draft.secret("mail", dialog.secret("mail.password").encode())}
+        await _connect(draft, host, table)
+    table["sender"] = dialog.text("mail.sender", user if "@" in user else table["sender"], required=True)
+    with draft.options_file(host, "mail", table) as file:
+        load_configuration(file)
+    return table
+
+
+async def _connect(draft: Draft, host: Host, table: dict[str, Any]) -> None:
+    with draft.options_file(host, "mail", table | {"server": table["server"] | {"timeout_s": TIMEOUT_S}}) as file:
+        server = MailServer(load_configuration(file).server)
+        await server.open()
+        await server.close()
+
+
+async def ask_gateway(dialog: Dialog, draft: Draft, _host: Host) -> None:
+    async def ask() -> None:
+        if not (addresses := _networks(dialog.text("gateway.address"))):
+            return
+        table = {"kind": "radius", "addresses": addresses, "secret": draft.secret(GATEWAY, changes.new_value(GATEWAY))}
+        applications = draft.tables.get("applications", {}) | {
+            GATEWAY: table | ({"password": "ldap"} if "directory" in draft.tables else {})
+        }
+        draft.check(applications=applications)
+        draft.tables["applications"] = applications
+
+    await dialog.until_right(ask)
+
+
+async def ask_backups(dialog: Dialog, draft: Draft, host: Host) -> None:
+    async def ask() -> None:
+        present = draft.tables.get("backups", {})
+        answer = dialog.text("backups.folder", present.get("directory", str(host.root / LOCAL_BACKUPS)))
+        if answer.lower() in {"", "none"}:
+            return
+        await prepare_folder(host, answer)
+        if not host.is_member and await asyncio.to_thread(list_backups, RealFiles(), Path(answer)):
+            advice = "choose an empty folder, or bring that cluster back with `watchword restore --kit`"
+            raise AlreadyExists(f"{answer} has backups of another cluster", advice=advice)
+        draft.tables["backups"] = present | {"directory": answer}
+
+    await dialog.until_right(ask)
+
+
+async def prepare_folder(host: Host, given: str) -> None:
+    """Make the folder for backups, give it to the node's user if it is root's, and try it. Raises InvalidArgument."""
+
+    def make() -> Path:
+        folder = backups.allowed_folder(given, directory.load_options(host.agent).backup_folders)
+        folder.mkdir(mode=0o700, exist_ok=True)
+        # A folder with files keeps its owner, since others may need them. A new file system has only lost+found.
+        if folder.stat().st_uid == 0 and {each.name for each in folder.iterdir()} <= {"lost+found"}:
+            with contextlib.suppress(PermissionError):  # a share may decide this itself
+                os.chown(folder, *host.owner())
+        return folder
+
+    try:
+        folder = await asyncio.wait_for(asyncio.to_thread(make), TIMEOUT_S)
+        problem = await backups.write_to(folder, host.owner() if host.owner()[0] != os.geteuid() else None)
+    except TimeoutError:
+        problem = "it is not responding"
+    except OSError as error:
+        problem = f"it can't be used ({error.strerror})"
+    if problem:
+        raise InvalidArgument(f"{given}: {problem}", advice="name an empty folder that the user watchword may write to")

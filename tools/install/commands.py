@@ -1,0 +1,253 @@
+"""`watchword setup`, `join`, `restart`, `leave` and `kit …`: the commands that root runs on an installed machine."""
+
+import contextlib
+from collections.abc import Iterator
+from enum import StrEnum
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from tools.output import ExitCode
+from tools.prompt import confirmed
+from tools.session import Session, command, group
+from watchword.errors import FailedPrecondition
+
+if TYPE_CHECKING:
+    from tools.install.host import Host
+
+kit = group("kit", "The recovery kit, which restores a cluster from its backups.")
+KitArgument = Annotated[Path, typer.Argument(metavar="KIT", help="The kit's file.", show_default=False)]
+
+
+class Topic(StrEnum):
+    WEB = "web"
+    DIRECTORY = "directory"
+    MAIL = "mail"
+    GATEWAY = "gateway"
+    BACKUPS = "backups"
+    ADMINISTRATOR = "administrator"
+    TPM = "tpm"
+
+
+def register(app: typer.Typer) -> None:
+    for function in (setup, join, restart, leave):
+        command(app, function.__name__)(function)
+    app.add_typer(kit)
+
+
+@contextlib.contextmanager
+def _changing() -> Iterator["Host"]:
+    """This machine, for one command at a time. Errors of the node's files become errors of the command."""
+    from cluster.node.errors import NodeError
+    from datastore.errors import DatastoreError
+    from tools.install import host
+
+    here = host.this_host()
+    try:
+        with here.changing():
+            yield here
+    except (NodeError, DatastoreError) as error:
+        what, _, advice = str(error).partition("; ")
+        raise FailedPrecondition(what, reason="NODE_FILES", advice=advice) from error
+    except OSError as error:
+        what = f"{error.filename or 'a file'} can't be used ({error.strerror})"
+        raise FailedPrecondition(what, reason="NODE_FILES", advice="fix this, and run the command again") from error
+
+
+async def setup(
+    session: Session,
+    topic: Annotated[
+        Topic | None,
+        typer.Argument(
+            metavar="[TOPIC]",
+            help="Add one topic to an existing cluster: web, directory, mail, gateway, backups, administrator or tpm.",
+            show_default=False,
+        ),
+    ] = None,
+    answers: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Take the answers from a TOML file: see docs/setup.md.", show_default=False),
+    ] = None,
+) -> ExitCode:
+    """Create a cluster on this machine, and start its services.
+
+    It asks about the web name, the directory, email, the first gateway, backups and your own account, and tests each
+    answer. It then prints your enrollment link, what to enter at the gateway, the recovery kit's passphrase, and the
+    command for the other machines. If it is interrupted, run it again. It never changes an existing cluster, unless you
+    name a topic. The topic tpm seals this machine's key-encryption key with a TPM that was added later.
+
+    Exit codes: 1 if this machine belongs to a cluster; 2 if an answer in the file is wrong.
+
+    With --json: {"administrator": {"user_id", "url", "console"}, "gateway": {"name", "servers", "secret"}, "kit",
+    "passphrase", "join"}
+    """
+    from tools.install import sealing
+    from tools.install import setup as steps
+    from tools.install.dialog import Dialog
+
+    with _changing() as host:
+        if topic is None:
+            host.check_free_for(steps.COMMAND)
+            return await steps.set_up(host, Dialog(session.output, answers))
+        if topic is not Topic.TPM:
+            return await steps.add_topic(session, host, Dialog(session.output, answers), topic)
+        sealing.seal_stored(host)
+    session.output.answer({"sealed": True}, "The TPM has sealed the key-encryption key, and its file is erased.")
+    return ExitCode.OK
+
+
+async def join(
+    session: Session,
+    server: Annotated[str, typer.Argument(metavar="HOST", help="A machine of the cluster.", show_default=False)],
+    code: Annotated[
+        str | None,
+        typer.Argument(metavar="[CODE]", help="The join code. If omitted, it is asked for.", show_default=False),
+    ] = None,
+    name: Annotated[
+        str,
+        typer.Option("--name", metavar="NAME", help="This machine's name. Default: its host name.", show_default=False),
+    ] = "",
+    host: Annotated[
+        str,
+        typer.Option(
+            "--host",
+            metavar="HOST",
+            help="How the others reach this machine. Default: its full name, or else its IP address.",
+            show_default=False,
+        ),
+    ] = "",
+) -> ExitCode:
+    """Add this machine to a cluster, and start its services.
+
+    `watchword setup` prints this command with a code, and so does `watchword machine code`. If it is interrupted, run
+    it again.
+
+    Exit codes: 1 if the code is used or expired, if the name is taken, or if this machine belongs to a cluster; 3 if
+    HOST does not answer.
+
+    With --json: {"name", "nodes", "services"}
+    """
+    from tools.install import join as steps
+
+    with _changing() as here:
+        return await steps.join(here, server, code, name or here.name(), host or here.address(), session.output)
+
+
+async def restart(
+    session: Session,
+    force: Annotated[bool, typer.Option("--force", help="Restart even if sign-ins stop meanwhile.")] = False,
+) -> ExitCode:
+    """Restart this machine's node and services without failed sign-ins.
+
+    It waits until the other nodes can do without this one, and returns when this one serves again. The package runs it
+    after an upgrade. Restart one machine at a time.
+
+    Exit codes: 3 if another node stays offline for two minutes, or if this one does not come back.
+
+    With --json: {"restarted"}, with the names of the units
+    """
+    from tools.install import maintenance
+
+    with _changing() as host:
+        return await maintenance.restart(host, session.output, force=force)
+
+
+async def leave(
+    session: Session,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation.")] = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="Stop this machine even if the cluster can't remove it.")
+    ] = False,
+) -> ExitCode:
+    """Remove this machine from its cluster, and stop its services.
+
+    Its data and keys are renamed, not deleted. It can then join again, or set up another cluster.
+
+    Exit codes: 1 if you did not confirm, or if the other nodes would have no majority; 3 if the cluster has no quorum.
+
+    With --json: {"name", "removed", "kept"}
+    """
+    from tools.install import maintenance
+
+    with _changing() as host:
+        question = f"Remove {host.name()} from its cluster? If it is the only node, all sign-ins stop."
+        if host.is_member and not confirmed(question, yes):
+            session.output.note("Nothing was changed.")
+            return ExitCode.REJECTED
+        return await maintenance.leave(host, session.output, force=force)
+
+
+@command(kit, "create")
+async def create(
+    session: Session,
+    former: Annotated[
+        Path | None,
+        typer.Option(
+            "--from",
+            metavar="KIT",
+            help="The former kit, whose root key and recovery key are kept. It asks for the passphrase.",
+            show_default=False,
+        ),
+    ] = None,
+) -> ExitCode:
+    """Write a new recovery kit, and print its passphrase.
+
+    Run it on a machine with a node, when `watchword status` says that it is due. Without --from, the kit gets a new
+    recovery key; keep the former kit for as long as you keep its backups.
+
+    With --json: {"file", "passphrase", "has_root_key"}
+    """
+    from tools.install import kits
+
+    with _changing() as host:
+        opened = kits.read(former, session.output) if former else None
+        async with session.client() as client:
+            made = await kits.create(client, host, opened)
+    document = {"file": str(made.file), "passphrase": made.passphrase, "has_root_key": made.has_root_key}
+    session.output.answer(document, *made.lines())
+    if not made.has_root_key:
+        session.output.note("This kit has no root key. A restore doesn't need it, but keep the file that has it.")
+    return ExitCode.OK
+
+
+@command(kit, "verify")
+async def verify(session: Session, file: KitArgument) -> ExitCode:
+    """Check the stored copy of the recovery kit, and its passphrase.
+
+    This ends the warning in `watchword status`, revokes the certificates of earlier kits, and removes the kit and the
+    root key from this machine.
+
+    Exit codes: 1 if this is not the latest kit; 2 if the file is damaged or the passphrase is wrong.
+
+    With --json: {"removed"}, with the paths of the files
+    """
+    from tools.install import host, kits
+
+    async with session.client() as client:
+        removed = await kits.verify(client, host.this_host(), file, session.output)
+    lines = [f"Removed from this machine: {each}" for each in removed]
+    session.output.answer({"removed": list(map(str, removed))}, "This copy opens, and is the latest kit.", *lines)
+    session.output.note("Leave no copy of the kit on the machines of the cluster.")
+    return ExitCode.OK
+
+
+@command(kit, "open")
+def open_(
+    session: Session,
+    file: KitArgument,
+    out: Annotated[Path, typer.Option("--out", metavar="DIR", help="A new directory.", show_default=False)],
+) -> ExitCode:
+    """Write the keys and the operator's profile in a recovery kit to files.
+
+    No cluster is needed. The files give full access to the cluster and its backups, so delete them after use.
+
+    With --json: {"directory", "files"}
+    """
+    from tools.install import kits
+
+    opened = kits.read(file, session.output)
+    kits.unpack(opened, out)
+    names = sorted(opened.files)
+    session.output.answer({"directory": str(out), "files": names}, *(str(out / each) for each in names))
+    return ExitCode.OK

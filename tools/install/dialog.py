@@ -1,0 +1,145 @@
+"""Asks the questions of `setup` at a terminal, or takes the answers from a file."""
+
+import getpass
+import sys
+from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from tools.output import Output, wrapped
+from tools.prompt import is_interactive
+from watchword.errors import InvalidArgument, WatchwordError
+from watchword.text_files import UnusableFile
+from watchword.toml_files import options_in
+
+T = TypeVar("T")
+ANSWERS_BYTES_MAX: Final = 64 * 1024
+ANSWER_MAX: Final = 1024
+# By their keys in the file for --answers. docs/setup.md lists them.
+QUESTIONS: Final = {
+    "web.name": "Host name for browsers, such as mfa.example.org",
+    "web.organization": "Your organization's name",
+    "web.host": "How other machines reach this one",
+    "web.certificate": "Certificate: a PEM file, acme, or temporary",
+    "web.key": "File with its private key",
+    "web.acme_directory": "ACME directory (you accept its terms)",
+    "web.acme_ca_file": "File with the ACME server's root CA",
+    "web.acme_email": "Email address for the ACME account (optional)",
+    "web.load_balancer": "IP addresses of a load balancer (optional)",
+    "directory.domain": "Domain or LDAP URLs (Enter skips)",
+    "directory.ca_file": "File with the directory's root CA",
+    "directory.account": "Account that reads the directory",
+    "directory.password": "Its password",
+    "directory.group": "Group whose members get accounts",
+    "mail.server": "Mail server as HOST or HOST:PORT (Enter skips)",
+    "mail.ca_file": "File with the mail server's root CA",
+    "mail.user": "User name there (optional)",
+    "mail.password": "Its password",
+    "mail.sender": "Sender address",
+    "mail.welcome": "Send welcome emails to the group now?",
+    "gateway.address": "IP addresses of the VPN gateway (Enter skips)",
+    "backups.folder": "Folder for backups, best a mounted share (or none)",
+    "administrator.user": "Your own user name (Enter skips)",
+}
+_YES, _NO = {"y", "yes", "true"}, {"n", "no", "false"}
+
+
+class Dialog:
+    """Without `file`, the questions are asked at the terminal."""
+
+    def __init__(self, output: Output, file: Path | None) -> None:
+        if file is None and (output.as_json or not is_interactive()):
+            raise InvalidArgument("there is no terminal to ask on", advice="give the answers with --answers FILE")
+        self.output, self._file = output, file
+        self._answers = None if file is None else _answers_in(file)
+        self._typed: dict[str, str] = {}
+        self._latest = ""
+
+    @property
+    def is_asking(self) -> bool:
+        return self._answers is None
+
+    def say(self, line: str) -> None:
+        self.output.note(line)
+
+    def text(self, key: str, default: str = "", *, required: bool = False) -> str:
+        """The answer. A question that is asked again offers the earlier answer, which `-` removes."""
+        self._latest = key
+        while True:
+            if self._answers is not None:
+                answer = self._answers.get(key, default).strip()
+            else:
+                offered = self._typed.get(key, default)
+                answer = _typed(f"  {QUESTIONS[key]}{f' [{offered}]' * bool(offered)}: ") or offered
+                answer = self._typed[key] = "" if answer == "-" else answer
+            if len(answer) > ANSWER_MAX or not answer.isprintable():
+                self._typed.pop(key, None)
+                raise InvalidArgument(f"an answer is one line of up to {ANSWER_MAX} characters", advice="shorten it")
+            if answer or not required:
+                return answer
+            if self._answers is not None:
+                raise InvalidArgument("it is missing", advice="add it")
+
+    def secret(self, key: str) -> str:
+        self._latest = key
+        if self._answers is None:
+            answer = getpass.getpass(f"  {QUESTIONS[key]}: ", stream=sys.stderr)
+        else:
+            answer = self._answers.get(key, "")
+        if not 0 < len(answer) <= ANSWER_MAX:
+            raise InvalidArgument(f"a password has 1 to {ANSWER_MAX} characters", advice="enter it")
+        return answer
+
+    def flag(self, key: str) -> bool:
+        answer = self.text(key, "no").lower()
+        if answer not in _YES | _NO:
+            raise InvalidArgument("this is neither yes nor no", advice="answer with one of them")
+        return answer in _YES
+
+    def has(self, key: str) -> bool:
+        """Whether the file answers a question that the terminal asks only when it is needed."""
+        return self._answers is not None and key in self._answers
+
+    def confirms(self, question: str) -> bool:
+        return self._answers is not None or _typed(f"{question} [Y/n] ").lower() in {"", *_YES}
+
+    async def until_right(self, ask: Callable[[], Awaitable[T]]) -> T:
+        """Call `ask`, which asks and tests, until it raises nothing. A wrong answer in a file ends the command."""
+        while True:
+            try:
+                return await ask()
+            except WrongAnswer:
+                raise
+            except WatchwordError as error:
+                if self._answers is not None:
+                    raise WrongAnswer(f"{self._file}: {self._latest}: {error.message}", advice=error.advice) from error
+                self.say(f"That did not work: {error}")
+
+
+class WrongAnswer(InvalidArgument):
+    reason = "WRONG_ANSWER"
+
+
+def _typed(prompt: str) -> str:
+    print(wrapped(prompt, sys.stderr), end="", file=sys.stderr, flush=True)
+    line = sys.stdin.readline(4 * ANSWER_MAX)
+    if not line:
+        raise KeyboardInterrupt  # Ctrl-D
+    return line.strip()
+
+
+def _answers_in(file: Path) -> Mapping[str, str]:
+    try:
+        tables: dict[str, Any] = options_in(file, ANSWERS_BYTES_MAX)
+    except UnusableFile as error:
+        raise WrongAnswer(f"{file}: {error}", advice=error.advice) from error
+    answers = {}
+    for topic, table in tables.items():
+        for name, value in table.items() if isinstance(table, dict) else [("", table)]:
+            key = f"{topic}.{name}".rstrip(".")
+            if key not in QUESTIONS:
+                raise WrongAnswer(f"{file}: there is no question {key[:80]}", advice="docs/setup.md lists them")
+            if not isinstance(value, str | bool):
+                raise WrongAnswer(f"{file}: {key} must be a text", advice="put it in quotes")
+            answers[key] = str(value)
+    return answers

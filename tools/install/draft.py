@@ -1,0 +1,74 @@
+"""What `setup` has learned so far: tables for the site file, with the secrets that they name."""
+
+import contextlib
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from frontends.site import services, texts
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import PREFIX, plain, references_in
+from tools.agent.directory import replace_file
+from tools.agent.program_files import OPTIONS_FILE
+from tools.install.host import Host
+from watchword.errors import WatchwordError
+
+
+class Draft(msgspec.Struct):
+    """`done`: the topics that are answered or skipped. `host`: how other machines reach this one."""
+
+    tables: dict[str, Any] = msgspec.field(default_factory=dict)
+    secrets: dict[str, bytes] = msgspec.field(default_factory=dict)
+    done: list[str] = msgspec.field(default_factory=list)
+    host: str = ""
+    administrator: str = ""
+
+    def secret(self, name: str, value: bytes) -> str:
+        """Keep a secret, and return what names it in a table."""
+        self.secrets[name] = value
+        return PREFIX + name
+
+    def used_secrets(self) -> dict[str, bytes]:
+        """The secrets without those of answers that were corrected or skipped."""
+        used = services.needs_of(services.validated(texts.dumped(self.tables).encode()))["uses"]
+        return {name: value for name, value in self.secrets.items() if name in used}
+
+    def check(self, **tables: Any) -> None:
+        """Raises SiteError if the site would be invalid with these tables."""
+        services.validated(texts.dumped(self.tables | tables).encode())
+
+    @contextlib.contextmanager
+    def options_file(self, host: Host, service: str, table: dict[str, Any]) -> Iterator[Path]:
+        """The files that the agent would give to a service with this table, so that a test is the real thing."""
+        checked = services.validated(texts.dumped({service: table}).encode())
+        with tempfile.TemporaryDirectory(dir=host.memory) as name:
+            folder = Path(name)
+            (program,) = services.programs_of(checked, [service], MachineOptions(), folder)
+            for each in references_in(program.options):
+                (folder / each.path).parent.mkdir(exist_ok=True)
+                replace_file(folder / each.path, self.secrets[each.name])
+            replace_file(folder / OPTIONS_FILE, msgspec.json.encode(plain(program.options)))
+            try:
+                yield folder / OPTIONS_FILE
+            except WatchwordError as error:
+                error.message = error.message.removeprefix(f"{folder / OPTIONS_FILE}: ")
+                raise
+
+
+def load(host: Host) -> Draft:
+    """The answers of an interrupted `setup`. They have passwords, so they are kept in memory and end with a reboot."""
+    try:
+        return msgspec.msgpack.decode((host.memory / "answers").read_bytes(), type=Draft)
+    except (OSError, msgspec.DecodeError):
+        return Draft()
+
+
+def save(host: Host, draft: Draft) -> None:
+    replace_file(host.memory / "answers", msgspec.msgpack.encode(draft))
+
+
+def discard(host: Host) -> None:
+    (host.memory / "answers").unlink(missing_ok=True)

@@ -1,0 +1,189 @@
+"""This machine as the package arranges it: its paths, its name and its systemd units."""
+
+import contextlib
+import fcntl
+import ipaddress
+import os
+import pwd
+import socket
+import subprocess
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from watchword.errors import FailedPrecondition, NotAllowed
+
+NODE: Final = "watchword.service"
+AGENT: Final = "watchword-agent.service"
+DRILL: Final = "watchword-drill.service"
+DRILL_TIMER: Final = "watchword-drill.timer"
+USER: Final = "watchword"
+SYSTEMCTL_S: Final = 420.0  # a node may take 90 s to stop and 300 s to start
+
+
+@dataclass(frozen=True)
+class Host:
+    """`root` is the top of the file system, and `port` the first of the node's ports."""
+
+    root: Path = Path("/")
+    port: int = 7400
+
+    @property
+    def node(self) -> Path:
+        return self.root / "var/lib/watchword/node"
+
+    @property
+    def config(self) -> Path:
+        return self.node / "watchword.toml"
+
+    @property
+    def agent(self) -> Path:
+        return self.root / "var/lib/watchword-agent"
+
+    @property
+    def etc(self) -> Path:
+        return self.root / "etc/watchword"
+
+    @property
+    def profile(self) -> Path:
+        """Root's profile, which commands find without --profile."""
+        return self.root / "root/.watchword/client.toml"
+
+    @property
+    def kit(self) -> Path:
+        return self.root / "root/watchword-recovery-kit.txt"
+
+    @property
+    def memory(self) -> Path:
+        """A directory that only root can read, and that never reaches a disk."""
+        path = self.root / "run/watchword-setup"
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        return path
+
+    @property
+    def is_member(self) -> bool:
+        """Whether this machine has a node or an agent of some cluster."""
+        return (self.node.is_dir() and any(self.node.iterdir())) or (self.agent / "client").exists()
+
+    @property
+    def unfinished(self) -> str:
+        """The command that was interrupted on this machine, or ""."""
+        marker = self.etc / "unfinished"
+        return marker.read_text().strip() if marker.exists() else ""
+
+    def begin(self, command: str) -> None:
+        """Note that `command` changes this machine from now on, so that it continues if it is run again."""
+        from tools.agent.directory import replace_file
+
+        self.etc.mkdir(mode=0o711, parents=True, exist_ok=True)
+        replace_file(self.etc / "unfinished", f"{command}\n".encode())
+        if not self.is_member:
+            set_aside(self.profile.parent)
+        if not self.node.parent.exists():
+            self.node.parent.mkdir(mode=0o700, parents=True)
+            os.chown(self.node.parent, *self.owner())
+
+    def finish(self) -> None:
+        (self.etc / "unfinished").unlink(missing_ok=True)
+
+    def note_nodes(self, addresses: Sequence[str]) -> None:
+        """Put all nodes into root's profile, so that commands work while this machine's node is down."""
+        from tools.cluster.client_files import profile_text
+        from watchword.profile import load_profile
+
+        known = load_profile(self.profile).endpoints
+        is_generated = self.profile.read_text() == profile_text(known, "root")
+        if is_generated and set(known) != set(addresses):
+            from tools.agent.directory import replace_file
+
+            with contextlib.suppress(OSError):
+                replace_file(self.profile, profile_text(addresses, "root").encode())
+
+    def check_installed(self) -> None:
+        """Raises NotAllowed or FailedPrecondition."""
+        if os.geteuid() != 0:
+            raise NotAllowed("only root can change this machine's installation", advice="run it with sudo")
+        if not Path("/run/systemd/system").is_dir() or not self.has(AGENT):
+            raise FailedPrecondition(
+                "this command needs systemd and Watchword's units",
+                reason="NOT_INSTALLED",
+                advice="install the package as docs/install.md says, or try Watchword with `watchword up`",
+            )
+
+    @contextlib.contextmanager
+    def changing(self) -> Iterator[None]:
+        """Check the installation, and keep other commands from changing it at the same time."""
+        self.check_installed()
+        with (self.memory / "lock").open("w") as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                advice = "wait until it has finished"
+                raise FailedPrecondition("another command is changing this machine", advice=advice) from None
+            yield
+
+    def check_free_for(self, command: str) -> None:
+        """Raises FailedPrecondition if the machine has a cluster, unless `command` was interrupted while making it."""
+        if self.is_member and self.unfinished != command:
+            advice = "`watchword status` shows it, and `watchword leave` takes the machine out of it"
+            if self.unfinished:
+                advice = f"`watchword {self.unfinished}` was interrupted: run it again, or run `watchword leave`"
+            raise FailedPrecondition("this machine already belongs to a cluster", reason="HAS_CLUSTER", advice=advice)
+
+    def owner(self) -> tuple[int, int]:
+        """The user and group of the node."""
+        account = pwd.getpwnam(USER)
+        return account.pw_uid, account.pw_gid
+
+    def name(self) -> str:
+        return socket.gethostname().partition(".")[0].lower()
+
+    def address(self) -> str:
+        """How others probably reach this machine: its full name, or else the IP address of its default route."""
+        if "." in (full := socket.getfqdn().lower()) and not full.startswith("localhost"):
+            return full
+        with contextlib.suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+            probe.connect(("192.0.2.255", 9))  # selects a route, and sends nothing
+            if not ipaddress.ip_address(own := probe.getsockname()[0]).is_loopback:
+                return str(own)
+        return self.name()
+
+    def has(self, unit: str) -> bool:
+        return _systemctl("cat", unit).returncode == 0
+
+    def active_units(self) -> list[str]:
+        listed = _systemctl("list-units", "--plain", "--no-legend", "--state=active", "watchword*").stdout
+        return [line.split()[0] for line in listed.decode(errors="replace").splitlines()]
+
+    def systemctl(self, *words: str) -> None:
+        """Raises FailedPrecondition."""
+        if _systemctl(*words).returncode:
+            raise FailedPrecondition(
+                f"`systemctl {' '.join(words)}` has failed",
+                reason="UNIT_FAILED",
+                advice=f"for the cause, run: journalctl -e -u {words[-1]}",
+            )
+
+    def start(self, unit: str) -> None:
+        """Start the unit now and at each boot, even if systemd had given up on it."""
+        with contextlib.suppress(FailedPrecondition):  # a unit that never ran has nothing to reset
+            self.systemctl("reset-failed", unit)
+        self.systemctl("enable", "--now", unit)
+
+
+def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
+    command = ["/usr/bin/systemctl", *words]
+    return subprocess.run(command, capture_output=True, check=False, timeout=SYSTEMCTL_S)  # noqa: S603 - our units
+
+
+def this_host() -> Host:
+    return Host()
+
+
+def set_aside(path: Path) -> Path | None:
+    """Rename what is in the way, since it may be another cluster's only copy. Returns its new name."""
+    if not os.path.lexists(path):
+        return None
+    return path.rename(path.with_name(f"{path.name}.before-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}"))

@@ -1,0 +1,86 @@
+"""The recovery kit: one text file with everything that a restore needs besides the backups. It is pure.
+
+After the heading come 12 bytes of nonce and an AES-256-GCM ciphertext, in Base64. The plaintext is a msgpack map of
+`Kit`. The key is HKDF-SHA-256 of the passphrase, which is generated and has 120 random bits, so it needs no stretching.
+"""
+
+import base64
+import binascii
+import re
+import textwrap
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+from watchword.errors import InvalidArgument
+from watchword.text_files import UnusableFile, text_of
+
+BYTES_MAX: Final = 128 * 1024
+KEK, ROOT_KEY, RECOVERY_KEY, CA = "kek.key", "root.key", "recovery.key", "ca.pem"
+_BEGIN, _END = "-----BEGIN WATCHWORD RECOVERY KIT 1-----", "-----END WATCHWORD RECOVERY KIT-----"
+_NOTE: Final = """This is the recovery kit of a Watchword cluster. It is encrypted with the
+passphrase that was printed with it. Keep both, and keep them apart.
+After the loss of all machines: watchword restore --kit THIS_FILE BACKUPS
+"""
+_ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, without letters that look like digits
+_LOOKALIKES: Final = str.maketrans("OIL", "011")
+_NONCE_BYTES: Final = 12
+
+
+class Kit(msgspec.Struct, frozen=True):
+    """`client`: the name of its operator's certificate. `files`: the keys and that operator's profile, by file name."""
+
+    client: str
+    files: dict[str, bytes]
+
+    def __repr__(self) -> str:
+        return f"Kit({self.client})"
+
+
+def new_passphrase(random: Callable[[int], bytes]) -> str:
+    return "-".join(textwrap.wrap("".join(_ALPHABET[each % 32] for each in random(24)), 4))
+
+
+def _cipher(passphrase: str) -> AESGCM:
+    typed = re.sub(r"[\W_]", "", passphrase).upper().translate(_LOOKALIKES)
+    return AESGCM(HKDF(hashes.SHA256(), 32, None, _BEGIN.encode()).derive(typed.encode()))
+
+
+def sealed(kit: Kit, passphrase: str, random: Callable[[int], bytes]) -> bytes:
+    nonce = random(_NONCE_BYTES)
+    body = base64.encodebytes(nonce + _cipher(passphrase).encrypt(nonce, msgspec.msgpack.encode(kit), None))
+    return f"{_NOTE}\n{_BEGIN}\n{body.decode()}{_END}\n".encode()
+
+
+def body_of(name: str, data: bytes) -> bytes:
+    """The encrypted part of a kit's file, whatever an editor or a password manager did to its lines.
+
+    Raises:
+        InvalidArgument: it is no kit, or it is cut off.
+    """
+    try:
+        text = text_of(data) if len(data) <= BYTES_MAX else ""
+        if _BEGIN in text and _END in text:
+            body = base64.b64decode("".join(text.partition(_BEGIN)[2].partition(_END)[0].split()), validate=True)
+            if len(body) > _NONCE_BYTES:
+                return body
+    except (UnusableFile, binascii.Error, ValueError):
+        pass
+    raise InvalidArgument(f"{name} is not a complete recovery kit", reason="NOT_A_KIT", advice="copy the file again")
+
+
+def opened(name: str, body: bytes, passphrase: str) -> Kit:
+    """Raises InvalidArgument."""
+    try:
+        plain = _cipher(passphrase).decrypt(body[:_NONCE_BYTES], body[_NONCE_BYTES:], None)
+    except InvalidTag:
+        advice = "it has six groups of four characters; if it is right, the file is damaged"
+        raise InvalidArgument(
+            f"the passphrase does not open {name}", reason="WRONG_PASSPHRASE", advice=advice
+        ) from None
+    return msgspec.msgpack.decode(plain, type=Kit)

@@ -1,0 +1,158 @@
+"""`watchword restart` and `leave`: take this machine out for a moment, or for good."""
+
+import contextlib
+import fnmatch
+from dataclasses import replace
+from typing import Final
+
+import httpx
+
+from cluster.node.configuration.options import LoadedConfiguration, load_configuration
+from tools.agent.directory import profile_path
+from tools.cluster.renewal import installed
+from tools.cluster.view import UNREACHABLE, Answer, ClusterView, not_asked, view_of
+from tools.install import starting
+from tools.install.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
+from tools.output import ExitCode, Output
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, NotFound, Unavailable, WatchwordError
+from watchword.profile import Profile, load_profile
+
+ASK_S: Final = 3.0
+OTHERS_S: Final = 120.0  # for another machine to finish its own restart
+# The units of programs with hand-written files.
+HAND_WRITTEN: Final = ("watchword-radius.service", "watchword-web*.service", "watchword-connector@*.service")
+
+
+async def restart(host: Host, output: Output, *, force: bool) -> ExitCode:
+    restarted = []
+    if host.config.exists() and NODE in host.active_units():
+        node = load_configuration(host.config)
+        await _restart_node(host, node, output, force=force)
+        restarted.append(NODE)
+    for unit in host.active_units():
+        if unit == AGENT or any(fnmatch.fnmatch(unit, each) for each in HAND_WRITTEN):
+            host.systemctl("restart", unit)
+            restarted.append(unit)
+    done = f"Restarted {', '.join(restarted)}. The next machine may follow."
+    output.answer({"restarted": restarted}, done if restarted else "Nothing of Watchword runs on this machine.")
+    return ExitCode.OK
+
+
+async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *, force: bool) -> None:
+    name = node.options.name
+
+    async def can_be_spared() -> bool:
+        view = await _view(host, node)
+        return view is None or len(view.nodes) < 3 or not view.quorum or _has_majority_without(view, name)
+
+    async def is_back() -> bool:
+        view = await _view(host, node)
+        return await _is_ready(node) if view is None else name in _serving(view)
+
+    if not force and not await can_be_spared():
+        output.note("Another node is offline, so sign-ins would stop. Waiting for it.")
+        advice = "bring it back; or, to restart although sign-ins stop for a moment, run: watchword restart --force"
+        await starting.until(can_be_spared, "nothing was restarted, since another node is not back", advice, OTHERS_S)
+    before = await _view(host, node)
+    if before is not None and len(before.nodes) < 3:
+        output.note("With fewer than three nodes, sign-ins stop for a moment.")
+    host.systemctl("restart", NODE)
+    if before is None or before.quorum:
+        advice = f"restart no other machine yet; for the cause, run: watchword diagnose --config {host.config}"
+        await starting.until(is_back, "the node has not begun to serve again", advice)
+
+
+def _serving(view: ClusterView) -> set[str]:
+    """The voters that serve. A node that this machine can't ask counts as the others report it."""
+    return {
+        each["id"]
+        for each in view.nodes
+        if each["voter"] and each["role"] != UNREACHABLE and each["serving"] is not False
+    }
+
+
+def _has_majority_without(view: ClusterView, name: str, *, is_leaving: bool = False) -> bool:
+    voters = {each["id"] for each in view.nodes if each["voter"]} - ({name} if is_leaving else set())
+    return len(_serving(view) - {name}) > len(voters) // 2
+
+
+async def _view(host: Host, node: LoadedConfiguration) -> ClusterView | None:
+    """The cluster as any profile on this machine sees it; None if there is none that the node accepts."""
+    for path in (host.profile, profile_path(host.agent), *(each.profile for each in installed(host.root))):
+        with contextlib.suppress(WatchwordError):
+            profile = load_profile(path)
+            answers = await _statuses(profile, (str(node.client),))
+            if any(isinstance(each, Unavailable) for each in answers.values()):
+                answers |= await _statuses(profile, profile.endpoints)
+            elif all(isinstance(each, WatchwordError) for each in answers.values()):
+                continue
+            return view_of(answers | (await _statuses(profile, further) if (further := not_asked(answers)) else {}))
+    return None
+
+
+async def _statuses(profile: Profile, endpoints: tuple[str, ...]) -> dict[str, Answer]:
+    async with Client(replace(profile, endpoints=endpoints), timeout_s=ASK_S) as client:
+        return dict(await client.get_statuses())
+
+
+async def _is_ready(node: LoadedConfiguration) -> bool:
+    if node.metrics is None:
+        return True
+    with contextlib.suppress(httpx.HTTPError):
+        async with httpx.AsyncClient(timeout=ASK_S, trust_env=False) as client:
+            return (await client.get(f"http://{node.metrics}/readyz")).is_success
+    return False
+
+
+async def leave(host: Host, output: Output, *, force: bool) -> ExitCode:
+    name, is_removed = host.name(), False
+    if host.config.exists():
+        node = load_configuration(host.config)
+        name = node.options.name
+        try:
+            is_removed = await _remove(host, node)
+        except WatchwordError as error:
+            if not force:
+                error.advice = f"{error.advice}; with --force, only this machine is stopped".removeprefix("; ")
+                raise
+            output.note(f"warning: {error.message}")
+    elif not host.is_member:
+        output.answer({"name": name, "removed": False, "kept": []}, "This machine belongs to no cluster.")
+        return ExitCode.OK
+    for unit in (DRILL_TIMER, AGENT, NODE):
+        host.systemctl("disable", "--now", unit)
+    had_node = host.config.exists()
+    kept = [str(moved) for each in (host.node, host.agent, host.profile.parent) if (moved := set_aside(each))]
+    host.finish()
+    lines = [f"{name} has left the cluster." if is_removed else f"Watchword is stopped on {name}."]
+    if not is_removed:
+        commands = [f"  watchword node remove {name}"] * had_node + [f"  watchword machine remove {name}"]
+        lines += ["If other machines of the cluster are left, run on one of them:", *commands]
+    lines += [
+        "Data and keys are kept. Delete them when you no longer need them:",
+        *(f"  {e}" for e in (*kept, host.etc)),
+    ]
+    output.answer({"name": name, "removed": is_removed, "kept": [*kept, str(host.etc)]}, *lines)
+    return ExitCode.OK
+
+
+async def _remove(host: Host, node: LoadedConfiguration) -> bool:
+    """Remove the machine and its node from the cluster. The only node stays, since there is no cluster without it."""
+    name, view = node.options.name, await _view(host, node)
+    if view is None or not view.quorum:
+        raise Unavailable("the cluster does not answer, or has no quorum", advice="see `watchword status`")
+    others = tuple(each["address"] for each in view.nodes if each["id"] != name)
+    if not others:
+        return False
+    if not _has_majority_without(view, name, is_leaving=True):
+        advice = "first bring the other nodes back, or remove those that are lost"
+        raise FailedPrecondition("without this node there would be no majority", reason="QUORUM_AT_RISK", advice=advice)
+    async with Client(replace(load_profile(host.profile), endpoints=others), timeout_s=starting.CALL_S) as client:
+        host.systemctl("stop", AGENT)
+        # The machine goes first, since root's certificate ends with the node.
+        with contextlib.suppress(NotFound, FailedPrecondition):
+            await client.remove_machine(name)
+        with contextlib.suppress(NotFound):
+            await client.remove_member(name)
+    return True

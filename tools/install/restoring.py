@@ -1,0 +1,87 @@
+"""`watchword restore --kit`: brings a cluster back on this machine, with all its services."""
+
+import asyncio
+import os
+from pathlib import Path
+from typing import Any, Final
+
+from cluster.node.clock import system_wall_ms
+from cluster.node.configuration.options import load_configuration
+from cluster.node.errors import DataRefusedError
+from cluster.node.restore.plan import Plan
+from cluster.node.restore.restored_node import restore
+from cluster.node.restore.source import recover_source
+from cluster.node.storage.replay import Until
+from cluster.state.clients import reads as client_reads
+from cluster.state.members import reads as member_reads
+from cluster.state.restored_state import Options
+from datastore.backup_files import BackupFiles
+from datastore.files import RealFiles
+from datastore.keys import key_text, new_kek, parse_kek
+from datastore.recipients import OpeningKeys, parse_recovery_key
+from tools.install import host as hosts, kits, nodes, sealing, starting
+from tools.install.host import DRILL_TIMER, Host
+from tools.install.kit_file import CA, KEK, RECOVERY_KEY, Kit
+from tools.nodes.joining import options_of
+from tools.output import Output
+from tools.ownership import hand_over
+from tools.progress import Progress
+from tools.restore.report import VALID_AGAIN, document_of, summary_of
+from tools.restore.restore_run import Asked, RestoreExit
+from tools.session import Session
+
+COMMAND: Final = "restore"
+
+
+def restore_with_kit(session: Session, asked: Asked, kit_file: Path) -> int:
+    """Raises NodeError and DatastoreError as `restore` does."""
+    host, output = hosts.this_host(), session.output
+    with host.changing():
+        host.check_free_for(COMMAND)
+        document = {} if host.is_member else _restore(host, asked, kits.read(kit_file, output), output)
+        output.note("Starting the node and the services.")
+        running, join = asyncio.run(_start(host, output))
+        host.finish()
+    lines = [f"This machine runs a node{''.join(f', {each}' for each in running)}.", "", *starting.join_lines(join)]
+    output.answer(document | {"services": running, "join": join}, *lines)
+    return RestoreExit.OK
+
+
+def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, Any]:
+    name = asked.name or host.name()
+    if asked.address or asked.peer_address or asked.metrics_address or asked.hosts:
+        address = asked.address or str(nodes.planned(host, name, host.address()).client)
+        node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
+    else:
+        node = nodes.planned(host, name, host.address())
+    kek = parse_kek(KEK, kit.files[KEK])
+    keys = OpeningKeys((kek, parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])))
+    with Progress("reading") as progress:
+        until = Until(index=asked.index, stamp_ms=asked.at_ms)
+        recovered = recover_source(BackupFiles(), asked.source, keys, until, progress.count)
+    # Anyone who knows the public recovery key can make a file that it opens, but not an issuing CA below this root.
+    if client_reads.issuing_key(recovered.state).root_certificate.strip() != kit.files[CA].strip():
+        raise DataRefusedError(f"{recovered.file} is not from the cluster of this kit; name that cluster's backups")
+    if member_reads.key_status(recovered.state, kek.id).kek_id != kek.id:
+        kek = new_kek(os.urandom)  # the kit's key was retired, perhaps because it was stolen
+    options = Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes)
+    plan = Plan(host.node, node, kek, sealing.SOURCE, incarnation=asked.incarnation, options=options)
+    now_ms = system_wall_ms()
+    host.begin(COMMAND)
+    sealing.store(host, key_text(kek).encode())
+    made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+    document = document_of(recovered, plan, made, now_ms)
+    if not output.as_json:
+        output.answer({}, *summary_of(document, recovered), VALID_AGAIN, "")
+    return document
+
+
+async def _start(host: Host, output: Output) -> tuple[list[str], str]:
+    hand_over(host.node, host.node.parent)
+    node = load_configuration(host.config)
+    await starting.start_node(host, node.options.name)
+    running = await starting.start_services(host, node.options.name, node.client.host, output)
+    if "backups" in running:
+        host.start(DRILL_TIMER)
+    async with starting.client_of(host) as client:
+        return running, await starting.join_command(host, client)

@@ -1,0 +1,97 @@
+"""Stores the key-encryption key for the node's unit: sealed by the TPM if there is one, or else as a file."""
+
+import os
+import subprocess
+from pathlib import Path
+from typing import Final
+
+from tools.install.host import DRILL, NODE, Host, set_aside
+from watchword.errors import FailedPrecondition
+
+NAME: Final = "watchword.kek"
+SOURCE: Final = f"credential:{NAME}"  # the option `kek` of the node
+PLAIN, SEALED = "kek.key", "kek.cred"
+TPM_S: Final = 60.0
+NO_TPM: Final = (
+    "the key-encryption key on this machine is not sealed by a TPM, so a stolen disk or VM image gives it away;"
+    " encrypt the disk, or add a TPM and run `watchword setup tpm`"
+)
+_DROP_IN: Final = "# Written by `watchword setup`.\n[Service]\nLoadCredential=\nLoadCredentialEncrypted={name}:{file}\n"
+
+
+def store(host: Host, text: bytes) -> bool:
+    """Store a key that is new on this machine, and keep any other one beside it. Returns whether it is sealed."""
+    from tools.agent.directory import replace_file
+
+    for name in (PLAIN, SEALED):
+        set_aside(host.etc / name)
+    if seal(host, text):
+        return True
+    replace_file(host.etc / PLAIN, text)
+    for unit in (NODE, DRILL):
+        _drop_in(host, unit).unlink(missing_ok=True)
+    host.systemctl("daemon-reload")
+    return False
+
+
+def seal(host: Host, text: bytes) -> bool:
+    """Seal the key and tell the units, if a TPM seals and opens it.
+
+    It is bound to no measurement of the boot, since a firmware update would then stop every node.
+    """
+    from tools.agent.directory import replace_file
+
+    sealed = _creds(text, "encrypt", "--with-key=tpm2", "--tpm2-pcrs=")
+    if sealed is None or _creds(sealed, "decrypt") != text:
+        return False
+    replace_file(host.etc / SEALED, sealed)
+    for unit in (NODE, DRILL):
+        _drop_in(host, unit).parent.mkdir(mode=0o755, parents=True, exist_ok=True)
+        replace_file(_drop_in(host, unit), _DROP_IN.format(name=NAME, file=host.etc / SEALED).encode())
+        _drop_in(host, unit).chmod(0o644)
+    host.systemctl("daemon-reload")
+    return True
+
+
+def seal_stored(host: Host) -> None:
+    """Seal the key in `kek.key`, and erase that file. Raises FailedPrecondition."""
+    plain = host.etc / PLAIN
+    if not plain.exists():
+        raise FailedPrecondition(f"there is no {plain}", advice="the key is sealed already, or is kept elsewhere")
+    text = plain.read_bytes()
+    if not seal(host, text):
+        advice = "`systemd-creds has-tpm2` shows what is missing"
+        raise FailedPrecondition("no TPM has sealed the key", reason="NO_TPM", advice=advice)
+    with plain.open("r+b") as file:
+        file.write(bytes(len(text)))
+        file.flush()
+        os.fsync(file.fileno())
+    plain.unlink()
+
+
+def is_sealed(host: Host) -> bool:
+    return _drop_in(host, NODE).exists()
+
+
+def stored(host: Host) -> bytes:
+    """The text of the key that the node's unit loads. Raises FailedPrecondition or OSError."""
+    if not is_sealed(host):
+        return (host.etc / PLAIN).read_bytes()
+    file = host.etc / SEALED
+    text = _creds(file.read_bytes(), "decrypt")
+    if text is None:
+        advice = "if the TPM was replaced or cleared, run `watchword leave --force`, and let the machine join again"
+        raise FailedPrecondition(f"this machine's TPM does not open {file}", reason="NO_TPM", advice=advice)
+    return text
+
+
+def _drop_in(host: Host, unit: str) -> Path:
+    return host.root / "etc/systemd/system" / f"{unit}.d" / "tpm.conf"
+
+
+def _creds(data: bytes, *words: str) -> bytes | None:
+    command = ["/usr/bin/systemd-creds", *words, f"--name={NAME}", "-", "-"]
+    try:
+        return subprocess.run(command, input=data, capture_output=True, check=True, timeout=TPM_S).stdout  # noqa: S603
+    except (OSError, subprocess.SubprocessError):
+        return None

@@ -1,0 +1,215 @@
+"""`watchword setup`: asks, founds the cluster, starts its services, and says what to do next.
+
+Nothing on the machine changes before the last answer, except for the folder for backups. Each later step looks at what
+exists, so that the command continues when it is run again.
+"""
+
+import copy
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from cluster.node.configuration.options import load_configuration
+from frontends.site import reading, services, texts
+from tools.cluster.services_view import services_of
+from tools.cluster.settings import settings_document
+from tools.install import ask_directory, ask_services, kits, nodes, starting
+from tools.install import draft as drafts
+from tools.install.ask_services import GATEWAY
+from tools.install.dialog import Dialog
+from tools.install.draft import Draft
+from tools.install.host import DRILL_TIMER, Host
+from tools.output import ExitCode, Output
+from tools.session import Session
+from tools.site import changes
+from watchword.client import Client
+from watchword.errors import AlreadyExists, FailedPrecondition, NotFound, Unavailable, WatchwordError
+from watchword.v1.administration_pb2 import ROLE_OPERATOR
+
+COMMAND: Final = "setup"
+SYNC_S: Final = 60.0
+# Each with its heading and its questions.
+TOPICS: Final[dict[str, tuple[str, Callable[[Dialog, Draft, Host], Awaitable[None]]]]] = {
+    "web": ("The portal and the console", ask_services.ask_web),
+    "directory": ("Your directory", ask_directory.ask_directory),
+    "mail": ("Email", ask_services.ask_mail),
+    "gateway": ("The first gateway", ask_services.ask_gateway),
+    "backups": ("Backups", ask_services.ask_backups),
+    "administrator": ("The administrator", ask_directory.ask_administrator),
+}
+
+
+async def set_up(host: Host, dialog: Dialog) -> ExitCode:
+    host.check_free_for(COMMAND)
+    draft = drafts.load(host)
+    if host.is_member:
+        await _continue(host, draft)
+    if draft.done:
+        dialog.say("Continuing the interrupted setup.")
+    for number, (topic, (heading, ask)) in enumerate(TOPICS.items(), 1):
+        if topic not in draft.done:
+            dialog.say(f"{number} of {len(TOPICS)}: {heading}")
+            await ask(dialog, draft, host)
+            draft.done.append(topic)
+            if dialog.is_asking:  # a file may be corrected anywhere before the next run
+                drafts.save(host, draft)
+    drafts.save(host, draft)
+    if not host.is_member:
+        dialog.say("Creating the cluster and starting its services.")
+        node = nodes.planned(host, host.name(), draft.host)
+        host.begin(COMMAND)
+        nodes.found(host, node)
+    await _start(host, draft, dialog.output)
+    host.finish()
+    drafts.discard(host)
+    return ExitCode.OK
+
+
+async def _continue(host: Host, draft: Draft) -> None:
+    """If the cluster has a site already, that counts, and not the answers."""
+    await starting.start_node(host, load_configuration(host.config).options.name)
+    async with starting.client_of(host) as client:
+        present = await client.get_site()
+    if present.revision:
+        draft.tables = reading.parsed(present.file)
+        draft.done = [each for each in TOPICS if each != "administrator" or each in draft.done]
+
+
+async def _start(host: Host, draft: Draft, output: Output) -> None:
+    node = load_configuration(host.config)
+    name = node.options.name
+    await starting.start_node(host, name)
+    starting.start_agent(host, node.client.host)
+    async with starting.client_of(host) as client:
+        await starting.until_enrolled(host, client, name)
+        kit = await kits.create(client, host, None)
+        await _apply(client, draft, output, is_first=True)
+        if "backups" in draft.tables:
+            host.start(DRILL_TIMER)
+        document, lines = await _results(client, draft, output)
+        join = await starting.join_command(host, client)
+    document |= {"kit": str(kit.file), "passphrase": kit.passphrase, "join": join}
+    output.answer(document, "", f"{name} is running.", "", *lines, *kit.lines(), "", *starting.join_lines(join))
+
+
+async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool) -> None:
+    present, found = await client.get_site(), await client.list_machines()
+    text = present.file.decode()
+    if not (is_first and present.revision):
+        text = texts.with_tables(text, _with_recipient(draft.tables, found.kit.recipient))
+        for name, value in draft.used_secrets().items():
+            await changes.store_secret(client, name, value)
+    settings = changes.settings_to_change(
+        {}, services.validated(text.encode()), settings_document(await client.get_settings())
+    )
+    if settings.ListFields():
+        await client.set_settings(settings)
+    if text != present.file.decode() or any(each.report.problem for each in found.machines):
+        await changes.activate(client, text, present.revision)
+    await changes.taken(client, output)
+
+
+def _with_recipient(tables: dict[str, Any], recipient: str) -> dict[str, Any]:
+    """The tables, with backups that the recovery kit opens even after the key-encryption key was replaced."""
+    if "backups" not in tables or not recipient or recipient in (others := tables["backups"].get("recipients", [])):
+        return tables
+    return tables | {"backups": tables["backups"] | {"recipients": [*others, recipient]}}
+
+
+async def _results(client: Client, draft: Draft, output: Output) -> tuple[dict[str, Any], list[str]]:
+    """Give the administrator a role. Returns what the administrator and the gateway need, for --json and as lines."""
+    document: dict[str, Any] = {"administrator": None, "gateway": None}
+    lines = []
+    if draft.administrator:
+        try:
+            link = await _enroll(client, draft)
+        except (FailedPrecondition, Unavailable) as error:
+            output.note(f"warning: {draft.administrator} is no administrator yet: {error}")
+        else:
+            console = f"{draft.tables['web']['address']}/console"
+            document["administrator"] = {"user_id": draft.administrator, "url": link, "console": console}
+            if link:
+                lines += [
+                    f"Set up your sign-in method with this link, which is for {draft.administrator}:",
+                    f"  {link}",
+                ]
+            lines += [f"The console is at {console}.", ""]
+    if GATEWAY in draft.tables.get("applications", {}) and "gateway" in draft.done:
+        running = [each for each in services_of(await client.list_machines()) if each["service"] == "radius"]
+        servers = [each["addresses"][0] for each in running if each["addresses"]]
+        secret = draft.secrets[GATEWAY].decode() if GATEWAY in draft.secrets else None
+        document["gateway"] = {"name": GATEWAY, "servers": servers, "secret": secret}
+        lines += [
+            "Enter this at the gateway, and add each machine that joins as another server:",
+            f"  RADIUS server:  {', '.join(servers)}",
+            f"  Shared secret:  {secret or f'a new one from: watchword secret rotate {GATEWAY}'}",
+            "",
+        ]
+    return document, lines
+
+
+async def _enroll(client: Client, draft: Draft) -> str | None:
+    """Make the administrator an operator, and return the enrollment link; None for a user who has a method."""
+    user = draft.administrator
+
+    async def exists() -> bool:
+        with suppress(NotFound):
+            return bool(await client.get_user(user))
+        return False
+
+    if draft.tables.get("directory", {}).get("items"):
+        advice = "when `watchword user show` finds the user, run: watchword setup administrator"
+        await starting.until(exists, "the directory has not added this user", advice, SYNC_S)
+    elif not await exists():
+        await client.add_user(user)
+    found = await client.get_user(user)
+    link = None
+    if not found.tokens:
+        if found.user.role:  # after an interruption; staff get no link on a screen
+            await client.set_user_role(user, 0)
+        link = f"{draft.tables['web']['address']}/enrol?t={(await client.show_link(user)).secret}"
+    await client.set_user_role(user, ROLE_OPERATOR)
+    return link
+
+
+async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) -> ExitCode:
+    """Ask about one topic, and change the site of the existing cluster."""
+    async with session.client(timeout_s=starting.CALL_S) as client:
+        present = await client.get_site()
+        before = reading.parsed(present.file)
+        _check_open(topic, before)
+        draft = Draft(tables=copy.deepcopy(before))
+        await TOPICS[topic][1](dialog, draft, host)
+        draft.done.append(topic)
+        diff = texts.difference(present.file.decode(), texts.with_tables(present.file.decode(), draft.tables))
+        for line in diff:
+            dialog.say(f" {line}")
+        if diff and not dialog.confirms("Apply this?"):
+            dialog.say("Nothing was changed.")
+            return ExitCode.REJECTED
+        if (await client.get_site()).revision != present.revision:
+            raise FailedPrecondition(
+                "the site file has changed meanwhile", reason="SITE_CHANGED", advice="run it again"
+            )
+        failure: WatchwordError | None = None
+        try:
+            await _apply(client, draft, session.output, is_first=False)
+        except FailedPrecondition as error:  # a gateway's secret must be shown all the same
+            failure = error
+        if topic == "backups" and "backups" in draft.tables and host.config.exists():
+            host.start(DRILL_TIMER)
+        document, lines = await _results(client, draft, session.output)
+    session.output.answer(document, *(lines[:-1] or ([] if failure else ["Done."])))
+    if failure is not None:
+        raise failure
+    return ExitCode.OK
+
+
+def _check_open(topic: str, tables: dict[str, Any]) -> None:
+    """Raises an error if the topic's questions would replace options that they don't ask about."""
+    if topic in {"directory", "mail"} and topic in tables:
+        raise AlreadyExists(f"the site has the table [{topic}] already", advice="change it with `watchword site edit`")
+    if topic == "gateway" and GATEWAY in tables.get("applications", {}):
+        raise AlreadyExists("the site has its first gateway already", advice="use `watchword application add`")
+    if topic == "administrator" and "web" not in tables:
+        raise FailedPrecondition("the site has no console yet", advice="first run: watchword setup web")

@@ -1,0 +1,124 @@
+"""Starts a machine's node and agent, and waits until they work."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar
+
+import tomli_w
+
+from cluster.node.configuration.options import load_configuration
+from frontends.site import reading
+from tools.agent.directory import OPTIONS_FILE, replace_file
+from tools.cluster.services_view import services_of
+from tools.install.host import AGENT, NODE, Host
+from tools.nodes.join_codes import bootstrap_address, create_code
+from tools.nodes.node_operator import write_operator_profile
+from tools.output import Output
+from watchword.client import Client
+from watchword.errors import InvalidArgument, NotAllowed, Unavailable
+from watchword.profile import load_profile
+
+T = TypeVar("T")
+WAIT_S: Final = 180.0
+CALL_S: Final = 30.0
+POLL_S: Final = 0.25
+JOINING_MACHINES: Final = 2
+
+
+async def until(condition: Callable[[], Awaitable[T]], what: str, advice: str, wait_s: float = WAIT_S) -> T:
+    """The first result of `condition` that is true. Raises Unavailable.
+
+    A node that has not caught up yet may not know the caller, so a refusal counts as not yet, too.
+    """
+    deadline = time.monotonic() + wait_s
+    while True:
+        try:
+            if result := await condition():
+                return result
+        except (Unavailable, NotAllowed):
+            pass
+        if time.monotonic() > deadline:
+            raise Unavailable(f"{what} within {wait_s:.0f} s", advice=advice)
+        await asyncio.sleep(POLL_S)
+
+
+def client_of(host: Host) -> Client:
+    return Client(load_profile(host.profile), timeout_s=CALL_S)
+
+
+async def start_node(host: Host, name: str) -> None:
+    """Returns when the node votes and serves, and root has a profile."""
+
+    async def serves() -> bool:
+        if not host.profile.exists():
+            await write_operator_profile(host.config, host.profile.parent)
+        async with client_of(host) as client:
+            answers = (await client.get_statuses(timeout_s=2)).values()
+        own = (each for each in answers if not isinstance(each, Exception) and each.node.id == name)
+        return any(each.quorum and each.node.voter and each.node.serving for each in own)
+
+    host.start(NODE)
+    advice = f"check that the machines reach each other's ports, run: watchword diagnose --config {host.config}"
+    await until(serves, "the node has not begun to serve", advice)
+
+
+def start_agent(host: Host, address: str) -> None:
+    """`address`: how gateways reach this machine."""
+    host.agent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if not (host.agent / OPTIONS_FILE).exists():
+        replace_file(host.agent / OPTIONS_FILE, tomli_w.dumps({"host": address}).encode())
+    host.start(AGENT)
+
+
+async def until_enrolled(host: Host, client: Client, name: str) -> None:
+    async def has_reported() -> bool:
+        machines = (await client.list_machines()).machines
+        return (host.agent / "client").exists() and any(each.name == name and each.report.release for each in machines)
+
+    await until(has_reported, "the agent has not reported", f"for the cause, run: journalctl -e -u {AGENT}")
+
+
+async def services_here(client: Client, name: str, output: Output) -> list[str]:
+    """Wait until the agent has dealt with the site. Returns the services that run, and warns about the others."""
+
+    async def settled() -> list[list[dict[str, str]]]:
+        found = await client.list_machines()
+        own = [each for each in services_of(found) if each["machine"] == name]
+        return [own] if all(each["state"] in {"running", "failed"} for each in own) else []
+
+    (own,) = await until(settled, "the services have not started", f"for the cause, run: journalctl -e -u {AGENT}")
+    for each in own:
+        if each["state"] == "failed":
+            output.note(f"warning: {each['service']} does not run here: {each['problem'] or 'see `watchword status`'}")
+    return [each["service"] for each in own if each["state"] == "running"]
+
+
+async def prepare_backups(host: Host, client: Client, output: Output) -> None:
+    """Make the site's folder for backups on this machine, and warn if the node can't write there."""
+    from tools.install.ask_services import prepare_folder
+
+    if folder := reading.parsed((await client.get_site()).file).get("backups", {}).get("directory"):
+        try:
+            await prepare_folder(host, folder)
+        except InvalidArgument as error:
+            output.note(f"warning: this machine makes no backups yet: {error}")
+
+
+async def start_services(host: Host, name: str, address: str, output: Output) -> list[str]:
+    """Start the agent beside a node that serves. Returns the services that run."""
+    async with client_of(host) as client:
+        await prepare_backups(host, client, output)
+        start_agent(host, address)
+        await until_enrolled(host, client, name)
+        return await services_here(client, name, output)
+
+
+async def join_command(host: Host, client: Client) -> str:
+    """The command that the next machines run."""
+    server = bootstrap_address(str(load_configuration(host.config).client))
+    return f"watchword join {server} {await create_code(client, machines=JOINING_MACHINES)}"
+
+
+def join_lines(command: str) -> list[str]:
+    return ["On each of the two other machines, within an hour:", f"  {command}"]
