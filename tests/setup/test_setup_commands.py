@@ -1,0 +1,135 @@
+"""`setup`, `join`, `restart`, `leave`, `kit` and `restore --kit`, with real nodes and agents."""
+
+import asyncio
+import shutil
+
+import pytest
+from pyrad.packet import AccessAccept
+
+from tests.end_to_end.running import wait_for
+from tests.radius.asking import Gateway, access_request
+from tools.install import draft
+from tools.install.host import AGENT, NODE
+
+SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
+CODES = {0: "755224", 1: "287082", 22: "184416"}  # of RFC 4226's secret, by counter
+
+
+def is_accepted(host, secret, code):
+    async def ask():
+        with Gateway() as gateway:
+            return await gateway.ask(access_request("bob", code, secret=secret), host.radius_port)
+
+    return asyncio.run(ask()).code == AccessAccept
+
+
+def with_gateway(tmp_path):
+    return f'[gateway]\naddress = "127.0.0.1"\n[backups]\nfolder = "{tmp_path}/share"\n[administrator]\nuser = "anna"'
+
+
+def add_bob(host):
+    assert host.run("user", "add", "bob").code == 0
+    done = host.run("token", "add", "bob", "--type", "hotp", "--secret", SECRET)
+    assert done.code == 0, done.stderr
+
+
+@pytest.mark.timeout(300)
+def test_an_interrupted_setup_continues_and_its_kit_restores_the_cluster(new_host, tmp_path):
+    host = new_host()
+    host.failing.add(AGENT)
+    assert host.set_up(with_gateway(tmp_path)).code == 130
+    host.failing.clear()
+    key = (host.etc / "kek.key").read_bytes()
+    draft.discard(host)  # as a reboot does
+
+    made = host.set_up(with_gateway(tmp_path)).document
+
+    assert (host.etc / "kek.key").read_bytes() == key
+    assert made["gateway"]["servers"] == [f"127.0.0.1:{host.radius_port}"]
+    assert made["administrator"]["url"].startswith("https://mfa.example.org/enrol?t=")
+    assert host.run("user", "show", "anna", "--json").document["role"] == "operator"
+    add_bob(host)
+    assert is_accepted(host, made["gateway"]["secret"], CODES[0])
+    for words in (("setup",), ("join", "127.0.0.1", "code"), ("restore", "--kit", host.kit, tmp_path / "share")):
+        assert "already belongs to a cluster" in host.run(*words, typed=[]).stderr
+
+    warnings = host.run("status").stderr
+    assert [each for each in ("kit is not verified", "own disk", "stolen disk") if each not in warnings] == []
+    copy, passphrase = shutil.copy(host.kit, tmp_path / "kit"), made["passphrase"]
+    assert host.run("kit", "verify", host.kit, stdin=passphrase).code == 2
+    assert host.run("kit", "verify", copy, stdin="wrong").code == 2
+    assert host.run("kit", "verify", copy, typed=["wrong", passphrase]).code == 0
+    assert (host.kit.exists(), (host.node / "root.key").exists()) == (False, False)
+    assert "kit" not in host.run("status").stderr
+
+    host.stop()  # a node that stops archives its last entries
+    new = new_host("vpn-9")
+    assert new.run("restore", "--kit", copy, tmp_path / "share", "--json", stdin=passphrase).document["users"] == 2
+    assert [is_accepted(new, made["gateway"]["secret"], CODES[each]) for each in (0, 22)] == [False, True]
+    assert new.run("kit", "open", copy, "--out", tmp_path / "open", stdin=passphrase).code == 0
+    assert (tmp_path / "open/kek.key").read_bytes() == key
+    assert b"PRIVATE KEY" in (tmp_path / "open/root.key").read_bytes()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_machines_join_restart_and_leave(new_host, tmp_path):
+    first, second, third, fourth = (new_host(f"vpn-{number}") for number in range(1, 5))
+    made = first.set_up(with_gateway(tmp_path)).document
+    _, _, server, code = made["join"].split()
+
+    joined = second.run("join", server, code[:-1], typed=[code])
+    assert (joined.code, "That did not work" in joined.stderr) == (0, True), joined.stderr
+    third.failing.add(NODE)
+    assert third.run("join", server, code).code == 130
+    third.failing.clear()
+    assert third.run("join", server, code, "--json").document["nodes"] == 3
+    assert (fourth.run("join", server, code).code, fourth.is_member) == (1, False)
+    add_bob(third)
+    assert is_accepted(second, made["gateway"]["secret"], CODES[0])
+
+    assert "Healthy: 3 of 3" in first.run("status").stdout
+    assert first.run("restart", "--json").document["restarted"] == [NODE, AGENT]
+    first.systemctl("stop", NODE)
+    wait_for(lambda: first.run("status", "--json").code == 0, "root's profile to reach the other nodes")
+    assert third.run("leave", "--yes").code == 1
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("tools.install.maintenance.OTHERS_S", 1)
+        assert "nothing was restarted" in second.run("restart").stderr
+    first.start(NODE)
+    wait_for(lambda: "tolerates 1 node" in first.run("status").stdout, "the cluster to be whole")
+
+    assert third.run("leave", "--yes", "--json").document["removed"]
+    assert [each["id"] for each in first.run("node", "list", "--json").document["nodes"]] == ["vpn-1", "vpn-2"]
+    third.write_agent_options()
+    again = first.run("machine", "code", "--json").document["code"]
+    assert third.run("join", server, again, "--json").document["nodes"] == 3
+    assert is_accepted(third, made["gateway"]["secret"], CODES[1])
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+def test_topics_are_added_later_and_a_kit_is_renewed(new_host, tmp_path):
+    host, other = new_host(), new_host("other")
+    made = host.set_up('[backups]\nfolder = "none"').document
+    former = shutil.copy(host.kit, tmp_path / "former")
+    assert host.run("setup", "gateway", typed=["127.0.0.1", "n"]).code == 1
+    secret = host.set_up(with_gateway(tmp_path), "gateway").document["gateway"]["secret"]
+    assert host.set_up(with_gateway(tmp_path), "gateway").code == 1
+    assert host.set_up(with_gateway(tmp_path), "backups").code == 0
+    assert host.set_up(with_gateway(tmp_path), "administrator").document["administrator"]["url"]
+    add_bob(host)
+    assert is_accepted(host, secret, CODES[0])
+
+    renewed = host.run("kit", "create", "--from", former, "--json", stdin=made["passphrase"]).document
+    copy = shutil.copy(host.kit, tmp_path / "kit")
+    assert host.run("kit", "verify", former, stdin=made["passphrase"]).code == 1
+    assert host.run("kit", "verify", copy, stdin=renewed["passphrase"]).code == 0
+    clients = host.run("client", "list", "--json").document["clients"]
+    assert sorted(each["state"] for each in clients if each["name"].startswith("recovery-kit")) == ["active", "revoked"]
+
+    wait_for(lambda: list((tmp_path / "share").glob("*.backup")), "the first backup")
+    assert "has backups of another cluster" in other.set_up(with_gateway(tmp_path)).stderr
+    foreign = other.set_up('[backups]\nfolder = "none"').document
+    refused = new_host("new").run("restore", "--kit", other.kit, tmp_path / "share", stdin=foreign["passphrase"])
+    assert refused.code == 3, refused.stderr
