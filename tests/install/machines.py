@@ -88,14 +88,14 @@ class Lab:
         Without `name_server`, it finds the other machines in an /etc/hosts that they share.
         """
         machine = self.machine(name)
-        (machine.home / "changes/etc").mkdir(parents=True)
+        (machine.home / "changes/etc/dpkg").mkdir(parents=True)
         for folder in ("work", "root"):
             (machine.home / folder).mkdir()
-        for folder in ("changes", "changes/etc"):
+        for folder in ("changes", "changes/etc", "changes/etc/dpkg"):
             (machine.home / folder).chmod(0o755)
         (machine.home / "base").write_text(":".join(map(str, base)))
         (machine.home / "address").write_text(f"{NETWORK}.{number}")
-        own = {"hostname": f"{name}\n"}
+        own = {"hostname": f"{name}\n", "dpkg/dpkg.cfg": "force-unsafe-io\nno-debsig\n"}
         if name_server:
             own |= {"hosts": "127.0.0.1 localhost\n", "resolv.conf": f"search {DOMAIN}\nnameserver {name_server}\n"}
         for file, text in own.items():

@@ -44,7 +44,7 @@ def _parameters(context: Any, *, shared: bool = False) -> Iterator[str]:
 
 def _escaped(line: str) -> str:
     """A line as literal text for roff. Hyphens and quotes stay ASCII, so that examples can be pasted."""
-    special = {"\\": r"\e", "-": r"\-", "'": r"\(aq", "`": r"\(ga", "~": r"\(ti"}
+    special = {"\\": r"\e", "-": r"\-", "'": r"\(aq", "`": r"\(ga", "~": r"\(ti", "|": r"|\:"}
     return r"\&" + "".join(special.get(each, each if each.isascii() else f"\\[u{ord(each):04X}]") for each in line)
 
 
