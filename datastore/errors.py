@@ -11,7 +11,7 @@ _REMEDIES: dict[int | None, str] = {
     errno.EDQUOT: "raise the quota or free space",
     errno.EACCES: "grant the service account access to it",
     errno.EPERM: "grant the service account access to it",
-    errno.EROFS: "mount the file system writable",
+    errno.EROFS: "mount the file system writable; under systemd, allow the folder with ReadWritePaths=, and restart",
     errno.EMFILE: "raise the open file limit",
 }
 

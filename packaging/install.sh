@@ -1,11 +1,12 @@
 #!/bin/sh
-# Installs this release for systemd, or upgrades to it. As root, in a checkout or an unpacked release:
+# Installs or upgrades Watchword where there is no package. It needs a Python package index. As root, in the release:
 #
 #     sh packaging/install.sh [--uid NUMBER]
 #
 # --uid is the number of the new user `watchword`.
 # Nodes and other servers are neither started nor stopped.
 set -eu
+umask 022 # the services' users must be able to read the program
 cd "$(dirname "$0")/.."
 uid=
 while [ $# -gt 0 ]; do
@@ -17,6 +18,9 @@ while [ $# -gt 0 ]; do
     shift
 done
 [ "$(id -u)" -eq 0 ] || { echo "install.sh: only root can install a service: run it with sudo" >&2 && exit 1; }
+if [ "$(readlink /usr/bin/watchword)" = /opt/watchword/.venv/bin/watchword ]; then
+    echo "install.sh: this machine has the Debian package: upgrade it with apt install" >&2 && exit 1
+fi
 
 pip=/opt/watchword/.venv/bin/pip
 if ! python3 -c 'import ensurepip, venv' 2>/dev/null; then
@@ -27,10 +31,12 @@ fi
 
 echo "installing the packages of requirements.txt into /opt/watchword, which takes a minute"
 install -d -m 0755 /opt/watchword/units /usr/local/bin /etc/systemd/system
-[ -e "$pip" ] || python3 -m venv /opt/watchword/.venv
+# After an upgrade of the system's Python, the environment must be made anew.
+"$pip" --version >/dev/null 2>&1 || python3 -m venv /opt/watchword/.venv --clear
 "$pip" --quiet --disable-pip-version-check install --require-hashes -r requirements.txt
 echo "installing Watchword"
 "$pip" --quiet --disable-pip-version-check install --no-deps --force-reinstall .
+chmod -R go+rX /opt/watchword # an earlier release installed with root's umask
 ln -sfn /opt/watchword/.venv/bin/watchword /usr/local/bin/watchword
 
 id watchword >/dev/null 2>&1 ||

@@ -9,6 +9,7 @@ import typer
 
 from tools.output import ExitCode
 from tools.session import Session, command, group
+from tools.unit_credentials import lend_credentials
 
 if TYPE_CHECKING:
     from structlog.typing import FilteringBoundLogger
@@ -18,7 +19,14 @@ LIBRARIES = {"aiosmtplib", "jinja2"}  # that only connectors need
 connectors = group("connector", "Run a connector for a directory, files, email or phones.")
 
 ConfigOption = Annotated[
-    Path, typer.Option("--config", help="The connector's configuration, in TOML.", metavar="FILE", show_default=False)
+    Path,
+    typer.Option(
+        "--config",
+        help="The connector's configuration, in TOML.",
+        metavar="FILE",
+        show_default=False,
+        callback=lend_credentials,
+    ),
 ]
 
 

@@ -8,6 +8,7 @@ import typer
 
 from tools.output import ExitCode, Output
 from tools.session import Session, command
+from tools.unit_credentials import lend_credentials
 
 if TYPE_CHECKING:
     import asyncio
@@ -27,7 +28,14 @@ def register(app: typer.Typer) -> None:
 def radius(
     session: Session,
     config: Annotated[
-        Path, typer.Option("--config", help="The configuration, in TOML.", metavar="FILE", show_default=False)
+        Path,
+        typer.Option(
+            "--config",
+            help="The configuration, in TOML.",
+            metavar="FILE",
+            show_default=False,
+            callback=lend_credentials,
+        ),
     ],
     check: Annotated[bool, typer.Option("--check", help="Only check the configuration.")] = False,
 ) -> int:

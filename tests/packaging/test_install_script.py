@@ -1,5 +1,6 @@
 """`packaging/install.sh` with other paths, and without a package index."""
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -77,3 +78,18 @@ def test_an_upgrade_keeps_what_the_operator_changed(machine: Machine) -> None:
 def test_the_option_for_connectors_is_still_accepted(machine: Machine) -> None:
     machine.install("--connectors")
     assert "--require-hashes -r requirements.txt" in machine.pip.with_name("pip.log").read_text()
+
+
+def test_an_environment_that_no_longer_works_is_made_anew(machine: Machine) -> None:
+    machine.install()
+    machine.pip.write_text("#!/bin/sh\necho 'No module named pip' >&2; exit 1\n")
+    assert machine.install().endswith("done: 1.2.3\n")
+
+
+def test_other_users_can_run_the_program_whatever_the_umask(machine: Machine) -> None:
+    before = os.umask(0o027)
+    try:
+        machine.install()
+    finally:
+        os.umask(before)
+    assert {each.stat().st_mode & 0o005 for each in (machine.pip, *machine.pip.parents[:3])} == {0o005}

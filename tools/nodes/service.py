@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import os
 import re
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -18,6 +17,7 @@ from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.errors import ConfigurationError
 from datastore.keys import CREDENTIALS_DIRECTORY
 from tools.ownership import ROOT, other_owner
+from tools.unit_credentials import as_credentials
 
 # As for systemd, the first that exists applies. install.sh and administrators write the first, the package the second.
 UNITS: Final = (Path("/etc/systemd/system/watchword.service"), Path("/usr/lib/systemd/system/watchword.service"))
@@ -52,14 +52,10 @@ def credentials() -> Iterator[None]:
     if not files:
         yield
         return
-    with tempfile.TemporaryDirectory(prefix="watchword-") as directory, contextlib.ExitStack() as stack:
-        for name, file in files.items():
-            Path(directory, name).symlink_to(stack.enter_context(_opened(name, file)))
-        os.environ[CREDENTIALS_DIRECTORY] = directory
-        try:
+    with contextlib.ExitStack() as stack:
+        opened = {name: stack.enter_context(_opened(name, file)) for name, file in files.items()}
+        with as_credentials(opened):
             yield
-        finally:
-            del os.environ[CREDENTIALS_DIRECTORY]
 
 
 @contextlib.contextmanager

@@ -13,6 +13,7 @@ from frontends.site.reading import SiteError
 from frontends.site.services import OPTIONS
 from tools.site.conversion import Content, Source, essential
 from tools.site.secrets import value_in
+from tools.unit_credentials import credential_file
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
 from watchword.toml_files import option_problem, options_in
@@ -74,12 +75,4 @@ def _data_in(path: Path, option: str) -> bytes:
 def _secret_path(value: str, file: Path, credentials: Path) -> Path:
     """The file of `file:PATH`, or that which the packaged units load as `credential:NAME`."""
     kind, _, name = value.partition(":")
-    if kind == "file":
-        return file.parent / name
-    if (credentials / name).is_file():
-        return credentials / name
-    folder, underscore, inside = name.partition("_")
-    if not underscore:
-        return credentials / f"{file.stem}.{name}"
-    is_instance = folder == "web" and file.parent.parent.name == "watchword-pages"
-    return credentials / (f"web-{file.parent.name}" if is_instance else folder) / inside
+    return file.parent / name if kind == "file" else credential_file(name, file, credentials)

@@ -8,6 +8,7 @@ import typer
 from tools.output import ExitCode, Output
 from tools.radius import until_stopped
 from tools.session import Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command, paragraphs
+from tools.unit_credentials import lend_credentials
 from tools.web.entra import entra
 from tools.web.languages import languages
 from watchword.errors import AlreadyExists
@@ -40,7 +41,13 @@ def serve_pages(
     context: typer.Context,
     config: Annotated[
         Path | None,
-        typer.Option("--config", help="The configuration, in TOML.", metavar="FILE", show_default=False),
+        typer.Option(
+            "--config",
+            help="The configuration, in TOML.",
+            metavar="FILE",
+            show_default=False,
+            callback=lend_credentials,
+        ),
     ] = None,
     check: Annotated[bool, typer.Option("--check", help="Only check the configuration.")] = False,
     profile: ProfileOption = None,

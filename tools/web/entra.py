@@ -11,6 +11,7 @@ import typer
 from tools.output import ExitCode, Output
 from tools.prompt import read_secret
 from tools.session import Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command, paragraphs
+from tools.unit_credentials import lend_credentials
 from watchword.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
@@ -36,7 +37,14 @@ NO_ACCOUNT, NOT_REGISTERED, REGISTERED, REFUSED = "no account", "not registered"
 UNKNOWN = "unknown"
 
 ConfigOption = Annotated[
-    Path, typer.Option("--config", help="The configuration of the web program.", metavar="FILE", show_default=False)
+    Path,
+    typer.Option(
+        "--config",
+        help="The configuration of the web program.",
+        metavar="FILE",
+        show_default=False,
+        callback=lend_credentials,
+    ),
 ]
 
 entra = typer.Typer(name="entra", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=Group)
@@ -47,7 +55,13 @@ def show(
     context: typer.Context,
     config: Annotated[
         Path | None,
-        typer.Option("--config", help="The configuration of the web program.", metavar="FILE", show_default=False),
+        typer.Option(
+            "--config",
+            help="The configuration of the web program.",
+            metavar="FILE",
+            show_default=False,
+            callback=lend_credentials,
+        ),
     ] = None,
     profile: ProfileOption = None,
     as_json: JsonOption = False,
