@@ -36,6 +36,9 @@ install -d -m 0755 /opt/watchword/units /usr/local/bin /etc/systemd/system
 "$pip" --quiet --disable-pip-version-check install --require-hashes -r requirements.txt
 echo "installing Watchword"
 "$pip" --quiet --disable-pip-version-check install --no-deps --force-reinstall .
+for code in /opt/watchword/.venv/lib/python3*/site-packages/watchword_server; do
+    [ ! -d "$code" ] || echo watchword_server >"$code.pth" # for units that run `python -m tools.NAME`
+done
 chmod -R go+rX /opt/watchword # an earlier release installed with root's umask
 ln -sfn /opt/watchword/.venv/bin/watchword /usr/local/bin/watchword
 

@@ -52,11 +52,12 @@ def install_server(source: Path, scratch: Path) -> Library:
     importlib.invalidate_caches()
     server = importlib.metadata.distribution("watchword-server")
     code = str(server.locate_file("watchword_server"))
+    write(Path(f"{code}.pth"), "watchword_server\n")  # for units that run `python -m tools.NAME`
     run(sys.executable, "-m", "compileall", "-q", "-j0", "--invalidation-mode", "checked-hash", code)
     return server
 
 
-def add_system_files(root: Path, source: Path, code: str) -> None:
+def add_system_files(root: Path, source: Path) -> None:
     """Add everything of the main package that is outside /opt."""
     (root / "usr/bin").mkdir(parents=True)
     (root / "usr/bin/watchword").symlink_to(COMMAND)
@@ -67,7 +68,7 @@ def add_system_files(root: Path, source: Path, code: str) -> None:
     for script in ("postinst", "prerm", "postrm"):
         write(root / "DEBIAN" / script, (HERE / script).read_text())
     shutil.copytree(source / "docs", root / "usr/share/doc/watchword/manual")
-    page = run(sys.executable, "-B", "-m", "tools.generate_reference.manual_page", PYTHONPATH=code)
+    page = run(sys.executable, "-B", "-m", "tools.generate_reference.manual_page")
     write(root / "usr/share/man/man1/watchword.1.gz", page)
     for shell, file in COMPLETIONS.items():
         write(root / file, run(COMMAND, _WATCHWORD_COMPLETE=f"source_{shell}").lstrip())
@@ -145,7 +146,7 @@ def build(source: Path, out: Path, compression: str, scratch: Path) -> None:
     run("cp", "--archive", ENVIRONMENT, main / "opt/watchword")
     for record in main.glob("opt/watchword/.venv/lib/*/site-packages/*.dist-info/direct_url.json"):
         record.unlink()  # it names a folder of the build
-    add_system_files(main, source, str(server.locate_file("watchword_server")))
+    add_system_files(main, source)
     write(main / "usr/share/doc/watchword/changelog.gz", (source / "CHANGELOG.md").read_text())
     sip = importlib.metadata.distribution(SIP_LIBRARY)
     for name in {file.parts[0] for file in sip.files or ()} - {".."}:
