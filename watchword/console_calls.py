@@ -54,6 +54,13 @@ class ConsoleCalls(Calls):
         request = console.ForgetUserRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))
         await self._call(lambda stubs: stubs.console.ForgetUser, request)
 
+    async def review_fraud_report(self, user_id: str, at_ms: int, *, request_id: str | None = None) -> None:
+        """Remove a user's fraud report of this time from the overview."""
+        request = console.ReviewFraudReportRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), at_ms=at_ms
+        )
+        await self._call(lambda stubs: stubs.console.ReviewFraudReport, request)
+
     def with_session(self, session: bytes, *, unattended: bool = False) -> Self:
         """Return a client that makes all calls in a user's session. It shares the connections, and needs no `close`.
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from watchword.calls import Calls
+from watchword.calls import Calls, newer_call
 from watchword.challenge import Challenge, challenge_of
 from watchword.challenge_calls import method_of
 from watchword.v1 import phones_pb2 as phones
@@ -40,6 +40,21 @@ class PhoneCalls(Calls):
             language=text("language", language),
         )
         return challenge_of(await self._call(lambda stubs: stubs.phones.TestPhone, request))
+
+    async def verify_caller(self, user_id: str, method: str, *, request_id: str | None = None) -> Challenge:
+        """Check that a caller has the user's phone, by "APP" or "TEXT_MESSAGE". phones.proto has the steps."""
+        request = phones.VerifyCallerRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), method=method_of(method)
+        )
+        with newer_call():
+            return challenge_of(await self._call(lambda stubs: stubs.phones.VerifyCaller, request))
+
+    async def report_fraud(self, user_id: str, *, application: str = "", address: str = "") -> None:
+        """Tell the helpdesk that the user has disowned a sign-in whose password was correct."""
+        request = phones.ReportFraudRequest(request_id=self._request_id(None), user_id=text("user_id", user_id))
+        request.client.application, request.client.address = text("application", application), text("address", address)
+        with newer_call():
+            await self._call(lambda stubs: stubs.phones.ReportFraud, request)
 
     async def block_user(self, user_id: str, reason: str, *, seconds: int = 0, request_id: str | None = None) -> None:
         """Refuse all sign-ins of a user for `seconds`; with 0, for as long as after a fraud report."""

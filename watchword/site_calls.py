@@ -38,6 +38,28 @@ class SiteCalls(Calls):
         request.request_id = self._request_id(None)
         return (await self._call(lambda stubs: stubs.site.ActivateSite, request)).revision
 
+    async def change_application(
+        self,
+        name: str,
+        application: site.EditableApplication | None,
+        replaces: int,
+        *,
+        new_secret: bool = False,
+        request_id: str | None = None,
+    ) -> site.ChangeApplicationResponse:
+        """Add or change an editable application of revision `replaces`, or remove it if `application` is None."""
+        request = site.ChangeApplicationRequest(
+            name=text("name", name), application=application, replaces=replaces, new_secret=new_secret
+        )
+        request.request_id = self._request_id(request_id)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.site.ChangeApplication, request)
+
+    async def record_drill(self, drill: site.Drill) -> None:
+        request = site.RecordDrillRequest(request_id=self._request_id(None), drill=drill)
+        with newer_call():
+            await self._call(lambda stubs: stubs.site.RecordDrill, request)
+
     async def set_secret(self, name: str, value: bytes, replaces: int) -> None:
         """Store a secret. `replaces` is its present version, or 0 for a new one."""
         request = site.SetSecretRequest(name=text("name", name), value=await self._upload(value), replaces=replaces)

@@ -314,6 +314,16 @@ class ErrorKind(Enum):
         "get the present one with `watchword site show`, and make your change there",
         "replaces",
     )
+    APPLICATION_FIXED = _precondition(
+        "the application {name} has, or needs, options that only the site file can set",
+        "change it with `watchword site edit`",
+        "name",
+    )
+    APPLICATION_CONFLICT = _precondition(
+        "the name or an address of {name} is used by another application or a secret",
+        "choose another one",
+        "name",
+    )
     SITE_FULL = _precondition(
         "the site's revisions and secrets would exceed 32 MiB",
         "remove large files with `watchword secret remove`",
@@ -480,6 +490,11 @@ class ErrorKind(Enum):
     )
 
     SESSION_OVER = _precondition("the user's session has ended", "have the user sign in again", "session")
+    PASSKEY_NEEDED = _precondition(
+        "in the console, this needs a sign-in with a passkey within the last 10 minutes",
+        "have the user sign in with a passkey, or use the command line",
+        "session",
+    )
     PASSWORD_NEEDED = _precondition(
         "this session needs a second proof first",
         "call ConfirmSession, or ask for the directory's password and call FinishPassword",

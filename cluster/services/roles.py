@@ -27,6 +27,7 @@ from cluster.state.challenges.commands import (
     ReportErrand,
     SetCountries,
     TryPhone,
+    VerifyCaller,
 )
 from cluster.state.clients.commands import (
     AcquireLease,
@@ -88,9 +89,11 @@ from cluster.state.sign_in.commands import (
 from cluster.state.site.commands import (
     ActivateSite,
     AddMachine,
+    ChangeApplication,
     DeliverSecrets,
     IssueToMachine,
     PutPart,
+    RecordDrill,
     RecordKit,
     RemoveMachine,
     RemoveSecret,
@@ -123,6 +126,8 @@ from cluster.state.users.commands import (
     ForgetUser,
     PutPerson,
     ReleaseAccount,
+    ReportFraud,
+    ReviewFraudReport,
     SetGroupMethods,
     UnblockUser,
     UnlockUser,
@@ -225,7 +230,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "Begin": BeginChallenge.ACCESS,
         "Exempt": Exempt.ACCESS,
         "GetEnrollment": allow(Role.AUDITOR, Role.EXEMPTIONS),
-        "Await": CancelChallenge.ACCESS,
+        "Await": allow(*CancelChallenge.ACCESS.roles, Role.HELPDESK, console=True),
         "Cancel": CancelChallenge.ACCESS,
     },
     "SelfService": {
@@ -273,12 +278,15 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "SetCountries": SetCountries.ACCESS,
         "SetGroupMethods": SetGroupMethods.ACCESS,
         "TestPhone": TryPhone.ACCESS,
+        "VerifyCaller": VerifyCaller.ACCESS,
+        "ReportFraud": ReportFraud.ACCESS,
         "BlockUser": BlockUser.ACCESS,
         "UnblockUser": UnblockUser.ACCESS,
     },
     "Console": {
         "SetUserRole": SetUserRole.ACCESS,
         "ForgetUser": ForgetUser.ACCESS,
+        "ReviewFraudReport": ReviewFraudReport.ACCESS,
         "FindPeople": allow(*READERS, console=True),
         "ExplainPerson": allow(*READERS, console=True),
         "GetOverview": allow(*READERS, console=True),
@@ -289,14 +297,16 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "Site": {
         "PutPart": PutPart.ACCESS,
         "ActivateSite": ActivateSite.ACCESS,
-        "GetSite": allow(*AUDIT),
+        "GetSite": allow(*AUDIT, console=True),
+        "ChangeApplication": ChangeApplication.ACCESS,
+        "RecordDrill": RecordDrill.ACCESS,
         "SetSecret": SetSecret.ACCESS,
         "RemoveSecret": RemoveSecret.ACCESS,
         "ListSecrets": allow(*AUDIT),
         "AddMachine": AddMachine.ACCESS,
         "SetMachine": SetMachine.ACCESS,
         "RemoveMachine": RemoveMachine.ACCESS,
-        "ListMachines": allow(*READERS),
+        "ListMachines": allow(*READERS, console=True),
         "RecordKit": RecordKit.ACCESS,
         "RequestCheck": RequestCheck.ACCESS,
         "Follow": allow(Role.AGENT),
@@ -326,6 +336,8 @@ FOR_PERSONS: Final = frozenset(method for method, access in _METHODS.items() if 
 FOR_KEYS: Final = frozenset(
     f"/watchword.v1.{service}/{name}" for service, names in api_keys.METHODS.items() for name in names
 )
+# The methods for which the console needs a session that a passkey has just opened.
+WITH_PASSKEY: Final = frozenset(method for method, access in _METHODS.items() if access.passkey)
 
 # Open to every certificate of this cluster, regardless of its roles. The responses contain no user data.
 FOR_ANY_CERTIFICATE: Final = frozenset(

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal, NamedTuple
 import msgspec
 from msgspec import Struct, inspect
 
-from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SECRET_NAME
+from cluster.state.site.records import APPLICATIONS_MAX, CONTENT_BYTES_MAX, GENERATED, SECRET_NAME
 from frontends.site import schema
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
@@ -23,7 +23,7 @@ DEPTH_MAX: Final = 16  # of tables and arrays
 USE_LENGTH_MAX: Final = 200  # of a value in a secret's use; its digest stands for a longer one
 # The time to parse a dotted key grows with the square of its length, so a long one is refused before that.
 _LONG_KEY: Final = re.compile(r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){32}""")
-_NAMED: Final = {"applications": schema.APPLICATIONS_MAX, "directories": schema.DIRECTORIES_MAX}
+_NAMED: Final = {"applications": APPLICATIONS_MAX, "directories": schema.DIRECTORIES_MAX}
 _APPLICATION: Final = re.compile(r"applications\.(.+)\.secret")
 
 Tables = dict[str, Any]

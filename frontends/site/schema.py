@@ -32,7 +32,6 @@ from frontends.portal.options import PortalOptions
 from frontends.radius import options as radius
 from frontends.web_server.options import Text, WebOptions
 
-APPLICATIONS_MAX: Final = 1_000
 DIRECTORIES_MAX: Final = 16
 # Options that name a file or a folder in a hand-written configuration. The site file names a secret instead. Options
 # whose type allows `file:` are recognized by that. tests/site/test_schema.py fails for an option that may be missing.

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.state.core.records import Role
-from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES
+from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS
 from connectors.directory import options as directory
 from connectors.look import check_accent
 from connectors.mail import options as mail
@@ -30,7 +30,6 @@ from frontends.web_server.options import WebOptions
 PROFILE: Final = "client.toml"
 SERVICE_OF: Final = {"radius": "radius", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}  # by application kind
 PAGES: Final = ("api", "console", "entra", "oidc", "plugins", "portal")  # one program serves these
-SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oidc-key"}
 RADIUS_STATE: Final = f"{GENERATED}radius-state"
 WEB_STATE: Final = f"{GENERATED}web-state"
 APP_STATE: Final = f"{GENERATED}app-state"
@@ -149,10 +148,19 @@ def needs_of(tables: Tables) -> dict[str, dict[str, list[str]]]:
     roles, secrets, options = {}, {}, []
     for service in services_in(tables):
         own = [each.options for each in programs_of(tables, [service], MachineOptions(), PurePath())]
-        roles[service] = sorted(map(str, SERVICE_ROLES[service] - (set() if _exempts(tables) else {Role.EXEMPTIONS})))
+        roles[service] = roles_of(service, tables)
         secrets[service] = sorted(uses_in(own))
         options += own
     return {"roles": roles, "secrets": secrets, "uses": uses_in(options)}
+
+
+def roles_of(service: str, tables: Tables) -> list[str]:
+    return sorted(map(str, SERVICE_ROLES[service] - (set() if _exempts(tables) else {Role.EXEMPTIONS})))
+
+
+def checks_passwords(tables: Tables) -> bool:
+    """Whether the site has a directory that may check passwords."""
+    return bool(_password_checks(tables))
 
 
 def _exempts(tables: Tables) -> bool:

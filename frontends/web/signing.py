@@ -9,7 +9,7 @@ import math
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Self
 
@@ -22,10 +22,10 @@ from joserfc.jwk import RSAKey
 from connectors.configuration import private_path, read_private
 from frontends.errors import ConfigurationError
 from watchword.reloading import on_reload, warn_before_expiry
+from watchword.signing_keys import KEY_BITS
+from watchword.signing_keys import new_key_file as new_key_file  # noqa: PLC0414 - exported with the reader of these files
 
 ALGORITHM = "RS256"
-KEY_BITS = 2048
-VALID_DAYS = 3650
 PUBLISHED_FIRST_S = 2 * 86_400
 FILE_BYTES_MAX = 1 << 16
 
@@ -79,26 +79,6 @@ class SigningKeys:
     def published(self) -> dict[str, Any]:
         """The public keys with their certificates, as a JSON Web Key Set (RFC 7517)."""
         return {"keys": [each.key.as_dict(private=False) for each in self._keys]}
-
-
-def new_key_file(common_name: str, now: datetime) -> bytes:
-    """A new private key and its certificate, in PEM."""
-    key = rsa.generate_private_key(65537, KEY_BITS)
-    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, common_name[:64])])
-    certificate = (
-        x509.CertificateBuilder()
-        .subject_name(name)
-        .issuer_name(name)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now)
-        .not_valid_after(now + timedelta(days=VALID_DAYS))
-        .sign(key, hashes.SHA256())
-    )
-    private = key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    )
-    return private + certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def _read(spec: str, directory: Path, option: str) -> SigningKey:

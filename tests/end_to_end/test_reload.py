@@ -18,10 +18,10 @@ from typing import Any
 import httpx
 import pytest
 
-from frontends.web.signing import VALID_DAYS, new_key_file
 from tests.end_to_end.running import WAIT_S, Cluster, Process, free_ports, wait_for
 from tests.services.certificates import Authority
 from tests.warm_start import usual
+from watchword.signing_keys import VALID_DAYS, new_key_file
 
 pytestmark = pytest.mark.timeout(400)
 SECRET = "4f1d0c7be2a94c55a0d3e86b17f29c40"

@@ -135,7 +135,7 @@ SITE = (
     _state(
         "use_a_fresh_secret_twice",
         SECRET,
-        editing(revisions._bind_secrets, "is_fresh=False", "is_fresh=True"),
+        editing(revisions.bind_secrets, "is_fresh=False", "is_fresh=True"),
         _BOUND,
         "secret_has_other_use",
     ),

@@ -5,6 +5,7 @@ import re
 from tests.mutants import (
     api,
     audit_trail,
+    console,
     credentials,
     gateways,
     hazards,
@@ -34,6 +35,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *gateways.GATEWAYS,
     *site_file.SITE_FILE,
     *site.SITE,
+    *console.CONSOLE,
     *web_tokens.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

@@ -161,6 +161,7 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Challenges/Exempt",
         "/watchword.v1.Challenges/Await",
         "/watchword.v1.Challenges/Cancel",
+        "/watchword.v1.Phones/ReportFraud",
         own,
     }
 

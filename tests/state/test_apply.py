@@ -261,6 +261,7 @@ def test_every_kind_asks_for_a_role(kind: Kind, role: Role | None) -> None:
     fields |= {"digest": b"", "visit": b"", "answer": 1, "public_key": b"", "role": None, "addresses": []}
     fields |= {"command_version": 1, "release": "1", "number": 1}
     fields |= {"data": b"x", "replaces": 0, "file": [], "needs": [], "value": [], "services": [], "report": []}
+    fields |= {"failed_step": "", "recovery_ms": 0, "application": "", "address": ""}
     fields |= {"account": "entra:1", "token_ids": [], "change": [], "approve": True, "networks": []}
     fields |= {
         "lease": "directory",
@@ -277,6 +278,7 @@ def test_every_kind_asks_for_a_role(kind: Kind, role: Role | None) -> None:
         "methods": (),
     }
     command = CURRENT.rows[kind].command
+    fields |= {"application": None} if kind == Kind.CHANGE_APPLICATION else {}
     wanted = [field.name for field in msgspec.structs.fields(command) if field.required]
     built = msgspec.convert([fields[name] for name in wanted], command)
     for client in (OPERATOR, STRANGER, ""):

@@ -52,6 +52,7 @@ class FakeCluster:
     challenge: Challenge = BY_CODE  # of each call or text that is begun
     begun: list[tuple[str, bytes]] = field(default_factory=list)
     ways: list[tuple[str, str]] = field(default_factory=list)  # the method and the PIN of each
+    reported: list[tuple[str, str]] = field(default_factory=list)
     cancelled: list[str] = field(default_factory=list)
     kept: dict[str, tuple[str, bytes | None]] = field(default_factory=dict)
     passkey_options: str = ""
@@ -158,6 +159,10 @@ class FakeCluster:
         if (await self.find_account(account, user_id)).user_id != user_id:
             raise errors.FailedPrecondition("bound otherwise", reason="NOT_BINDABLE")
         self.bound[account] = user_id
+
+    async def report_fraud(self, user_id: str, *, application: str = "", address: str = "") -> None:
+        self._since(7)
+        self.reported.append((user_id, application))
 
     async def get_permanent_id(self, user_id: str) -> str:
         self._since(7)

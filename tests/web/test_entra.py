@@ -278,6 +278,7 @@ def test_it_was_not_me(tmp_path: Path) -> None:
     assert form_in(answer.text) == (REDIRECT, {"error": "access_denied", "state": site.asked["state"]})
     assert "data-submit" not in answer.text, "the person must be able to read the advice"
     assert "sign_in_denied" in site.web.log.getvalue()
+    assert [application for _, application in site.web.cluster.reported] == ["Microsoft"]
     assert site.web.cluster.asked == []
 
 

@@ -36,6 +36,7 @@ from cluster.node.certificates.listening import listen
 from cluster.node.certificates.x509 import Credential, issue_server
 from cluster.node.clock import system_wall_ms
 from cluster.state.core.names import Address
+from cluster.state.site.records import SIGNING_KEYS
 from frontends.site import reading, services
 from tools.agent.certificates import is_due
 from tools.agent.directory import profile_path
@@ -61,7 +62,7 @@ PLUGIN: Final = "dev"  # the application, and its secret
 CERTIFICATE, KEY, STAND_IN = "development-certificate", "development-key", "development-stand-in"  # secrets
 FILES_OF_0_2_0: Final = {
     PLUGIN: "plugin-secret",
-    services.SIGNING_KEYS["entra"]: "entra.pem",
+    SIGNING_KEYS["entra"]: "entra.pem",
     services.SIGNING_STATE: "state.key",
     services.APP_STATE: "state.key",
 }

@@ -29,8 +29,8 @@ def drill(
     """Test that a backup can be restored.
 
     The command creates a backup, restores it to a temporary node on loopback, compares the data, signs in a test user
-    on that node, and cleans up. It only asks the cluster for the backup and its status. With --from, it does not
-    contact the cluster.
+    on that node, and cleans up. It only asks the cluster for the backup and its status, and records the result there
+    for the console. With --from, it does not contact the cluster.
 
     If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
 

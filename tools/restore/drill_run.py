@@ -41,7 +41,9 @@ from tools.restore.drill_site import check_site, has_site
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
 from tools.session import Session
 from watchword.errors import WatchwordError
+from watchword.v1.site_pb2 import Drill as DrillResult
 
+RECORD_S = 3.0
 BACKUP, VERIFY, RESTORE, COMPARE, START, SIGN_IN, SITE, TEAR_DOWN = (
     "backup",
     "verify",
@@ -79,8 +81,19 @@ def drill_command(session: Session, asked: Asked) -> ExitCode:
     with ended_in_order(), new_place() as place:
         _run_steps(session, asked, place, steps, findings)
     document = document_of(steps, findings)
+    if asked.source is None:
+        awaited(_record(session, document))
     session.output.answer(document, *_lines(document))
     return ExitCode.OK if steps.ok else ExitCode.REJECTED
+
+
+async def _record(session: Session, document: dict[str, Any]) -> None:
+    """Tell the cluster the result, for the console. The result stands even if that is not possible."""
+    failed = next((each["name"] for each in document["steps"] if each["ok"] is False), "")
+    result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
+    with contextlib.suppress(WatchwordError):
+        async with session.client(timeout_s=RECORD_S) as client:
+            await client.record_drill(result)
 
 
 def _run_steps(session: Session, asked: Asked, place: Path, steps: Steps, findings: Findings) -> None:

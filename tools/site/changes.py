@@ -4,14 +4,14 @@ import asyncio
 import secrets
 import time
 from collections.abc import Collection, Iterator, Mapping
-from datetime import UTC, datetime
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 import msgspec
 
+from cluster.services.site.secret_values import generated_value
 from cluster.state.site.records import GENERATED
-from frontends.site import services
+from frontends.site import editable, services
 from frontends.site.reading import SiteError, Tables
 from tools.cluster import settings as setting_words
 from tools.cluster.services_view import is_pending, is_silent, problems_of
@@ -26,12 +26,7 @@ WAIT_S: Final = 120.0  # for each machine: longer than it may take to check, sto
 
 
 def new_value(name: str) -> bytes:
-    """A signing key with its certificate, or else 32 random letters and digits, which every gateway accepts."""
-    if name in services.SIGNING_KEYS.values():
-        from frontends.web.signing import new_key_file
-
-        return new_key_file("Watchword", datetime.now(UTC))
-    return secrets.token_hex(32 if name.startswith(GENERATED) else 16).encode()
+    return generated_value(name, secrets.token_bytes, time.time_ns() // 1_000_000)
 
 
 async def check_secrets(client: Client, tables: Tables, *, coming: Collection[str] = ()) -> list[str]:
@@ -64,7 +59,8 @@ async def activate(client: Client, text: str, replaces: int) -> int:
         except FailedPrecondition as error:
             if error.reason != "SECRET_CHANGED":  # another operator has generated it
                 raise
-    return await client.activate_site(text.encode(), msgspec.json.encode(services.needs_of(tables)), replaces)
+    needs = {**services.needs_of(tables), "applications": editable.index_of(text.encode(), tables)}
+    return await client.activate_site(text.encode(), msgspec.json.encode(needs), replaces)
 
 
 async def store_secret(client: Client, name: str, value: bytes) -> None:

@@ -14,6 +14,7 @@ import msgspec
 from cryptography import x509
 from msgspec import NODEFAULT, Struct, inspect
 
+from cluster.state.site.records import SIGNING_KEYS
 from frontends.site import schema, services, texts
 from frontends.site.reading import PREFIX, SiteError, Tables, choices_of, is_secret, parsed
 
@@ -268,7 +269,7 @@ class _Site:
             self.notes.append(f"{self._file}: the site has another state key, so sign-ins in progress must start again")
 
     def _signing_keys(self, service: str, keys: list[Content]) -> None:
-        name, option = services.SIGNING_KEYS[service], f"{service}.signing_keys"
+        name, option = SIGNING_KEYS[service], f"{service}.signing_keys"
         try:
             keys = sorted({*keys}, key=lambda each: x509.load_pem_x509_certificate(each.data).not_valid_before_utc)
         except ValueError:
@@ -299,7 +300,7 @@ class _Site:
         options = {"address": options.pop("base"), **options}
         if pages:
             self._for_agent("web_listen", listen)
-            signs = services.SIGNING_KEYS.keys() & pages.keys()
+            signs = SIGNING_KEYS.keys() & pages.keys()
             self._state_keys(services.SIGNING_STATE if signs else services.WEB_STATE, keys)
             self._put("web", options, renamed={"address": "base"})
             for name, table in pages.items():
@@ -320,7 +321,7 @@ class _Site:
                 self.notes += [f"{self._file}: {each} is left out, since the site has no [web]" for each in options]
 
     def _page(self, name: str, table: Tables) -> None:
-        if name in services.SIGNING_KEYS:
+        if name in SIGNING_KEYS:
             self._signing_keys(name, table.pop("signing_keys"))
         if name == "entra":
             if "people_file" in table:

@@ -331,6 +331,10 @@ class _RemedyEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Remedy.ValueTy
     """Administration.SendEnrolment, for a first PIN."""
     REMEDY_RELEASE_PHONES: _Remedy.ValueType  # 22
     """Administration.ReleasePhones."""
+    REMEDY_REPORT_LOST: _Remedy.ValueType  # 30
+    """Administration.ReportLost."""
+    REMEDY_VERIFY_CALLER: _Remedy.ValueType  # 31
+    """Phones.VerifyCaller."""
 
 class Remedy(_Remedy, metaclass=_RemedyEnumTypeWrapper):
     """The actions that the helpdesk and operators can take for a user."""
@@ -373,6 +377,10 @@ REMEDY_SEND_PIN_LINK: Remedy.ValueType  # 21
 """Administration.SendEnrolment, for a first PIN."""
 REMEDY_RELEASE_PHONES: Remedy.ValueType  # 22
 """Administration.ReleasePhones."""
+REMEDY_REPORT_LOST: Remedy.ValueType  # 30
+"""Administration.ReportLost."""
+REMEDY_VERIFY_CALLER: Remedy.ValueType  # 31
+"""Phones.VerifyCaller."""
 Global___Remedy: _TypeAlias = Remedy  # noqa: Y015
 
 class _ReportKind:
@@ -579,6 +587,85 @@ class ForgetUserResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ForgetUserResponse: _TypeAlias = ForgetUserResponse  # noqa: Y015
+
+@_typing.final
+class ReviewFraudReportRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    AT_MS_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    at_ms: _builtins.int
+    """As in FraudReport. A later report stays."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        at_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReviewFraudReportRequest: _TypeAlias = ReviewFraudReportRequest  # noqa: Y015
+
+@_typing.final
+class ReviewFraudReportResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReviewFraudReportResponse: _TypeAlias = ReviewFraudReportResponse  # noqa: Y015
+
+@_typing.final
+class FraudReport(_message.Message):
+    """A user's latest report that somebody else began a sign-in."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    AT_MS_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    BLOCKED_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    display_name: _builtins.str
+    at_ms: _builtins.int
+    """When it was reported, Unix time in milliseconds."""
+    blocked: _builtins.bool
+    """Whether the user is blocked now."""
+    @_builtins.property
+    def client(self) -> _authentication_pb2.ClientInfo:
+        """The application and IP address of that sign-in."""
+
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        display_name: _builtins.str = ...,
+        at_ms: _builtins.int = ...,
+        client: _authentication_pb2.ClientInfo | None = ...,
+        blocked: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "blocked", b"blocked", "client", b"client", "display_name", b"display_name", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FraudReport: _TypeAlias = FraudReport  # noqa: Y015
 
 @_typing.final
 class FindPeopleRequest(_message.Message):
@@ -896,10 +983,13 @@ class GetOverviewResponse(_message.Message):
     PEOPLE_FIELD_NUMBER: _builtins.int
     STATES_FIELD_NUMBER: _builtins.int
     NOW_MS_FIELD_NUMBER: _builtins.int
+    FRAUD_REPORTS_FIELD_NUMBER: _builtins.int
+    FRAUD_REPORT_COUNT_FIELD_NUMBER: _builtins.int
     people: _builtins.int
     """The total number of users, and the number in each state."""
     now_ms: _builtins.int
     """The responding node's clock: Unix time in milliseconds."""
+    fraud_report_count: _builtins.int
     @_builtins.property
     def problems(self) -> _containers.RepeatedCompositeFieldContainer[Global___OverviewProblem]:
         """The most severe first."""
@@ -910,6 +1000,10 @@ class GetOverviewResponse(_message.Message):
 
     @_builtins.property
     def states(self) -> _containers.RepeatedCompositeFieldContainer[Global___StateCount]: ...
+    @_builtins.property
+    def fraud_reports(self) -> _containers.RepeatedCompositeFieldContainer[Global___FraudReport]:
+        """Up to 20 of the reports that staff have not reviewed yet, and the number of all of them."""
+
     def __init__(
         self,
         *,
@@ -918,10 +1012,12 @@ class GetOverviewResponse(_message.Message):
         people: _builtins.int = ...,
         states: _abc.Iterable[Global___StateCount] | None = ...,
         now_ms: _builtins.int = ...,
+        fraud_reports: _abc.Iterable[Global___FraudReport] | None = ...,
+        fraud_report_count: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["hours", b"hours", "now_ms", b"now_ms", "people", b"people", "problems", b"problems", "states", b"states"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["fraud_report_count", b"fraud_report_count", "fraud_reports", b"fraud_reports", "hours", b"hours", "now_ms", b"now_ms", "people", b"people", "problems", b"problems", "states", b"states"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -49,6 +49,11 @@ class ConsoleStub:
                 request_serializer=watchword_dot_v1_dot_console__pb2.ForgetUserRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_console__pb2.ForgetUserResponse.FromString,
                 _registered_method=True)
+        self.ReviewFraudReport = channel.unary_unary(
+                '/watchword.v1.Console/ReviewFraudReport',
+                request_serializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportResponse.FromString,
+                _registered_method=True)
         self.FindPeople = channel.unary_unary(
                 '/watchword.v1.Console/FindPeople',
                 request_serializer=watchword_dot_v1_dot_console__pb2.FindPeopleRequest.SerializeToString,
@@ -98,6 +103,13 @@ class ConsoleServicer:
     def ForgetUser(self, request, context):
         """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
         operator's certificate. NOT_FOUND if no name is kept.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReviewFraudReport(self, request, context):
+        """Removes a user's fraud report from the overview. It also succeeds if there is none.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -155,6 +167,11 @@ def add_ConsoleServicer_to_server(servicer, server):
                     servicer.ForgetUser,
                     request_deserializer=watchword_dot_v1_dot_console__pb2.ForgetUserRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_console__pb2.ForgetUserResponse.SerializeToString,
+            ),
+            'ReviewFraudReport': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReviewFraudReport,
+                    request_deserializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_console__pb2.ReviewFraudReportResponse.SerializeToString,
             ),
             'FindPeople': grpc.unary_unary_rpc_method_handler(
                     servicer.FindPeople,
@@ -263,6 +280,33 @@ class Console:
             '/watchword.v1.Console/ForgetUser',
             watchword_dot_v1_dot_console__pb2.ForgetUserRequest.SerializeToString,
             watchword_dot_v1_dot_console__pb2.ForgetUserResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReviewFraudReport(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Console/ReviewFraudReport',
+            watchword_dot_v1_dot_console__pb2.ReviewFraudReportRequest.SerializeToString,
+            watchword_dot_v1_dot_console__pb2.ReviewFraudReportResponse.FromString,
             options,
             channel_credentials,
             insecure,

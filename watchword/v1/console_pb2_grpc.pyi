@@ -56,6 +56,8 @@ class ConsoleStub:
     """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
     operator's certificate. NOT_FOUND if no name is kept.
     """
+    ReviewFraudReport: _grpc.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]
+    """Removes a user's fraud report from the overview. It also succeeds if there is none."""
     FindPeople: _grpc.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]
     """Finds users by any part of their name, email address or phone number, and by their state."""
     ExplainPerson: _grpc.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]
@@ -81,6 +83,8 @@ class ConsoleAsyncStub(ConsoleStub):
     """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
     operator's certificate. NOT_FOUND if no name is kept.
     """
+    ReviewFraudReport: _aio.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]  # type: ignore[assignment]
+    """Removes a user's fraud report from the overview. It also succeeds if there is none."""
     FindPeople: _aio.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]  # type: ignore[assignment]
     """Finds users by any part of their name, email address or phone number, and by their state."""
     ExplainPerson: _aio.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]  # type: ignore[assignment]
@@ -121,6 +125,14 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         """Erases the name of a deleted user before its retention period (the setting former_names_days) is over. Requires an
         operator's certificate. NOT_FOUND if no name is kept.
         """
+
+    @_abc_1.abstractmethod
+    def ReviewFraudReport(
+        self,
+        request: _console_pb2.ReviewFraudReportRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_console_pb2.ReviewFraudReportResponse, _abc.Awaitable[_console_pb2.ReviewFraudReportResponse]]:
+        """Removes a user's fraud report from the overview. It also succeeds if there is none."""
 
     @_abc_1.abstractmethod
     def FindPeople(

@@ -22,12 +22,13 @@ _runtime_version.ValidateProtobufRuntimeVersion(
 _sym_db = _symbol_database.Default()
 
 
+from watchword.v1 import authentication_pb2 as watchword_dot_v1_dot_authentication__pb2
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 from watchword.v1 import leases_pb2 as watchword_dot_v1_dot_leases__pb2
 from watchword.v1 import people_pb2 as watchword_dot_v1_dot_people__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/phones.proto\x12\x0cwatchword.v1\x1a\x1dwatchword/v1/challenges.proto\x1a\x19watchword/v1/leases.proto\x1a\x19watchword/v1/people.proto\"Y\n\x07\x43ountry\x12\x0f\n\x07\x63ountry\x18\x01 \x01(\t\x12\r\n\x05\x63\x61lls\x18\x02 \x01(\x08\x12\r\n\x05texts\x18\x03 \x01(\x08\x12\x0c\n\x04home\x18\x04 \x01(\x08\x12\x11\n\tclosed_ms\x18\x05 \x01(\x03\"\\\n\x07Reached\x12\x0f\n\x07hour_ms\x18\x01 \x01(\x03\x12\x0f\n\x07\x63ountry\x18\x02 \x01(\t\x12\r\n\x05\x62\x65gun\x18\x03 \x01(\r\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\r\x12\x0e\n\x06\x64\x65nied\x18\x05 \x01(\r\"\x82\x01\n\x05\x45nded\x12\x0f\n\x07hour_ms\x18\x01 \x01(\x03\x12$\n\x06method\x18\x02 \x01(\x0e\x32\x14.watchword.v1.Method\x12&\n\x07outcome\x18\x03 \x01(\x0e\x32\x15.watchword.v1.Outcome\x12\x0e\n\x06number\x18\x04 \x01(\r\x12\n\n\x02ms\x18\x05 \x01(\x04\"\x12\n\x10GetPhonesRequest\"\x9c\x02\n\x11GetPhonesResponse\x12(\n\tcountries\x18\x01 \x03(\x0b\x32\x15.watchword.v1.Country\x12&\n\x07reached\x18\x02 \x03(\x0b\x32\x15.watchword.v1.Reached\x12#\n\x06leases\x18\x03 \x03(\x0b\x32\x13.watchword.v1.Lease\x12\x0c\n\x04open\x18\x04 \x01(\r\x12*\n\x06groups\x18\x05 \x03(\x0b\x32\x1a.watchword.v1.GroupMethods\x12#\n\x06routes\x18\x06 \x03(\x0b\x32\x13.watchword.v1.Route\x12\r\n\x05\x63\x61lls\x18\x07 \x01(\r\x12\"\n\x05\x65nded\x18\x08 \x03(\x0b\x32\x13.watchword.v1.Ended\"l\n\x05Route\x12\x11\n\tconnector\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05lines\x18\x03 \x01(\r\x12\r\n\x05\x65rror\x18\x04 \x01(\t\x12\x10\n\x08untested\x18\x05 \x01(\x08\x12\x12\n\ntests_sent\x18\x06 \x03(\t\"^\n\x06Routes\x12#\n\x06routes\x18\x01 \x03(\x0b\x32\x13.watchword.v1.Route\x12\x10\n\x08push_key\x18\x02 \x01(\t\x12\x1d\n\x10push_private_key\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\"D\n\x0cGroupMethods\x12\r\n\x05group\x18\x01 \x01(\t\x12%\n\x07methods\x18\x02 \x03(\x0e\x32\x14.watchword.v1.Method\"W\n\x16SetGroupMethodsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12)\n\x05group\x18\x02 \x01(\x0b\x32\x1a.watchword.v1.GroupMethods\"\x19\n\x17SetGroupMethodsResponse\"S\n\x13SetCountriesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12(\n\tcountries\x18\x02 \x03(\x0b\x32\x15.watchword.v1.Country\"\x16\n\x14SetCountriesResponse\"o\n\x10TestPhoneRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x02to\x18\x02 \x01(\tB\x03\x80\x01\x01\x12$\n\x06method\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Method\x12\x10\n\x08language\x18\x04 \x01(\t\"]\n\x10\x42lockUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x0f\n\x07seconds\x18\x03 \x01(\r\x12\x0e\n\x06reason\x18\x04 \x01(\t\"\x13\n\x11\x42lockUserResponse\">\n\x12UnblockUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13UnblockUserResponse2\xf5\x03\n\x06Phones\x12L\n\tGetPhones\x12\x1e.watchword.v1.GetPhonesRequest\x1a\x1f.watchword.v1.GetPhonesResponse\x12U\n\x0cSetCountries\x12!.watchword.v1.SetCountriesRequest\x1a\".watchword.v1.SetCountriesResponse\x12^\n\x0fSetGroupMethods\x12$.watchword.v1.SetGroupMethodsRequest\x1a%.watchword.v1.SetGroupMethodsResponse\x12\x44\n\tTestPhone\x12\x1e.watchword.v1.TestPhoneRequest\x1a\x17.watchword.v1.Challenge\x12L\n\tBlockUser\x12\x1e.watchword.v1.BlockUserRequest\x1a\x1f.watchword.v1.BlockUserResponse\x12R\n\x0bUnblockUser\x12 .watchword.v1.UnblockUserRequest\x1a!.watchword.v1.UnblockUserResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/phones.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\x1a\x1dwatchword/v1/challenges.proto\x1a\x19watchword/v1/leases.proto\x1a\x19watchword/v1/people.proto\"Y\n\x07\x43ountry\x12\x0f\n\x07\x63ountry\x18\x01 \x01(\t\x12\r\n\x05\x63\x61lls\x18\x02 \x01(\x08\x12\r\n\x05texts\x18\x03 \x01(\x08\x12\x0c\n\x04home\x18\x04 \x01(\x08\x12\x11\n\tclosed_ms\x18\x05 \x01(\x03\"\\\n\x07Reached\x12\x0f\n\x07hour_ms\x18\x01 \x01(\x03\x12\x0f\n\x07\x63ountry\x18\x02 \x01(\t\x12\r\n\x05\x62\x65gun\x18\x03 \x01(\r\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\r\x12\x0e\n\x06\x64\x65nied\x18\x05 \x01(\r\"\x82\x01\n\x05\x45nded\x12\x0f\n\x07hour_ms\x18\x01 \x01(\x03\x12$\n\x06method\x18\x02 \x01(\x0e\x32\x14.watchword.v1.Method\x12&\n\x07outcome\x18\x03 \x01(\x0e\x32\x15.watchword.v1.Outcome\x12\x0e\n\x06number\x18\x04 \x01(\r\x12\n\n\x02ms\x18\x05 \x01(\x04\"\x12\n\x10GetPhonesRequest\"\x9c\x02\n\x11GetPhonesResponse\x12(\n\tcountries\x18\x01 \x03(\x0b\x32\x15.watchword.v1.Country\x12&\n\x07reached\x18\x02 \x03(\x0b\x32\x15.watchword.v1.Reached\x12#\n\x06leases\x18\x03 \x03(\x0b\x32\x13.watchword.v1.Lease\x12\x0c\n\x04open\x18\x04 \x01(\r\x12*\n\x06groups\x18\x05 \x03(\x0b\x32\x1a.watchword.v1.GroupMethods\x12#\n\x06routes\x18\x06 \x03(\x0b\x32\x13.watchword.v1.Route\x12\r\n\x05\x63\x61lls\x18\x07 \x01(\r\x12\"\n\x05\x65nded\x18\x08 \x03(\x0b\x32\x13.watchword.v1.Ended\"l\n\x05Route\x12\x11\n\tconnector\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\r\n\x05lines\x18\x03 \x01(\r\x12\r\n\x05\x65rror\x18\x04 \x01(\t\x12\x10\n\x08untested\x18\x05 \x01(\x08\x12\x12\n\ntests_sent\x18\x06 \x03(\t\"^\n\x06Routes\x12#\n\x06routes\x18\x01 \x03(\x0b\x32\x13.watchword.v1.Route\x12\x10\n\x08push_key\x18\x02 \x01(\t\x12\x1d\n\x10push_private_key\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\"D\n\x0cGroupMethods\x12\r\n\x05group\x18\x01 \x01(\t\x12%\n\x07methods\x18\x02 \x03(\x0e\x32\x14.watchword.v1.Method\"W\n\x16SetGroupMethodsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12)\n\x05group\x18\x02 \x01(\x0b\x32\x1a.watchword.v1.GroupMethods\"\x19\n\x17SetGroupMethodsResponse\"S\n\x13SetCountriesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12(\n\tcountries\x18\x02 \x03(\x0b\x32\x15.watchword.v1.Country\"\x16\n\x14SetCountriesResponse\"o\n\x10TestPhoneRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x02to\x18\x02 \x01(\tB\x03\x80\x01\x01\x12$\n\x06method\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Method\x12\x10\n\x08language\x18\x04 \x01(\t\"e\n\x13VerifyCallerRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12$\n\x06method\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Method\"h\n\x12ReportFraudRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\"\x15\n\x13ReportFraudResponse\"]\n\x10\x42lockUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x0f\n\x07seconds\x18\x03 \x01(\r\x12\x0e\n\x06reason\x18\x04 \x01(\t\"\x13\n\x11\x42lockUserResponse\">\n\x12UnblockUserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13UnblockUserResponse2\x95\x05\n\x06Phones\x12L\n\tGetPhones\x12\x1e.watchword.v1.GetPhonesRequest\x1a\x1f.watchword.v1.GetPhonesResponse\x12U\n\x0cSetCountries\x12!.watchword.v1.SetCountriesRequest\x1a\".watchword.v1.SetCountriesResponse\x12^\n\x0fSetGroupMethods\x12$.watchword.v1.SetGroupMethodsRequest\x1a%.watchword.v1.SetGroupMethodsResponse\x12\x44\n\tTestPhone\x12\x1e.watchword.v1.TestPhoneRequest\x1a\x17.watchword.v1.Challenge\x12J\n\x0cVerifyCaller\x12!.watchword.v1.VerifyCallerRequest\x1a\x17.watchword.v1.Challenge\x12R\n\x0bReportFraud\x12 .watchword.v1.ReportFraudRequest\x1a!.watchword.v1.ReportFraudResponse\x12L\n\tBlockUser\x12\x1e.watchword.v1.BlockUserRequest\x1a\x1f.watchword.v1.BlockUserResponse\x12R\n\x0bUnblockUser\x12 .watchword.v1.UnblockUserRequest\x1a!.watchword.v1.UnblockUserResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -38,44 +39,54 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_ROUTES'].fields_by_name['push_private_key']._serialized_options = b'\200\001\001'
   _globals['_TESTPHONEREQUEST'].fields_by_name['to']._loaded_options = None
   _globals['_TESTPHONEREQUEST'].fields_by_name['to']._serialized_options = b'\200\001\001'
+  _globals['_VERIFYCALLERREQUEST'].fields_by_name['user_id']._loaded_options = None
+  _globals['_VERIFYCALLERREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_REPORTFRAUDREQUEST'].fields_by_name['user_id']._loaded_options = None
+  _globals['_REPORTFRAUDREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_BLOCKUSERREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_BLOCKUSERREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_UNBLOCKUSERREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_UNBLOCKUSERREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_COUNTRY']._serialized_start=128
-  _globals['_COUNTRY']._serialized_end=217
-  _globals['_REACHED']._serialized_start=219
-  _globals['_REACHED']._serialized_end=311
-  _globals['_ENDED']._serialized_start=314
-  _globals['_ENDED']._serialized_end=444
-  _globals['_GETPHONESREQUEST']._serialized_start=446
-  _globals['_GETPHONESREQUEST']._serialized_end=464
-  _globals['_GETPHONESRESPONSE']._serialized_start=467
-  _globals['_GETPHONESRESPONSE']._serialized_end=751
-  _globals['_ROUTE']._serialized_start=753
-  _globals['_ROUTE']._serialized_end=861
-  _globals['_ROUTES']._serialized_start=863
-  _globals['_ROUTES']._serialized_end=957
-  _globals['_GROUPMETHODS']._serialized_start=959
-  _globals['_GROUPMETHODS']._serialized_end=1027
-  _globals['_SETGROUPMETHODSREQUEST']._serialized_start=1029
-  _globals['_SETGROUPMETHODSREQUEST']._serialized_end=1116
-  _globals['_SETGROUPMETHODSRESPONSE']._serialized_start=1118
-  _globals['_SETGROUPMETHODSRESPONSE']._serialized_end=1143
-  _globals['_SETCOUNTRIESREQUEST']._serialized_start=1145
-  _globals['_SETCOUNTRIESREQUEST']._serialized_end=1228
-  _globals['_SETCOUNTRIESRESPONSE']._serialized_start=1230
-  _globals['_SETCOUNTRIESRESPONSE']._serialized_end=1252
-  _globals['_TESTPHONEREQUEST']._serialized_start=1254
-  _globals['_TESTPHONEREQUEST']._serialized_end=1365
-  _globals['_BLOCKUSERREQUEST']._serialized_start=1367
-  _globals['_BLOCKUSERREQUEST']._serialized_end=1460
-  _globals['_BLOCKUSERRESPONSE']._serialized_start=1462
-  _globals['_BLOCKUSERRESPONSE']._serialized_end=1481
-  _globals['_UNBLOCKUSERREQUEST']._serialized_start=1483
-  _globals['_UNBLOCKUSERREQUEST']._serialized_end=1545
-  _globals['_UNBLOCKUSERRESPONSE']._serialized_start=1547
-  _globals['_UNBLOCKUSERRESPONSE']._serialized_end=1568
-  _globals['_PHONES']._serialized_start=1571
-  _globals['_PHONES']._serialized_end=2072
+  _globals['_COUNTRY']._serialized_start=163
+  _globals['_COUNTRY']._serialized_end=252
+  _globals['_REACHED']._serialized_start=254
+  _globals['_REACHED']._serialized_end=346
+  _globals['_ENDED']._serialized_start=349
+  _globals['_ENDED']._serialized_end=479
+  _globals['_GETPHONESREQUEST']._serialized_start=481
+  _globals['_GETPHONESREQUEST']._serialized_end=499
+  _globals['_GETPHONESRESPONSE']._serialized_start=502
+  _globals['_GETPHONESRESPONSE']._serialized_end=786
+  _globals['_ROUTE']._serialized_start=788
+  _globals['_ROUTE']._serialized_end=896
+  _globals['_ROUTES']._serialized_start=898
+  _globals['_ROUTES']._serialized_end=992
+  _globals['_GROUPMETHODS']._serialized_start=994
+  _globals['_GROUPMETHODS']._serialized_end=1062
+  _globals['_SETGROUPMETHODSREQUEST']._serialized_start=1064
+  _globals['_SETGROUPMETHODSREQUEST']._serialized_end=1151
+  _globals['_SETGROUPMETHODSRESPONSE']._serialized_start=1153
+  _globals['_SETGROUPMETHODSRESPONSE']._serialized_end=1178
+  _globals['_SETCOUNTRIESREQUEST']._serialized_start=1180
+  _globals['_SETCOUNTRIESREQUEST']._serialized_end=1263
+  _globals['_SETCOUNTRIESRESPONSE']._serialized_start=1265
+  _globals['_SETCOUNTRIESRESPONSE']._serialized_end=1287
+  _globals['_TESTPHONEREQUEST']._serialized_start=1289
+  _globals['_TESTPHONEREQUEST']._serialized_end=1400
+  _globals['_VERIFYCALLERREQUEST']._serialized_start=1402
+  _globals['_VERIFYCALLERREQUEST']._serialized_end=1503
+  _globals['_REPORTFRAUDREQUEST']._serialized_start=1505
+  _globals['_REPORTFRAUDREQUEST']._serialized_end=1609
+  _globals['_REPORTFRAUDRESPONSE']._serialized_start=1611
+  _globals['_REPORTFRAUDRESPONSE']._serialized_end=1632
+  _globals['_BLOCKUSERREQUEST']._serialized_start=1634
+  _globals['_BLOCKUSERREQUEST']._serialized_end=1727
+  _globals['_BLOCKUSERRESPONSE']._serialized_start=1729
+  _globals['_BLOCKUSERRESPONSE']._serialized_end=1748
+  _globals['_UNBLOCKUSERREQUEST']._serialized_start=1750
+  _globals['_UNBLOCKUSERREQUEST']._serialized_end=1812
+  _globals['_UNBLOCKUSERRESPONSE']._serialized_start=1814
+  _globals['_UNBLOCKUSERRESPONSE']._serialized_end=1835
+  _globals['_PHONES']._serialized_start=1838
+  _globals['_PHONES']._serialized_end=2499
 # @@protoc_insertion_point(module_scope)

@@ -55,6 +55,16 @@ class PhonesStub:
                 request_serializer=watchword_dot_v1_dot_phones__pb2.TestPhoneRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_challenges__pb2.Challenge.FromString,
                 _registered_method=True)
+        self.VerifyCaller = channel.unary_unary(
+                '/watchword.v1.Phones/VerifyCaller',
+                request_serializer=watchword_dot_v1_dot_phones__pb2.VerifyCallerRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_challenges__pb2.Challenge.FromString,
+                _registered_method=True)
+        self.ReportFraud = channel.unary_unary(
+                '/watchword.v1.Phones/ReportFraud',
+                request_serializer=watchword_dot_v1_dot_phones__pb2.ReportFraudRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_phones__pb2.ReportFraudResponse.FromString,
+                _registered_method=True)
         self.BlockUser = channel.unary_unary(
                 '/watchword.v1.Phones/BlockUser',
                 request_serializer=watchword_dot_v1_dot_phones__pb2.BlockUserRequest.SerializeToString,
@@ -98,6 +108,23 @@ class PhonesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def VerifyCaller(self, request, context):
+        """Lets the helpdesk check that a caller has the user's phone. Nobody is signed in by it. With METHOD_APP, tell the
+        caller the response's `number`, and get the outcome from Challenges.Await. With METHOD_TEXT_MESSAGE, `number` is
+        the code that the caller must read out.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportFraud(self, request, context):
+        """For front ends: the user has said on a sign-in page that somebody else began this sign-in. The console shows the
+        report. It blocks nobody.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def BlockUser(self, request, context):
         """Refuses all sign-ins of a user for some time. The user stays enabled.
         """
@@ -134,6 +161,16 @@ def add_PhonesServicer_to_server(servicer, server):
                     servicer.TestPhone,
                     request_deserializer=watchword_dot_v1_dot_phones__pb2.TestPhoneRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_challenges__pb2.Challenge.SerializeToString,
+            ),
+            'VerifyCaller': grpc.unary_unary_rpc_method_handler(
+                    servicer.VerifyCaller,
+                    request_deserializer=watchword_dot_v1_dot_phones__pb2.VerifyCallerRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_challenges__pb2.Challenge.SerializeToString,
+            ),
+            'ReportFraud': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportFraud,
+                    request_deserializer=watchword_dot_v1_dot_phones__pb2.ReportFraudRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_phones__pb2.ReportFraudResponse.SerializeToString,
             ),
             'BlockUser': grpc.unary_unary_rpc_method_handler(
                     servicer.BlockUser,
@@ -254,6 +291,60 @@ class Phones:
             '/watchword.v1.Phones/TestPhone',
             watchword_dot_v1_dot_phones__pb2.TestPhoneRequest.SerializeToString,
             watchword_dot_v1_dot_challenges__pb2.Challenge.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def VerifyCaller(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Phones/VerifyCaller',
+            watchword_dot_v1_dot_phones__pb2.VerifyCallerRequest.SerializeToString,
+            watchword_dot_v1_dot_challenges__pb2.Challenge.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportFraud(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Phones/ReportFraud',
+            watchword_dot_v1_dot_phones__pb2.ReportFraudRequest.SerializeToString,
+            watchword_dot_v1_dot_phones__pb2.ReportFraudResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -40,6 +40,15 @@ class PhonesStub:
     """Allows methods for all members of a group, in addition to each user's own methods."""
     TestPhone: _grpc.UnaryUnaryMultiCallable[_phones_pb2.TestPhoneRequest, _challenges_pb2.Challenge]
     """Places a test call or sends a test message, without a sign-in. Challenges.Await returns the outcome."""
+    VerifyCaller: _grpc.UnaryUnaryMultiCallable[_phones_pb2.VerifyCallerRequest, _challenges_pb2.Challenge]
+    """Lets the helpdesk check that a caller has the user's phone. Nobody is signed in by it. With METHOD_APP, tell the
+    caller the response's `number`, and get the outcome from Challenges.Await. With METHOD_TEXT_MESSAGE, `number` is
+    the code that the caller must read out.
+    """
+    ReportFraud: _grpc.UnaryUnaryMultiCallable[_phones_pb2.ReportFraudRequest, _phones_pb2.ReportFraudResponse]
+    """For front ends: the user has said on a sign-in page that somebody else began this sign-in. The console shows the
+    report. It blocks nobody.
+    """
     BlockUser: _grpc.UnaryUnaryMultiCallable[_phones_pb2.BlockUserRequest, _phones_pb2.BlockUserResponse]
     """Refuses all sign-ins of a user for some time. The user stays enabled."""
     UnblockUser: _grpc.UnaryUnaryMultiCallable[_phones_pb2.UnblockUserRequest, _phones_pb2.UnblockUserResponse]
@@ -56,6 +65,15 @@ class PhonesAsyncStub(PhonesStub):
     """Allows methods for all members of a group, in addition to each user's own methods."""
     TestPhone: _aio.UnaryUnaryMultiCallable[_phones_pb2.TestPhoneRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
     """Places a test call or sends a test message, without a sign-in. Challenges.Await returns the outcome."""
+    VerifyCaller: _aio.UnaryUnaryMultiCallable[_phones_pb2.VerifyCallerRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
+    """Lets the helpdesk check that a caller has the user's phone. Nobody is signed in by it. With METHOD_APP, tell the
+    caller the response's `number`, and get the outcome from Challenges.Await. With METHOD_TEXT_MESSAGE, `number` is
+    the code that the caller must read out.
+    """
+    ReportFraud: _aio.UnaryUnaryMultiCallable[_phones_pb2.ReportFraudRequest, _phones_pb2.ReportFraudResponse]  # type: ignore[assignment]
+    """For front ends: the user has said on a sign-in page that somebody else began this sign-in. The console shows the
+    report. It blocks nobody.
+    """
     BlockUser: _aio.UnaryUnaryMultiCallable[_phones_pb2.BlockUserRequest, _phones_pb2.BlockUserResponse]  # type: ignore[assignment]
     """Refuses all sign-ins of a user for some time. The user stays enabled."""
     UnblockUser: _aio.UnaryUnaryMultiCallable[_phones_pb2.UnblockUserRequest, _phones_pb2.UnblockUserResponse]  # type: ignore[assignment]
@@ -93,6 +111,27 @@ class PhonesServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_challenges_pb2.Challenge, _abc.Awaitable[_challenges_pb2.Challenge]]:
         """Places a test call or sends a test message, without a sign-in. Challenges.Await returns the outcome."""
+
+    @_abc_1.abstractmethod
+    def VerifyCaller(
+        self,
+        request: _phones_pb2.VerifyCallerRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_challenges_pb2.Challenge, _abc.Awaitable[_challenges_pb2.Challenge]]:
+        """Lets the helpdesk check that a caller has the user's phone. Nobody is signed in by it. With METHOD_APP, tell the
+        caller the response's `number`, and get the outcome from Challenges.Await. With METHOD_TEXT_MESSAGE, `number` is
+        the code that the caller must read out.
+        """
+
+    @_abc_1.abstractmethod
+    def ReportFraud(
+        self,
+        request: _phones_pb2.ReportFraudRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_phones_pb2.ReportFraudResponse, _abc.Awaitable[_phones_pb2.ReportFraudResponse]]:
+        """For front ends: the user has said on a sign-in page that somebody else began this sign-in. The console shows the
+        report. It blocks nobody.
+        """
 
     @_abc_1.abstractmethod
     def BlockUser(

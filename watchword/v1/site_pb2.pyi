@@ -75,6 +75,7 @@ class ActivateSiteRequest(_message.Message):
     def needs(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The same for a JSON object that says what the file needs:
         {"roles": {SERVICE: [ROLE]}, "secrets": {SERVICE: [SECRET]}, "uses": {SECRET: [TEXT]}}.
+        Its optional member "applications" says what ChangeApplication may do; `watchword site apply` computes it.
         """
 
     def __init__(
@@ -164,27 +165,200 @@ class GetSiteResponse(_message.Message):
     REVISION_FIELD_NUMBER: _builtins.int
     FILE_FIELD_NUMBER: _builtins.int
     HISTORY_FIELD_NUMBER: _builtins.int
+    EDITABLE_FIELD_NUMBER: _builtins.int
+    ADDABLE_FIELD_NUMBER: _builtins.int
+    HAS_DIRECTORY_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """0 if there is no site file yet."""
     file: _builtins.bytes
+    has_directory: _builtins.bool
+    """Whether it can let the site's directory check the passwords of a RADIUS client."""
     @_builtins.property
     def history(self) -> _containers.RepeatedCompositeFieldContainer[Global___SiteRevision]:
         """The last 20 revisions, oldest first."""
 
+    @_builtins.property
+    def editable(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Of the present revision: the applications that ChangeApplication can change, and the kinds that it can add."""
+
+    @_builtins.property
+    def addable(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     def __init__(
         self,
         *,
         revision: _builtins.int = ...,
         file: _builtins.bytes = ...,
         history: _abc.Iterable[Global___SiteRevision] | None = ...,
+        editable: _abc.Iterable[_builtins.str] | None = ...,
+        addable: _abc.Iterable[_builtins.str] | None = ...,
+        has_directory: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "history", b"history", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "revision", b"revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetSiteResponse: _TypeAlias = GetSiteResponse  # noqa: Y015
+
+@_typing.final
+class EditableApplication(_message.Message):
+    """An application that has only these options, and a secret with its own name."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    KIND_FIELD_NUMBER: _builtins.int
+    PEERS_FIELD_NUMBER: _builtins.int
+    CHECKS_PASSWORDS_FIELD_NUMBER: _builtins.int
+    kind: _builtins.str
+    """"radius", "oidc" or "plugin"."""
+    checks_passwords: _builtins.bool
+    """For RADIUS: the site's directory checks passwords."""
+    @_builtins.property
+    def peers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """By kind: the IP addresses or networks of RADIUS clients, redirect URIs, or the networks of a plug-in."""
+
+    def __init__(
+        self,
+        *,
+        kind: _builtins.str = ...,
+        peers: _abc.Iterable[_builtins.str] | None = ...,
+        checks_passwords: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checks_passwords", b"checks_passwords", "kind", b"kind", "peers", b"peers"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___EditableApplication: _TypeAlias = EditableApplication  # noqa: Y015
+
+@_typing.final
+class ChangeApplicationRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    REPLACES_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
+    NEW_SECRET_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    replaces: _builtins.int
+    """The present revision."""
+    name: _builtins.str
+    new_secret: _builtins.bool
+    """Replace the secret of an existing application. A new application always gets one."""
+    @_builtins.property
+    def application(self) -> Global___EditableApplication:
+        """Absent: remove the application and its secret."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        replaces: _builtins.int = ...,
+        name: _builtins.str = ...,
+        application: Global___EditableApplication | None = ...,
+        new_secret: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["application", b"application"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "name", b"name", "new_secret", b"new_secret", "replaces", b"replaces", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ChangeApplicationRequest: _TypeAlias = ChangeApplicationRequest  # noqa: Y015
+
+@_typing.final
+class ChangeApplicationResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REVISION_FIELD_NUMBER: _builtins.int
+    SECRET_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    secret: _builtins.str
+    """The secret, if this request has generated it."""
+    def __init__(
+        self,
+        *,
+        revision: _builtins.int = ...,
+        secret: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision", "secret", b"secret"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ChangeApplicationResponse: _TypeAlias = ChangeApplicationResponse  # noqa: Y015
+
+@_typing.final
+class Drill(_message.Message):
+    """The result of a rehearsal of a restore."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    AT_MS_FIELD_NUMBER: _builtins.int
+    FAILED_STEP_FIELD_NUMBER: _builtins.int
+    RECOVERY_MS_FIELD_NUMBER: _builtins.int
+    at_ms: _builtins.int
+    """When it was recorded, Unix time in milliseconds."""
+    failed_step: _builtins.str
+    """Empty if it succeeded."""
+    recovery_ms: _builtins.int
+    """The time from the verified backup to the first sign-in."""
+    def __init__(
+        self,
+        *,
+        at_ms: _builtins.int = ...,
+        failed_step: _builtins.str = ...,
+        recovery_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "failed_step", b"failed_step", "recovery_ms", b"recovery_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Drill: _TypeAlias = Drill  # noqa: Y015
+
+@_typing.final
+class RecordDrillRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    DRILL_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    @_builtins.property
+    def drill(self) -> Global___Drill: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        drill: Global___Drill | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["drill", b"drill"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["drill", b"drill", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecordDrillRequest: _TypeAlias = RecordDrillRequest  # noqa: Y015
+
+@_typing.final
+class RecordDrillResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecordDrillResponse: _TypeAlias = RecordDrillResponse  # noqa: Y015
 
 @_typing.final
 class SetSecretRequest(_message.Message):
@@ -697,6 +871,7 @@ class ListMachinesResponse(_message.Message):
     MACHINES_FIELD_NUMBER: _builtins.int
     SERVICES_FIELD_NUMBER: _builtins.int
     KIT_FIELD_NUMBER: _builtins.int
+    LAST_DRILL_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     changed_ms: _builtins.int
     @_builtins.property
@@ -709,6 +884,10 @@ class ListMachinesResponse(_message.Message):
     def kit(self) -> Global___RecoveryKit:
         """Absent if no recovery kit was created."""
 
+    @_builtins.property
+    def last_drill(self) -> Global___Drill:
+        """Absent if no drill was recorded."""
+
     def __init__(
         self,
         *,
@@ -717,10 +896,11 @@ class ListMachinesResponse(_message.Message):
         machines: _abc.Iterable[Global___Machine] | None = ...,
         services: _abc.Iterable[_builtins.str] | None = ...,
         kit: Global___RecoveryKit | None = ...,
+        last_drill: Global___Drill | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "last_drill", b"last_drill"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "kit", b"kit", "machines", b"machines", "revision", b"revision", "services", b"services"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "kit", b"kit", "last_drill", b"last_drill", "machines", b"machines", "revision", b"revision", "services", b"services"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -27,7 +27,8 @@ if _version_not_supported:
 
 class SiteStub:
     """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
-    No call returns a secret to anyone but the agent of a machine that runs a service which needs it.
+    No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
+    that ChangeApplication returns the one that it has generated.
     """
 
     def __init__(self, channel):
@@ -50,6 +51,16 @@ class SiteStub:
                 '/watchword.v1.Site/GetSite',
                 request_serializer=watchword_dot_v1_dot_site__pb2.GetSiteRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.GetSiteResponse.FromString,
+                _registered_method=True)
+        self.ChangeApplication = channel.unary_unary(
+                '/watchword.v1.Site/ChangeApplication',
+                request_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
+                _registered_method=True)
+        self.RecordDrill = channel.unary_unary(
+                '/watchword.v1.Site/RecordDrill',
+                request_serializer=watchword_dot_v1_dot_site__pb2.RecordDrillRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.RecordDrillResponse.FromString,
                 _registered_method=True)
         self.SetSecret = channel.unary_unary(
                 '/watchword.v1.Site/SetSecret',
@@ -120,7 +131,8 @@ class SiteStub:
 
 class SiteServicer:
     """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
-    No call returns a secret to anyone but the agent of a machine that runs a service which needs it.
+    No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
+    that ChangeApplication returns the one that it has generated.
     """
 
     def PutPart(self, request, context):
@@ -140,6 +152,22 @@ class SiteServicer:
 
     def GetSite(self, request, context):
         """Roles: operator, auditor.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChangeApplication(self, request, context):
+        """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
+        10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
+        APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RecordDrill(self, request, context):
+        """Records the result of `watchword drill`. Role: operator.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -255,6 +283,16 @@ def add_SiteServicer_to_server(servicer, server):
                     request_deserializer=watchword_dot_v1_dot_site__pb2.GetSiteRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.GetSiteResponse.SerializeToString,
             ),
+            'ChangeApplication': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChangeApplication,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.SerializeToString,
+            ),
+            'RecordDrill': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecordDrill,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.RecordDrillRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.RecordDrillResponse.SerializeToString,
+            ),
             'SetSecret': grpc.unary_unary_rpc_method_handler(
                     servicer.SetSecret,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.SetSecretRequest.FromString,
@@ -330,7 +368,8 @@ def add_SiteServicer_to_server(servicer, server):
  # This class is part of an EXPERIMENTAL API.
 class Site:
     """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
-    No call returns a secret to anyone but the agent of a machine that runs a service which needs it.
+    No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
+    that ChangeApplication returns the one that it has generated.
     """
 
     @staticmethod
@@ -404,6 +443,60 @@ class Site:
             '/watchword.v1.Site/GetSite',
             watchword_dot_v1_dot_site__pb2.GetSiteRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.GetSiteResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChangeApplication(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ChangeApplication',
+            watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecordDrill(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/RecordDrill',
+            watchword_dot_v1_dot_site__pb2.RecordDrillRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.RecordDrillResponse.FromString,
             options,
             channel_credentials,
             insecure,

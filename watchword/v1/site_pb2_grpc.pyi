@@ -28,7 +28,8 @@ GRPC_VERSION: str
 
 class SiteStub:
     """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
-    No call returns a secret to anyone but the agent of a machine that runs a service which needs it.
+    No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
+    that ChangeApplication returns the one that it has generated.
     """
 
     @_typing.overload
@@ -43,6 +44,13 @@ class SiteStub:
     """Role: operator. FAILED_PRECONDITION: SITE_CHANGED, SECRET_MISSING, SECRET_HAS_OTHER_USE."""
     GetSite: _grpc.UnaryUnaryMultiCallable[_site_pb2.GetSiteRequest, _site_pb2.GetSiteResponse]
     """Roles: operator, auditor."""
+    ChangeApplication: _grpc.UnaryUnaryMultiCallable[_site_pb2.ChangeApplicationRequest, _site_pb2.ChangeApplicationResponse]
+    """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
+    10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
+    APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+    """
+    RecordDrill: _grpc.UnaryUnaryMultiCallable[_site_pb2.RecordDrillRequest, _site_pb2.RecordDrillResponse]
+    """Records the result of `watchword drill`. Role: operator."""
     SetSecret: _grpc.UnaryUnaryMultiCallable[_site_pb2.SetSecretRequest, _site_pb2.SetSecretResponse]
     """Role: operator. FAILED_PRECONDITION: SECRET_CHANGED."""
     RemoveSecret: _grpc.UnaryUnaryMultiCallable[_site_pb2.RemoveSecretRequest, _site_pb2.RemoveSecretResponse]
@@ -75,7 +83,8 @@ class SiteStub:
 @_typing.type_check_only
 class SiteAsyncStub(SiteStub):
     """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
-    No call returns a secret to anyone but the agent of a machine that runs a service which needs it.
+    No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
+    that ChangeApplication returns the one that it has generated.
     """
 
     def __init__(self, channel: _aio.Channel) -> None: ...
@@ -87,6 +96,13 @@ class SiteAsyncStub(SiteStub):
     """Role: operator. FAILED_PRECONDITION: SITE_CHANGED, SECRET_MISSING, SECRET_HAS_OTHER_USE."""
     GetSite: _aio.UnaryUnaryMultiCallable[_site_pb2.GetSiteRequest, _site_pb2.GetSiteResponse]  # type: ignore[assignment]
     """Roles: operator, auditor."""
+    ChangeApplication: _aio.UnaryUnaryMultiCallable[_site_pb2.ChangeApplicationRequest, _site_pb2.ChangeApplicationResponse]  # type: ignore[assignment]
+    """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
+    10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
+    APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+    """
+    RecordDrill: _aio.UnaryUnaryMultiCallable[_site_pb2.RecordDrillRequest, _site_pb2.RecordDrillResponse]  # type: ignore[assignment]
+    """Records the result of `watchword drill`. Role: operator."""
     SetSecret: _aio.UnaryUnaryMultiCallable[_site_pb2.SetSecretRequest, _site_pb2.SetSecretResponse]  # type: ignore[assignment]
     """Role: operator. FAILED_PRECONDITION: SECRET_CHANGED."""
     RemoveSecret: _aio.UnaryUnaryMultiCallable[_site_pb2.RemoveSecretRequest, _site_pb2.RemoveSecretResponse]  # type: ignore[assignment]
@@ -118,7 +134,8 @@ class SiteAsyncStub(SiteStub):
 
 class SiteServicer(metaclass=_abc_1.ABCMeta):
     """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
-    No call returns a secret to anyone but the agent of a machine that runs a service which needs it.
+    No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
+    that ChangeApplication returns the one that it has generated.
     """
 
     @_abc_1.abstractmethod
@@ -146,6 +163,25 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_site_pb2.GetSiteResponse, _abc.Awaitable[_site_pb2.GetSiteResponse]]:
         """Roles: operator, auditor."""
+
+    @_abc_1.abstractmethod
+    def ChangeApplication(
+        self,
+        request: _site_pb2.ChangeApplicationRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.ChangeApplicationResponse, _abc.Awaitable[_site_pb2.ChangeApplicationResponse]]:
+        """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
+        10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
+        APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+        """
+
+    @_abc_1.abstractmethod
+    def RecordDrill(
+        self,
+        request: _site_pb2.RecordDrillRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.RecordDrillResponse, _abc.Awaitable[_site_pb2.RecordDrillResponse]]:
+        """Records the result of `watchword drill`. Role: operator."""
 
     @_abc_1.abstractmethod
     def SetSecret(

@@ -16,11 +16,11 @@ from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import origin_of
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenges
-from cluster.state.challenges.commands import CountryRule, SetCountries, TryPhone
+from cluster.state.challenges.commands import CountryRule, SetCountries, TryPhone, VerifyCaller
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.reads import get_lease
 from cluster.state.clients.records import CONNECTORS
-from cluster.state.users.commands import BlockUser, SetGroupMethods, UnblockUser
+from cluster.state.users.commands import BlockUser, ReportFraud, SetGroupMethods, UnblockUser
 from cluster.state.users.fields import FIELDS, GROUP_BYTES_MAX
 from cluster.state.users.records import Method
 from watchword.v1 import challenges_pb2, people_pb2, phones_pb2_grpc
@@ -119,6 +119,26 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
         origin = origin_of(request.request_id, context)
         result = await self._beginner.begin(command, origin, lambda: (command.to,))
         return self._challenges.begun(result, "", command.method)
+
+    async def VerifyCaller(self, request: messages.VerifyCallerRequest, context: Context) -> challenges_pb2.Challenge:
+        if request.method not in {people_pb2.METHOD_APP, people_pb2.METHOD_TEXT_MESSAGE}:
+            raise invalid("method", "must be METHOD_APP or METHOD_TEXT_MESSAGE")
+        command = VerifyCaller(fields.user_id(request.user_id), Method(request.method))
+        origin = origin_of(request.request_id, context)
+        result = await self._beginner.begin(command, origin, lambda: self._challenges.numbers_of(command.user_id))
+        answer = self._challenges.begun(result, "", command.method)
+        if begun := challenges.get_challenge(self._gateway.state, bytes.fromhex(result.token_id), origin.client):
+            answer.number = begun.answer
+        return answer
+
+    async def ReportFraud(self, request: messages.ReportFraudRequest, context: Context) -> messages.ReportFraudResponse:
+        command = ReportFraud(
+            fields.user_id(request.user_id),
+            fields.shown_text("client.application", request.client.application, limits.APPLICATION_BYTES_MAX),
+            fields.shown_text("client.address", request.client.address, limits.ADDRESS_BYTES_MAX),
+        )
+        await self._gateway.change(command, request.request_id, context)
+        return messages.ReportFraudResponse()
 
     async def BlockUser(self, request: messages.BlockUserRequest, context: Context) -> messages.BlockUserResponse:
         if request.seconds:

@@ -26,7 +26,16 @@ from cluster.services.core.admission import SIGN_IN, Admission
 from cluster.services.core.identity import certificate_identity
 from cluster.services.core.ports import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
 from cluster.services.errors import CallError, ErrorKind, abort
-from cluster.services.roles import ALLOWED, FOR_INVITED, FOR_KEYS, FOR_NODES, FOR_PERSONS, is_allowed, not_allowed
+from cluster.services.roles import (
+    ALLOWED,
+    FOR_INVITED,
+    FOR_KEYS,
+    FOR_NODES,
+    FOR_PERSONS,
+    WITH_PASSKEY,
+    is_allowed,
+    not_allowed,
+)
 from cluster.state.core.names import KEY, CertificateIdentity
 from cluster.state.core.records import Role
 from watchword.api_keys import ADDRESS_METADATA, KEY_METADATA
@@ -292,6 +301,8 @@ class Gate(aio.ServerInterceptor):
             raise CallError(ErrorKind.CERTIFICATE_NEEDED)
         if not is_allowed(method, roles):
             raise not_allowed(entered.identity, roles, method)
+        if method in WITH_PASSKEY and not entered.has_recent_passkey:
+            raise CallError(ErrorKind.PASSKEY_NEEDED)
 
     def _authorise(self, method: str, identity: CertificateIdentity) -> None:
         if identity.kind == "join":

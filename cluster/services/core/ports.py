@@ -113,6 +113,7 @@ class Entered(NamedTuple):
     identity: str
     key: bytes
     session: Session
+    has_recent_passkey: bool = False
 
 
 class Sessions(Protocol):

@@ -16,6 +16,7 @@ from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.reads import TokenView
 from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users import reads as user_reads
+from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.records import NOBODY, Method
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import people_pb2
@@ -103,5 +104,5 @@ def _sign_in_message(state: State, attempt: AttemptView) -> messages.SignIn:
         method=authentication.Proof.ValueType(proof_of(state, attempt.token_id)),
         token_id=attempt.token_id if token_reads.get_token(state, attempt.token_id) else "",
         client=authentication.ClientInfo(application=attempt.application, address=attempt.address),
-        reported=attempt.note == own_details.REPORTED,
+        reported=attempt.note == REPORTED,
     )

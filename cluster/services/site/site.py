@@ -1,19 +1,26 @@
 """The Site service: the calls of operators. Those of agents are in `agents`."""
 
+import asyncio
+import secrets
 from collections.abc import Sequence
 from typing import Any, Final, TypeAlias
 
+import msgspec
 from grpc import aio
 from msgspec.structs import asdict
 
 from cluster.services.core import fields
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.site.agents import AgentCalls, report_message, services_in
+from cluster.services.site.secret_values import generated_value
+from cluster.state.apply import State
 from cluster.state.core.store import SINGLE
-from cluster.state.site import machines, revisions
+from cluster.state.site import applications, machines, revisions
 from cluster.state.site.commands import (
     ActivateSite,
+    ChangeApplication,
     PutPart,
+    RecordDrill,
     RecordKit,
     RemoveMachine,
     RemoveSecret,
@@ -24,6 +31,7 @@ from cluster.state.site.commands import (
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
     KIT,
+    LAST_DRILL,
     MACHINE_REPORTS,
     MACHINES,
     NEEDS,
@@ -32,6 +40,7 @@ from cluster.state.site.records import (
     REVISIONS,
     SECRET_NAME,
     SECRETS,
+    Application,
     Kit,
     MachineReport,
     Parts,
@@ -43,6 +52,7 @@ from watchword.v1 import site_pb2 as messages
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 _DIGEST_BYTES: Final = 32
 _KIT_BYTES_MAX: Final = 512
+_STEP_BYTES_MAX: Final = 32
 _VERSION_MAX: Final = 1 << 53
 
 
@@ -69,11 +79,42 @@ class SiteService(AgentCalls):
         number = request.revision or revisions.head_of(state).revision
         if number and number not in kept:
             raise CallError(ErrorKind.NO_SUCH_REVISION, number)
+        index = applications.index_of(state)
         return messages.GetSiteResponse(
             revision=number,
             file=content_of(state, kept[number].parts) if number else b"",
             history=[messages.SiteRevision(number=n, at_ms=each.at_ms, by=each.by) for n, each in kept.items()],
+            editable=sorted(index.editable),
+            addable=sorted(index.offers),
+            has_directory=any(each.directory is not None for each in index.offers.values()),
         )
+
+    async def ChangeApplication(
+        self, request: messages.ChangeApplicationRequest, context: Context
+    ) -> messages.ChangeApplicationResponse:
+        given, name = request.application, _secret_name(request.name)
+        wanted = Application(given.kind, tuple(given.peers), given.checks_passwords)
+        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+        command = ChangeApplication(
+            replaces, name, wanted if request.HasField("application") else None, request.new_secret
+        )
+        state = await self._gateway.fresh(context)
+        offer = applications.index_of(state).offers.get(given.kind)
+        keys = [each for each in (offer.need.secrets if offer else ()) if state.packed(SECRETS, each.encode()) is None]
+        values = {
+            each: await asyncio.to_thread(generated_value, each, secrets.token_bytes, self._wall_ms())
+            for each in (name, *keys)
+        }
+        result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(values))
+        revision, version = map(int, result.token_id.split())
+        secret = _secret_set_with(self._gateway.state, name, revision, version)
+        return messages.ChangeApplicationResponse(revision=revision, secret=secret)
+
+    async def RecordDrill(self, request: messages.RecordDrillRequest, context: Context) -> messages.RecordDrillResponse:
+        step = fields.shown_text("drill.failed_step", request.drill.failed_step, _STEP_BYTES_MAX)
+        command = RecordDrill(step, fields.within("drill.recovery_ms", request.drill.recovery_ms, 0, _VERSION_MAX))
+        await self._gateway.change(command, request.request_id, context)
+        return messages.RecordDrillResponse()
 
     async def SetSecret(self, request: messages.SetSecretRequest, context: Context) -> messages.SetSecretResponse:
         replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
@@ -138,6 +179,7 @@ class SiteService(AgentCalls):
         state = self._gateway.state
         head, kit = revisions.head_of(state), state.read(KIT, SINGLE)
         return messages.ListMachinesResponse(
+            last_drill=messages.Drill(**asdict(drill)) if (drill := state.read(LAST_DRILL, SINGLE)) else None,
             kit=messages.RecoveryKit(**asdict(kit)) if kit else None,
             revision=head.revision,
             changed_ms=head.changed_ms,
@@ -154,6 +196,18 @@ class SiteService(AgentCalls):
                 if (machine := state.read(MACHINES, key))
             ],
         )
+
+
+def _secret_set_with(state: State, name: str, revision: int, version: int) -> str:
+    """Return the secret that this revision has generated. A repeated request must not get one that was set later."""
+    secret, made = state.read(SECRETS, name.encode()), state.read(REVISIONS, revisions.key_of(revision))
+    if (
+        secret is None
+        or made is None
+        or (secret.version, secret.set_ms, secret.set_by) != (version, made.at_ms, made.by)
+    ):
+        return ""
+    return content_of(state, secret.parts).decode()
 
 
 def _parts(field: str, digests: Sequence[bytes]) -> Parts:

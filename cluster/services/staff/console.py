@@ -21,7 +21,7 @@ from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core.results import Decision, Reason
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetUserRole
 from cluster.state.staff.records import STAFF
-from cluster.state.users.commands import ForgetUser
+from cluster.state.users.commands import ForgetUser, ReviewFraudReport
 from cluster.state.users.reads import get_person
 from cluster.state.users.records import USERS
 from watchword.v1 import administration_pb2 as administration
@@ -80,6 +80,13 @@ class ConsoleService(ConsoleReads):
     async def ForgetUser(self, request: messages.ForgetUserRequest, context: Context) -> messages.ForgetUserResponse:
         await self._gateway.change(ForgetUser(fields.user_id(request.user_id)), request.request_id, context)
         return messages.ForgetUserResponse()
+
+    async def ReviewFraudReport(
+        self, request: messages.ReviewFraudReportRequest, context: Context
+    ) -> messages.ReviewFraudReportResponse:
+        command = ReviewFraudReport(fields.user_id(request.user_id), request.at_ms)
+        await self._gateway.change(command, request.request_id, context)
+        return messages.ReviewFraudReportResponse()
 
     async def ExplainPerson(
         self, request: messages.ExplainPersonRequest, _context: Context

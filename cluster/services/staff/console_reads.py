@@ -28,6 +28,7 @@ from cluster.state.sign_in.proofs import proof_of
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import get_person
+from cluster.state.users.records import FRAUD_REPORTS
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as messages
 from watchword.v1 import console_pb2_grpc
@@ -149,6 +150,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         now_ms = self._wall_ms()
         hours = await in_slices(self._hours.refresh(state, now_ms))
         answer = messages.GetOverviewResponse(problems=found, hours=hours, now_ms=now_ms)
+        answer.fraud_reports.extend(overview.fraud_reports(state, now_ms))
+        answer.fraud_report_count = state.count(FRAUD_REPORTS)
         answer.MergeFrom(known)
         return answer
 

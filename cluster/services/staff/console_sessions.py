@@ -35,14 +35,15 @@ class ConsoleSessions:
             CallError: FAILED_PRECONDITION, the session has ended, or the user has given only a code.
         """
         state = self._gateway.state
-        key = expiring.key_of(secret)
+        key, now_ms = expiring.key_of(secret), max(self._wall_ms(), state.position.stamp_ms)
         try:
-            session = staff_console.session_of(state, key, max(self._wall_ms(), state.position.stamp_ms))
+            session = staff_console.session_of(state, key, now_ms)
         except Refused as refused:
             raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
         if not session.confirmed:
             raise CallError(ErrorKind.PASSWORD_NEEDED)
-        return Entered(f"{client_prefix(state.identity.cluster_id)}{PERSON}{session.user_id}", key, session)
+        identity = f"{client_prefix(state.identity.cluster_id)}{PERSON}{session.user_id}"
+        return Entered(identity, key, session, staff_console.has_recent_passkey(session, now_ms))
 
     def note_use(self, entered: Entered, client: str) -> None:
         """Record that the session is in use, at most once a minute. `client` is the console's identity.

@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Generator, Iterator
+from itertools import islice
 from typing import Final
 
 import msgspec
@@ -18,6 +19,9 @@ from cluster.state.mail.records import MAILS
 from cluster.state.sign_in import failure_budget, tallies
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
 from cluster.state.staff.records import WAITING_CHANGES
+from cluster.state.users.blocks import is_blocked
+from cluster.state.users.reads import get_person
+from cluster.state.users.records import FRAUD_REPORTS
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import cluster_pb2
 from watchword.v1 import console_pb2 as messages
@@ -29,6 +33,7 @@ BACKUP_OLD_MS: Final = 8 * DAY_MS
 ENDS_SOON_MS: Final = 30 * DAY_MS
 # Connectors and certificates that have been offline or expired for this long are considered retired.
 FORGOTTEN_MS: Final = 7 * DAY_MS
+FRAUD_REPORTS_MAX: Final = 20
 APPLICATIONS_MAX: Final = 20  # per hour
 
 Problem = messages.OverviewProblem
@@ -68,6 +73,22 @@ def problems(
         found += _of_client(state, key.decode(), now_ms)
         yield
     return sorted(found, key=lambda each: not each.urgent)
+
+
+def fraud_reports(state: State, now_ms: int) -> list[messages.FraudReport]:
+    """Return some of the reports that wait for a review, the latest of them first."""
+    found = [
+        messages.FraudReport(
+            user_id=key.decode(),
+            display_name=get_person(state, key.decode()).display_name,
+            at_ms=report.at_ms,
+            client=authentication.ClientInfo(application=report.application, address=report.address),
+            blocked=is_blocked(state, key, now_ms),
+        )
+        for key in islice(state.keys_from(FRAUD_REPORTS, b""), FRAUD_REPORTS_MAX)
+        if (report := state.read(FRAUD_REPORTS, key))
+    ]
+    return sorted(found, key=lambda each: -each.at_ms)
 
 
 def _of_nodes(status: cluster_pb2.GetStatusResponse, state: State, now_ms: int) -> Iterator[Problem]:

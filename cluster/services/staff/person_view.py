@@ -9,7 +9,7 @@ from cluster.services.errors import CallError
 from cluster.services.users.people import mail_message
 from cluster.services.views import attempt_message, token_message, user_message, with_block
 from cluster.state.apply import State
-from cluster.state.challenges.commands import CountryRule, SetCountries
+from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyCaller
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.commands import Command
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE, Code
@@ -24,7 +24,7 @@ from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
 from cluster.state.sign_in.problems import Problem, Remedy
 from cluster.state.sign_in.reads import AttemptView
 from cluster.state.tokens import reads as token_reads
-from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken, EnableToken, ReleasePhones
+from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken, EnableToken, ReleasePhones, ReportLost
 from cluster.state.tokens.reads import TokenView
 from cluster.state.tokens.records import TokenStatus
 from cluster.state.users import reads as user_reads
@@ -123,6 +123,7 @@ def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView])
         Remedy.SEND_PIN_LINK if is_for_pin else Remedy.SEND_LINK: may(SendEnrolment(user_id)),
         Remedy.CHANGE_PERSON: may(PutPerson(user_id, values=(("pin_mode", str(int(not user.person.pin_mode))),))),
         Remedy.RELEASE_PHONES: may(ReleasePhones(user_id)),
+        Remedy.REPORT_LOST: may(ReportLost(user_id)),
         Remedy.OPEN_COUNTRY: may(SetCountries((CountryRule("DE", calls=True, texts=True, home=False),))),
         Remedy.RETRY_MAIL: may(RetryMail()),
         Remedy.ENABLE_TOKEN: may(EnableToken(token_id)),
@@ -138,4 +139,6 @@ def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView])
             found.append(Remedy.CONFIRM_TOKEN)
     if may(AssignToken("0", user_id)) is not Code.PERMISSION_DENIED:
         found.append(Remedy.ASSIGN_TOKEN)
+    if may(VerifyCaller(user_id, Method.APP)) is not Code.PERMISSION_DENIED:
+        found.append(Remedy.VERIFY_CALLER)
     return sorted(found)

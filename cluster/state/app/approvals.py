@@ -21,7 +21,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.tokens.passkeys import digest_of
 from cluster.state.tokens.records import TOKENS, Token
-from cluster.state.users import blocks
+from cluster.state.users import blocks, fraud_reports
 from cluster.state.users.records import Method
 from factors.challenge import Outcome, State, event_of, step
 
@@ -97,6 +97,7 @@ def _decided(transaction: Transaction, given: Given, challenge: Challenge, token
     if challenge.state.is_open:
         events = jobs.ended(transaction, challenge, after, effect, context)
     else:
+        fraud_reports.note(transaction, token.user_id, challenge.application, challenge.address, context)
         events = [blocks.after_fraud(transaction, token.user_id, jobs.FRAUD_IN_APP, context)]
     if state is State.ACCEPTED:
         key = token.user_id.encode()

@@ -19,13 +19,21 @@ from msgspec.structs import replace
 
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.challenge_ends import CALLS, MINUTE_BYTES, MINUTE_MS, end, end_of, ended_ms, event_of
-from cluster.state.challenges.commands import BeginByLink, BeginChallenge, BeginFacts, CancelChallenge, TryPhone
+from cluster.state.challenges.commands import (
+    BeginByLink,
+    BeginChallenge,
+    BeginFacts,
+    CancelChallenge,
+    TryPhone,
+    VerifyCaller,
+)
 from cluster.state.challenges.records import (
     ACCEPTANCE_TOLD_MS,
     CHALLENGES,
     CHALLENGES_MAX,
     CODE_DIGITS,
     CONTESTED_MS,
+    HELPDESK_APPLICATION,
     LEASE_OF,
     PORTAL_APPLICATION,
     RANDOM_BYTES,
@@ -133,6 +141,50 @@ def try_phone(transaction: Transaction, command: TryPhone, context: Context, *, 
     except Rejected as rejected:
         return Result(Code.OK, rejected.reason, events=rejected.events)
     return Result(Code.OK, token_id=challenge_id.hex(), events=events)
+
+
+@handles(VerifyCaller)
+def verify_caller(transaction: Transaction, command: VerifyCaller, context: Context) -> Result:
+    """Begin a challenge that signs nobody in. The result has its id, or the reason why there is none.
+
+    The helpdesk sees the code of the text message, so that challenge belongs to no user, and `Verify` rejects the code.
+    An approval request needs the number that the helpdesk reads out, and yields to the user's sign-ins.
+    """
+    key, facts = command.user_id.encode(), _facts_of(context)
+    if transaction.packed(USERS, key) is None:
+        raise Refused(Code.NOT_FOUND, "user_id")
+    person = transaction.read(PEOPLE, key) or NOBODY
+    wanted = _Wanted("", command.method, (), language=person.language, application=HELPDESK_APPLICATION, apart=True)
+    try:
+        if command.method is Method.TEXT_MESSAGE:
+            wanted = wanted._replace(phones=_phones(person.phones_at(context.now_ms), command.method, facts))
+        elif command.method is Method.APP:
+            _check_approval(transaction, key, context)
+            wanted = wanted._replace(user_id=command.user_id, expected=Expected.NUMBER)
+        else:
+            raise Refused(Code.INVALID_ARGUMENT, "method")
+        challenge_id, events = _started(transaction, wanted, facts, context)
+    except Rejected as rejected:
+        return Result(Code.OK, rejected.reason, events=rejected.events)
+    asked = context.change("caller_challenged", command.method.name.lower(), command.user_id)
+    return Result(Code.OK, token_id=challenge_id.hex(), events=(asked, *events))
+
+
+def _check_approval(transaction: Transaction, key: bytes, context: Context) -> None:
+    """Raise Rejected unless the helpdesk may send this user an approval request now. It replaces an earlier one."""
+    if (reason := barred(transaction, key, context)) is not Reason.NONE:
+        raise Rejected(reason)
+    if not working_factors.has_app(transaction, key):
+        raise Rejected(Reason.NO_PHONE)
+    own = transaction.read(USER_CHALLENGES, key) or UserChallenges()
+    latest = transaction.read(CHALLENGES, own.latest)
+    is_open = latest is not None and end_of(transaction, latest, context.now_ms) is Reason.NONE
+    if latest is not None and is_open and not latest.apart:
+        raise Rejected(Reason.CONTESTED)
+    if not sessions.count_phone(transaction, key.decode(), context):
+        raise Rejected(Reason.LIMITED)
+    if latest is not None and is_open:
+        end(transaction, own.latest, latest, Reason.CANCELLED, context)
 
 
 def _begun(transaction: Transaction, command: BeginChallenge, facts: BeginFacts, context: Context) -> Result:

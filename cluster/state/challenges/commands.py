@@ -53,6 +53,17 @@ class TryPhone(Asked, frozen=True):
     language: str = ""
 
 
+class VerifyCaller(Asked, frozen=True):
+    """Sends a user an approval request or a text message, so that the helpdesk knows who is calling."""
+
+    KIND = 372
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    COST = 8
+    user_id: str
+    method: Method
+
+
 class TellFormerPhone(Asked, frozen=True):
     """Sends a text message to the user's previous number after a directory has changed it."""
 

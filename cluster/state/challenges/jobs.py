@@ -26,7 +26,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import FAILURES, FAILURES_APART, PINS, Attempt
-from cluster.state.users import blocks
+from cluster.state.users import blocks, fraud_reports
 from cluster.state.users.records import NOBODY, PEOPLE, Method
 from factors.challenge import TYPED, Effect, Impossible, Outcome, State, event_of, step
 from factors.challenge import Event as ChallengeEvent
@@ -188,6 +188,7 @@ def ended(
     attempts.remember(transaction, key, latest)
     if Effect.BLOCK not in effect:
         return []
+    fraud_reports.note(transaction, before.user_id, before.application, before.address, context)
     why = FRAUD_IN_APP if before.method is Method.APP else FRAUD
     return [blocks.after_fraud(transaction, before.user_id, why, context)]
 

@@ -22,6 +22,7 @@ DETAIL_CHARACTERS_MAX: Final = 64
 COUNTRIES_MAX: Final = 300
 CODE_DIGITS: Final = 6  # of a code sent by SMS
 PORTAL_APPLICATION: Final = "portal"  # the application name of every sign-in that a portal begins
+HELPDESK_APPLICATION: Final = "helpdesk"  # and that of a challenge with which staff verify a caller
 # The lease of the connector for each method.
 LEASE_OF: Final = {Method.PHONE_CALL: "voice", Method.TEXT_MESSAGE: "texts", Method.APP: "push"}
 # The values that replace the token id after an acceptance.

@@ -20,11 +20,12 @@ class Access(NamedTuple):
     roles: frozenset[Role]
     console: bool  # whether staff with these roles may also do it in the console, without a certificate
     proposer: str  # if not empty, any identity whose path in the cluster has this prefix is also allowed
+    passkey: bool = False  # the console needs a session that a passkey opened within `staff.records.PROOF_MS`
 
 
-def allow(*roles: Role, console: bool = False, proposer: str = "") -> Access:
-    """Declare who has access. The console must not be allowed anything whose effect outlasts a stolen session."""
-    return Access(frozenset(roles), console, proposer)
+def allow(*roles: Role, console: bool = False, proposer: str = "", passkey: bool = False) -> Access:
+    """Declare who has access. What outlasts a stolen session is allowed in the console only with `passkey`."""
+    return Access(frozenset(roles), console, proposer, passkey)
 
 
 class Command(Record, frozen=True):

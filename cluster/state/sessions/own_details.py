@@ -27,13 +27,14 @@ from cluster.state.sessions.records import PHONE_TESTS, TEXT_TRIES, Session
 from cluster.state.sign_in import attempts, pins, working_factors
 from cluster.state.sign_in.records import ATTEMPTS, FAILED_CONFIRMATIONS, FAILURES_APART, PINS, Attempt
 from cluster.state.users import details as user_details
+from cluster.state.users import fraud_reports
 from cluster.state.users.fields import FIELDS, PHONES
+from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import NOBODY, PEOPLE, Method, Person
 from factors.challenge import State
 from factors.lockout import is_locked
 
-REPORTED: Final = "the user says: it was not me"  # the note of such an attempt
 _facts: Final = msgspec.msgpack.Decoder(OwnPinFacts)
 
 
@@ -204,6 +205,7 @@ def report_sign_in(transaction: Transaction, command: ReportSignIn, context: Con
     transaction.write(
         ATTEMPTS, key, [replace(each, note=REPORTED) if each.at_ms == command.at_ms else each for each in kept]
     )
+    fraud_reports.note(transaction, session.user_id, found.application, found.address, context)
     ends_all = not (context.is_strict and own_rights.is_single(session))
     sessions.end_those(
         transaction,

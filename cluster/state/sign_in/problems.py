@@ -16,7 +16,6 @@ from cluster.state.clients.records import LEASES, ROLES
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Reason
 from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
 from cluster.state.sessions import links, sessions
-from cluster.state.sessions.own_details import REPORTED
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import attempts, one_time_codes, working_factors
@@ -24,6 +23,7 @@ from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
+from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import (
     BLOCKS,
@@ -109,6 +109,8 @@ class Remedy(IntEnum):
     CHANGE_DIRECTORY = 20
     SEND_PIN_LINK = 21
     RELEASE_PHONES = 22
+    REPORT_LOST = 30
+    VERIFY_CALLER = 31
 
 
 _REMEDIES_BEGUN: Final = frozenset({Kind.LINK_UNUSED, Kind.MAIL_WAITS, Kind.BYPASS_OVER})

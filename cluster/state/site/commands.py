@@ -2,7 +2,7 @@
 
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
-from cluster.state.site.records import Kit, MachineReport, Parts
+from cluster.state.site.records import Application, Kit, MachineReport, Parts
 
 
 class PutPart(Command, frozen=True):
@@ -25,6 +25,30 @@ class ActivateSite(Command, frozen=True):
     replaces: int
     file: Parts
     needs: Parts
+
+
+class ChangeApplication(Command, frozen=True):
+    """Adds or changes an application of revision `replaces`, or removes it if `application` is None.
+
+    `generated` has values by name, in MessagePack: for the application's secret, and for keys that are still missing.
+    """
+
+    KIND = 370
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=True)
+    COST = 200
+    replaces: int
+    name: str
+    application: Application | None
+    new_secret: bool = False
+
+
+class RecordDrill(Command, frozen=True):
+    KIND = 371
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    failed_step: str
+    recovery_ms: int
 
 
 class SetSecret(Command, frozen=True):

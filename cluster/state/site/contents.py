@@ -37,6 +37,16 @@ def put_part(transaction: Transaction, command: PutPart, context: Context) -> Re
     return RESULT_OK
 
 
+def store(transaction: Transaction, content: bytes) -> Parts:
+    """Store a content that a handler has made. FAILED_PRECONDITION: `site_full`."""
+    parts = [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
+    for part in parts:
+        transaction.write(PARTS, sha256(part).digest(), part)
+    if len(content) > CONTENT_BYTES_MAX or _is_overfull(transaction):
+        raise Refused(Code.FAILED_PRECONDITION, "site_full")
+    return tuple(sha256(part).digest() for part in parts)
+
+
 def _is_overfull(reads: Reads) -> bool:
     digests = reads.keys(PARTS)
     return len(digests) > PARTS_MAX or sum(len(reads.packed(PARTS, each) or b"") for each in digests) > STORED_BYTES_MAX

@@ -1,6 +1,7 @@
 """The records and tables of the site. The rules in `core.records` apply.
 
-The state treats the site file as bytes. What it must know to enforce access comes beside the file, as `Need`s.
+The state treats the site file as bytes. What it must know to enforce access comes beside the file, as `Need`s
+and as an `ApplicationIndex`.
 """
 
 import re
@@ -19,10 +20,12 @@ UPLOAD_MS: Final = 10 * 60_000  # an uploaded part is kept this long if no comma
 FRESH_MS: Final = 3_600_000
 REVISIONS_KEPT: Final = 20
 SECRETS_MAX: Final = 2_000
+APPLICATIONS_MAX: Final = 1_000
 MACHINES_MAX: Final = 64
 PROBLEM_BYTES_MAX: Final = 512
 SECRET_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
 GENERATED: Final = "watchword."  # begins the names of keys that no administrator needs to know
+SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oidc-key"}
 TURN: Final = "watchword/site"  # the lease that a machine holds while it restarts services
 SINGLY: Final = "syslog"  # this service has no lease, so only the first of its machines runs it
 
@@ -43,6 +46,13 @@ SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
     "push": frozenset({Role.CALLER}),
     "syslog": frozenset({Role.AUDITOR}),
     "backups": frozenset(),
+}
+
+# The kinds of applications that the console may edit: the service of each, and the option that lists its peers.
+EDITABLE_KINDS: Final = {
+    "radius": ("radius", "addresses"),
+    "oidc": ("oidc", "redirect_uris"),
+    "plugin": ("plugins", "networks"),
 }
 
 Parts = tuple[bytes, ...]  # the SHA-256 digests of a content's parts, in order
@@ -93,6 +103,55 @@ class Secret(Record, frozen=True):
     def is_free(self, now_ms: int) -> bool:
         """Whether a revision may use it for anything: it is new, or was set within the last hour and not used since."""
         return not self.uses or (self.is_fresh and now_ms < self.set_ms + FRESH_MS)
+
+
+class Application(Record, frozen=True):
+    """All that the console may write of an application. `peers`: see EDITABLE_KINDS. Its secret has its name."""
+
+    kind: str
+    peers: tuple[str, ...]
+    checks_passwords: bool = False  # RADIUS only: the site's directory checks passwords
+
+
+class Editable(Record, frozen=True):
+    """An application without other options, and where it is in the site file.
+
+    The numbers are byte offsets: of the comments above its table, of the table's header, and of the table's end.
+    """
+
+    application: Application
+    comments: int
+    start: int
+    end: int
+
+
+class Offer(Record, frozen=True):
+    """What the service for a kind of application needs, apart from the secrets of editable applications."""
+
+    need: Need
+    is_needed: bool  # also without editable applications
+    directory: tuple[str, ...] | None  # the further secrets with which it checks passwords; None if it can't
+
+
+class ApplicationIndex(Record, frozen=True):
+    """What the console may do with the applications of the present revision. It comes from an operator's certificate.
+
+    `offers` are by kind, and `uses` describe their secrets. `names` and `addresses` belong to other applications.
+    """
+
+    editable: dict[str, Editable] = {}  # noqa: RUF012 - msgspec copies it
+    offers: dict[str, Offer] = {}  # noqa: RUF012
+    uses: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    names: tuple[str, ...] = ()
+    addresses: tuple[str, ...] = ()  # of RADIUS clients
+
+
+class Drill(Record, frozen=True):
+    """The latest rehearsal of a restore. site.proto describes the fields."""
+
+    at_ms: int
+    failed_step: str
+    recovery_ms: int
 
 
 class Machine(Record, frozen=True):
@@ -154,5 +213,7 @@ UPLOADS: Final = Table("site_uploads", int)  # until when an unused part is kept
 REVISIONS: Final = Table("site_revisions", Revision)
 NEEDS: Final = Table("site_needs", Need, unpacked=True)
 SECRETS: Final = Table("site_secrets", Secret)
+APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex)  # at most one record, under the key SINGLE
+LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
 MACHINES: Final = Table("machines", Machine, unpacked=True)
 MACHINE_REPORTS: Final = Table("machine_reports", MachineReport)

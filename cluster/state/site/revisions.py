@@ -16,11 +16,13 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.site import contents
-from cluster.state.site.commands import ActivateSite, RecordKit, RemoveSecret, RequestCheck, SetSecret
+from cluster.state.site.commands import ActivateSite, RecordDrill, RecordKit, RemoveSecret, RequestCheck, SetSecret
 from cluster.state.site.records import (
+    APPLICATION_INDEX,
     GENERATED,
     HEAD,
     KIT,
+    LAST_DRILL,
     NEEDS,
     REVISIONS,
     REVISIONS_KEPT,
@@ -28,8 +30,11 @@ from cluster.state.site.records import (
     SECRETS,
     SECRETS_MAX,
     SERVICE_ROLES,
+    ApplicationIndex,
+    Drill,
     Head,
     Need,
+    Parts,
     Revision,
     Secret,
 )
@@ -41,6 +46,7 @@ class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     roles: dict[str, tuple[Role, ...]]
     secrets: dict[str, tuple[str, ...]]
     uses: dict[str, tuple[str, ...]]
+    applications: ApplicationIndex = ApplicationIndex()
 
 
 _wanted: Final = msgspec.json.Decoder(Wanted)
@@ -88,13 +94,27 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
     _write_needs(transaction, wanted)
-    _bind_secrets(transaction, wanted.uses, context)
-    transaction.write(REVISIONS, key_of(revision), Revision(command.file, context.now_ms, context.client_short))
+    bind_secrets(transaction, wanted.uses, context)
+    add_revision(transaction, command.file, wanted.applications, context)
+    contents.tidy(transaction, command.file + command.needs, context)
+    return context.changed("site_changed", str(revision), str(revision))
+
+
+def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex, context: Context) -> int:
+    """Store the next revision, and return its number."""
+    revision = head_of(transaction).revision + 1
+    transaction.write(REVISIONS, key_of(revision), Revision(file, context.now_ms, context.client_short))
+    transaction.write(APPLICATION_INDEX, SINGLE, index)
     for key in transaction.keys(REVISIONS)[:-REVISIONS_KEPT]:
         transaction.delete(REVISIONS, key)
     note_change(transaction, context, revision)
-    contents.tidy(transaction, command.file + command.needs, context)
-    return context.changed("site_changed", str(revision), str(revision))
+    return revision
+
+
+@handles(RecordDrill)
+def record_drill(transaction: Transaction, command: RecordDrill, context: Context) -> Result:
+    transaction.write(LAST_DRILL, SINGLE, Drill(context.now_ms, command.failed_step, command.recovery_ms))
+    return context.changed("drill_finished", command.failed_step or "ok")
 
 
 def _write_needs(transaction: Transaction, wanted: Wanted) -> None:
@@ -110,7 +130,7 @@ def _write_needs(transaction: Transaction, wanted: Wanted) -> None:
         transaction.write(NEEDS, service.encode(), Need(tuple(sorted(roles)), tuple(sorted(secrets))))
 
 
-def _bind_secrets(transaction: Transaction, uses: Mapping[str, tuple[str, ...]], context: Context) -> None:
+def bind_secrets(transaction: Transaction, uses: Mapping[str, tuple[str, ...]], context: Context) -> None:
     """Record what each secret is for, so that no later revision can send a stored password to another server."""
     for name in sorted(uses):
         secret = transaction.read(SECRETS, name.encode())

@@ -6,7 +6,7 @@ may sign in, and is not locked out. So a disabled user can change nothing from t
 
 A stolen session must not give lasting access. So no command about clients, keys, members, or the secrets of tokens,
 PINs and recovery codes has `console=True`; those need a certificate. A bypass lets in a user for whom the staff member
-vouches, so it needs a recent proof.
+vouches, so it needs a recent proof. Applications and rules decide who gets in, so they need a recent passkey.
 """
 
 from collections.abc import Iterator
@@ -184,12 +184,26 @@ def _confirmed(reads: Reads, user_id: str, now_ms: int) -> Iterator[Session]:
 # Limits
 
 
+def has_recent_passkey(session: Session, now_ms: int) -> bool:
+    """Whether a passkey has opened this console session within PROOF_MS. Unlike a code, it cannot be phished."""
+    return session.proof is Proof.PASSKEY and now_ms - (session.until_ms - SESSION_MS) <= PROOF_MS
+
+
+def _check_passkey(reads: Reads, context: Context) -> None:
+    """The log names only the user. The gate has checked that the call came in this very session."""
+    open_ones = () if context.person is None else _confirmed(reads, context.person, context.now_ms)
+    if not any(has_recent_passkey(each, context.now_ms) for each in open_ones):
+        raise Refused(Code.FAILED_PRECONDITION, "passkey_needed")
+
+
 def check_others(transaction: Transaction, command: Command, context: Context) -> None:
     """Refuse a command about the staff member who issues it, or about other staff (PERMISSION_DENIED: `user_id`).
 
     Staff cannot change their own account in the console. Only operators can change the account of a user with a role.
-    FAILED_PRECONDITION: `session_over`, if the command needs a more recent proof.
+    FAILED_PRECONDITION: `session_over`, if the command needs a more recent proof; `passkey_needed`.
     """
+    if command.ACCESS.passkey and not context.is_operator_certificate:
+        _check_passkey(transaction, context)
     if context.is_strict:
         staff_protection.check(transaction, command, context)
     if context.person is None and (Role.HELPDESK not in context.roles or Role.OPERATOR in context.roles):

@@ -125,6 +125,27 @@ class ForgetUser(Command, frozen=True):
     user_id: str
 
 
+class ReportFraud(Command, frozen=True):
+    """Records that a user has disowned a sign-in on a front end's page."""
+
+    KIND = 373
+    SINCE = 7
+    ACCESS = allow(Role.FRONTEND)
+    user_id: str
+    application: str
+    address: str
+
+
+class ReviewFraudReport(Command, frozen=True):
+    """Removes a user's fraud report of this time from the console's start page."""
+
+    KIND = 374
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    user_id: str
+    at_ms: int
+
+
 class BindAccount(Command, frozen=True):
     """Binds an account to the user who has just passed the second factor for it."""
 

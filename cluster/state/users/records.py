@@ -92,6 +92,14 @@ class Block(Record, frozen=True):
     reason: str
 
 
+class FraudReport(Record, frozen=True):
+    """A user's latest report of a sign-in by somebody else, until staff review it. The table's key is the user id."""
+
+    at_ms: int
+    application: str
+    address: str
+
+
 class Binding(Record, frozen=True):
     """A user's account at an identity provider, by its permanent name, such as `entra:TENANT_ID/OBJECT_ID`."""
 
@@ -108,6 +116,7 @@ PEOPLE: Final = Table(
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
 BLOCKS: Final = Table("blocks", Block, of_user=True)  # by user id
+FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=True, in_order=True)  # by user id
 FORMER_USERS: Final = Table("former_users", FormerUser)  # by user id
 PERMANENT_IDS: Final = Table(
     "permanent_ids", bytes, of_user=True

@@ -1,0 +1,203 @@
+"""Lets the console add, change and remove applications, and nothing else of the site file.
+
+A console sends a typed `Application`, never text. The cluster writes that application's table into the file, so agents
+and commands see one site with one history. Where the editable tables are, and which roles and secrets their services
+get, is in the `ApplicationIndex` that an operator's certificate stored with the file.
+"""
+
+import re
+from collections.abc import Mapping
+from ipaddress import IPv4Network, IPv6Network, ip_network
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.store import SINGLE, Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.site import contents, revisions
+from cluster.state.site.commands import ChangeApplication
+from cluster.state.site.records import (
+    APPLICATION_INDEX,
+    APPLICATIONS_MAX,
+    EDITABLE_KINDS,
+    GENERATED,
+    NEEDS,
+    REVISIONS,
+    SECRET_NAME,
+    SECRETS,
+    SECRETS_MAX,
+    SERVICE_ROLES,
+    Application,
+    ApplicationIndex,
+    Editable,
+    Need,
+    Secret,
+)
+
+PEERS_MAX: Final = 256
+_OWN_PAGES: Final = frozenset({"portal", "console", "helpdesk"})  # rules and events use these names
+_PEER: Final = re.compile(r"[!-~]{1,200}")
+_NETWORK: Final = re.compile(r"[0-9a-fA-F.:]{2,45}(?:/[0-9]{1,3})?")
+_MAPPED: Final = IPv6Network("::ffff:0:0/96")  # servers treat these as IPv4 addresses
+# Other characters are escaped, so that neither TOML nor the repair of pasted text can take them for anything else.
+_ESCAPED: Final = re.compile(r"[^A-Za-z0-9:/._~%=+,;@*-]")
+_values: Final = msgspec.msgpack.Decoder(dict[str, bytes])
+
+
+def index_of(reads: Reads) -> ApplicationIndex:
+    return reads.read(APPLICATION_INDEX, SINGLE) or ApplicationIndex()
+
+
+@handles(ChangeApplication)
+def change_application(transaction: Transaction, command: ChangeApplication, context: Context) -> Result:
+    """Returns the new revision, and after a space the version of a new secret.
+
+    FAILED_PRECONDITION: `site_changed`, `application_fixed`, `application_conflict`, and as `revisions.bind_secrets`.
+    """
+    present = transaction.read(REVISIONS, revisions.key_of(command.replaces))
+    if present is None or command.replaces != revisions.head_of(transaction).revision:
+        raise Refused(Code.FAILED_PRECONDITION, "site_changed")
+    index, name = index_of(transaction), command.name
+    before = index.editable.get(name)
+    wanted = command.application or (before.application if before else None)
+    if wanted is None or not _is_offered(wanted, before, index):
+        raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
+    version = 0
+    if command.application is None:
+        transaction.delete(SECRETS, name.encode())
+    else:
+        if before is None:
+            _check_name(transaction, name, index)
+        _check_peers(name, wanted, index)
+        if before is None or command.new_secret:
+            version = _generate(transaction, name, (f"applications.{name}.secret",), context)
+    file, index = _edited(contents.content_of(transaction, present.parts), index, name, command.application)
+    _write_need(transaction, wanted.kind, index, context)
+    revision = revisions.add_revision(transaction, contents.store(transaction, file), index, context)
+    contents.tidy(transaction, (), context)
+    kind = "application_changed" if command.application else "application_removed"
+    events = [context.change(kind, name), context.change("site_changed", str(revision))]
+    events += [context.change("secret_set", name)] if version else []
+    return Result(Code.OK, token_id=f"{revision} {version}", events=tuple(events))
+
+
+def _is_offered(wanted: Application, before: Editable | None, index: ApplicationIndex) -> bool:
+    offer = index.offers.get(wanted.kind)
+    if offer is None or wanted.kind not in EDITABLE_KINDS or (before and before.application.kind != wanted.kind):
+        return False
+    return not wanted.checks_passwords or offer.directory is not None
+
+
+def _check_name(reads: Reads, name: str, index: ApplicationIndex) -> None:
+    """A new application gets neither the place of another one, nor a secret that exists or that the file names."""
+    if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED) or len(index.editable) >= APPLICATIONS_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "name")
+    if name in index.names or name in _OWN_PAGES:
+        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+    if name in index.uses or reads.packed(SECRETS, name.encode()) is not None:
+        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+
+
+def _check_peers(name: str, wanted: Application, index: ApplicationIndex) -> None:
+    """The most specific network decides which RADIUS client a packet is from, so a new one could take over another."""
+    if not 0 < len(wanted.peers) <= PEERS_MAX or not all(map(_PEER.fullmatch, wanted.peers)):
+        raise Refused(Code.INVALID_ARGUMENT, "peers")
+    if wanted.kind == "oidc":
+        return
+    kept = index.editable[name].application.peers if name in index.editable else ()
+    networks = [_network(each) for each in wanted.peers if each not in kept]
+    if wanted.kind == "radius":
+        for other in map(_network, index.addresses):
+            if any(each.overlaps(other) and each.prefixlen >= other.prefixlen for each in networks):  # type: ignore[arg-type]
+                raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+
+
+def _network(text: str) -> IPv4Network | IPv6Network:
+    try:
+        network = ip_network(text if _NETWORK.fullmatch(text) else "")
+    except ValueError:
+        raise Refused(Code.INVALID_ARGUMENT, "peers") from None
+    if isinstance(network, IPv6Network) and network.subnet_of(_MAPPED):
+        raise Refused(Code.INVALID_ARGUMENT, "peers")
+    return network
+
+
+def _generate(transaction: Transaction, name: str, uses: tuple[str, ...], context: Context) -> int:
+    """Store the value that the service has generated for a secret, and return its version."""
+    try:
+        value = _values.decode(context.generated).get(name)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        value = None
+    if not value:
+        raise Refused(Code.STALE, "secret")
+    before = transaction.read(SECRETS, name.encode())
+    version, parts = before.version + 1 if before else 1, contents.store(transaction, value)
+    secret = Secret(parts, version, context.now_ms, context.client_short, uses=uses, is_fresh=False)
+    transaction.write(SECRETS, name.encode(), secret)
+    if transaction.count(SECRETS) > SECRETS_MAX:
+        raise Refused(Code.FAILED_PRECONDITION, "secrets_max")
+    return version
+
+
+def _table(name: str, application: Application) -> bytes:
+    escaped = (_ESCAPED.sub(lambda found: f"\\u{ord(found[0]):04x}", each) for each in application.peers)
+    peers = ", ".join(f'"{each}"' for each in escaped)
+    lines = [
+        f'[applications."{name}"]' if "." in name else f"[applications.{name}]",
+        f'kind = "{application.kind}"',
+        f"{EDITABLE_KINDS[application.kind][1]} = [{peers}]",
+        f'secret = "secret:{name}"',
+        *(['password = "ldap"'] if application.checks_passwords else []),
+    ]
+    return "".join(f"{line}\n" for line in lines).encode()
+
+
+def _edited(
+    file: bytes, index: ApplicationIndex, name: str, application: Application | None
+) -> tuple[bytes, ApplicationIndex]:
+    """Return the file with this application's table replaced, added or removed, and the index that describes it."""
+    table = b"" if application is None else _table(name, application)
+    editable = dict(index.editable)
+    if (before := editable.pop(name, None)) is None:
+        file += b"\n" if file.endswith(b"\n") else b"\n\n"
+        comments, start, end = len(file) - 1, len(file), len(file)
+    else:
+        comments, start, end = before.comments, before.start if table else before.comments, before.end
+    shift = len(table) - (end - start)
+    for other, each in editable.items():
+        if each.start >= end:
+            editable[other] = Editable(each.application, each.comments + shift, each.start + shift, each.end + shift)
+    if application is not None:
+        editable[name] = Editable(application, comments, start, start + len(table))
+    return file[:start] + table + file[end:], replace(index, editable=dict(sorted(editable.items())))
+
+
+def _write_need(transaction: Transaction, kind: str, index: ApplicationIndex, context: Context) -> None:
+    """Give the kind's service the secrets of its applications, and what the operator's offer has for them."""
+    offer, service = index.offers[kind], EDITABLE_KINDS[kind][0]
+    own = {name: each.application for name, each in index.editable.items() if each.application.kind == kind}
+    if not own and not offer.is_needed:
+        transaction.delete(NEEDS, service.encode())
+        return
+    shared = {*offer.need.secrets}
+    if any(each.checks_passwords for each in own.values()):
+        shared.update(offer.directory or ())
+    _provide(transaction, {name: index.uses.get(name, ()) for name in sorted(shared)}, context)
+    roles = tuple(sorted(SERVICE_ROLES[service].intersection(offer.need.roles)))
+    transaction.write(NEEDS, service.encode(), Need(roles, tuple(sorted({*shared, *own}))))
+
+
+def _provide(transaction: Transaction, uses: Mapping[str, tuple[str, ...]], context: Context) -> None:
+    """Generate the missing keys, and check the uses of the other secrets without narrowing those of any in use."""
+    in_use = revisions.services_using(transaction)
+    for name, wanted in uses.items():
+        secret = transaction.read(SECRETS, name.encode())
+        if secret is None and name.startswith(GENERATED):
+            _generate(transaction, name, wanted, context)
+        elif secret is None or name not in in_use:
+            revisions.bind_secrets(transaction, {name: wanted}, context)
+        elif not set(wanted) <= set(secret.uses):
+            raise Refused(Code.FAILED_PRECONDITION, "secret_has_other_use")

@@ -1,0 +1,103 @@
+"""Tells the cluster which applications of a site file the console may edit, and which kinds it may add. It is pure."""
+
+import re
+from collections.abc import Iterator
+from pathlib import PurePath
+from typing import Final
+
+from cluster.state.core.records import Role
+from cluster.state.site.records import EDITABLE_KINDS, Application, ApplicationIndex, Editable, Need, Offer
+from frontends.addresses import parse_network
+from frontends.site import services
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import PREFIX, SiteError, Tables, parsed, uses_in
+
+_NEW: Final = "+"  # stands for an application that the console may add; no real one has this name
+_HEADER: Final = re.compile(rb"""[ \t]*\[[ \t]*applications[ \t]*\.[ \t]*["']?([a-z0-9._-]+)["']?[ \t]*\]""")
+
+
+def options_of(name: str, application: Application) -> Tables:
+    """The table that the cluster writes for an application."""
+    peers = EDITABLE_KINDS[application.kind][1]
+    options = {"kind": application.kind, peers: list(application.peers), "secret": PREFIX + name}
+    return options | ({"password": "ldap"} if application.checks_passwords else {})
+
+
+def application_of(name: str, options: Tables) -> Application | None:
+    """The application, or None if it has an option that the console may not write."""
+    kind = options.get("kind")
+    if kind not in EDITABLE_KINDS:
+        return None
+    found = Application(kind, tuple(options.get(EDITABLE_KINDS[kind][1], ())), options.get("password") == "ldap")
+    return found if options_of(name, found) == options else None
+
+
+def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
+    """The index of a site file, whose validated tables are `tables`."""
+    written = parsed(file)
+    applications = written.get("applications", {})
+    editable = {
+        name: Editable(application, *places)
+        for name, *places in _tables_in(file)
+        if (application := application_of(name, applications.get(name, {}))) is not None
+    }
+    if not _can_be_edited(file, written, editable):
+        return ApplicationIndex()
+    fixed = {name: each for name, each in tables["applications"].items() if name not in editable}
+    offers, uses = {}, {}
+    for kind in EDITABLE_KINDS:
+        if (found := _offer(kind, tables | {"applications": fixed})) is not None:
+            offers[kind] = found[0]
+            uses |= found[1]
+    labels = {each[option].lower() for each in fixed.values() for option in ("id", "application") if option in each}
+    addresses = {str(parse_network(text)) for each in fixed.values() for text in each.get("addresses", ())}
+    names = {*fixed, *labels, *(uses_in(tables).keys() - editable.keys())}
+    return ApplicationIndex(editable, offers, uses, tuple(sorted(names)), tuple(sorted(addresses)))
+
+
+def _tables_in(file: bytes) -> Iterator[tuple[str, int, int, int]]:
+    """Yield what looks like the table of an application: its name, and its places as in `Editable`."""
+    name, comments, start, end, place = "", 0, 0, 0, 0
+    for line in (*file.splitlines(keepends=True), b"["):
+        if line.lstrip().startswith(b"["):
+            if name:
+                yield name, comments, start, end
+            header = _HEADER.match(line)
+            name, comments, start = header[1].decode() if header else "", end, place
+        place += len(line)
+        if line.strip() and not line.lstrip().startswith(b"#"):
+            end = place
+
+
+def _can_be_edited(file: bytes, written: Tables, editable: dict[str, Editable]) -> bool:
+    """Whether cutting these tables out removes exactly their applications, and whether a table can be appended.
+
+    It is not so in unusual files, such as those with inline tables, or with a header inside a text.
+    """
+    ends = [0, *(each.end for each in editable.values())]
+    starts = [*(each.comments for each in editable.values()), len(file)]
+    rest = b"".join(file[end:start] for end, start in zip(ends, starts, strict=True))
+    others = {name: each for name, each in written.get("applications", {}).items() if name not in editable}
+    try:
+        return parsed(rest + f'\n[applications."{_NEW}"]\n'.encode()) == written | {"applications": others | {_NEW: {}}}
+    except SiteError:
+        return False
+
+
+def _offer(kind: str, tables: Tables) -> tuple[Offer, dict[str, tuple[str, ...]]] | None:
+    """What the kind's service needs for one more application, and the uses of those secrets. None: it can't run."""
+    service = EDITABLE_KINDS[kind][0]
+
+    def uses_with(**options: str) -> dict[str, list[str]]:
+        site = tables | {"applications": tables["applications"] | {_NEW: {"kind": kind, **options}}}
+        return uses_in([each.options for each in services.programs_of(site, [service], MachineOptions(), PurePath())])
+
+    try:
+        shared = uses_with()
+    except SiteError:  # the site has no web address
+        return None
+    directory = uses_with(password="ldap") if kind == "radius" and services.checks_passwords(tables) else None  # noqa: S106
+    need = Need(tuple(map(Role, services.roles_of(service, tables))), tuple(sorted(shared)))
+    is_needed = any(services.SERVICE_OF[each["kind"]] == service for each in tables["applications"].values())
+    offer = Offer(need, is_needed, None if directory is None else tuple(sorted(directory)))
+    return offer, {name: tuple(each) for name, each in (directory or shared).items()}

@@ -1,0 +1,186 @@
+"""Mutants for what staff may do in the console: change applications, and verify callers."""
+
+from cluster.services.core.gate import Gate
+from cluster.services.site import site as site_service
+from cluster.state.challenges import challenges
+from cluster.state.site import applications
+from cluster.state.staff import console
+from frontends.site import editable
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+
+PASSKEY = "only an operator with a recent passkey changes applications in the console"
+LIMITED = "the console writes only the typed part of an application"
+SECRETS = "the console gets no secret that it has not generated"
+CALLERS = "verifying a caller signs nobody in"
+_PASSKEY = "only_an_operator_with_a_recent_passkey_changes_applications"
+_FIXED = "an_application_with_other_options_is_not_taken_over"
+_SECRET = "an_application_gets_no_other_secret"
+_OFFERED = "only_what_the_site_offers_is_added"
+_VALUE = "a_redirect_uri_stays_a_value"
+
+
+def _row(name, guards, patch, test, complaint, file="state/test_applications"):
+    return Mutant(f"console_{name}", guards, patch, Test(f"tests/{file}.py::test_{test}"), complaint)
+
+
+def _never(function, condition):
+    return editing(function, condition, "False")
+
+
+def _always(function, condition):
+    return editing(function, condition, "True")
+
+
+CONSOLE = (
+    _row(
+        "take_a_code",
+        PASSKEY,
+        _always(console.has_recent_passkey, "session.proof is Proof.PASSKEY"),
+        _PASSKEY,
+        "a code was enough",
+    ),
+    _row(
+        "take_an_old_passkey",
+        PASSKEY,
+        editing(console.has_recent_passkey, "PROOF_MS\n", "SESSION_MS\n"),
+        _PASSKEY,
+        "an old passkey was enough",
+    ),
+    _row(
+        "apply_without_a_passkey",
+        PASSKEY,
+        _never(console.check_others, "command.ACCESS.passkey"),
+        _PASSKEY,
+        "a code was enough",
+    ),
+    _row(
+        "take_another_session",
+        PASSKEY,
+        _never(Gate._authorise_person, "method in WITH_PASSKEY"),
+        "only_the_session_of_the_passkey_counts",
+        "DID NOT RAISE",
+        "services/test_applications",
+    ),
+    _row(
+        "edit_other_options",
+        LIMITED,
+        _always(editable.application_of, "options_of(name, found) == options"),
+        _FIXED,
+        "it was removed",
+    ),
+    _row("take_a_name", LIMITED, _never(applications._check_name, "name in index.names"), _FIXED, "its name was taken"),
+    _row(
+        "take_an_address",
+        LIMITED,
+        _never(applications._check_peers, 'wanted.kind == "radius"'),
+        _FIXED,
+        "its address was taken",
+    ),
+    _row(
+        "take_a_mapped_address",
+        LIMITED,
+        _never(applications._network, "network.subnet_of(_MAPPED)"),
+        _FIXED,
+        "its address was mapped",
+    ),
+    _row(
+        "change_the_kind",
+        LIMITED,
+        _never(applications._is_offered, "before.application.kind != wanted.kind"),
+        _OFFERED,
+        "its kind was changed",
+    ),
+    _row(
+        "check_passwords_without_a_directory",
+        LIMITED,
+        _always(applications._is_offered, "offer.directory is not None"),
+        _OFFERED,
+        "it was not offered",
+    ),
+    _row(
+        "write_quotes",
+        LIMITED,
+        editing(applications._table, "in escaped)", "in application.peers)"),
+        _VALUE,
+        "a value ended its string",
+    ),
+    _row(
+        "write_any_text",
+        LIMITED,
+        _always(applications._check_peers, "all(map(_PEER.fullmatch, wanted.peers))"),
+        _VALUE,
+        "a line break was stored",
+    ),
+    _row(
+        "edit_any_file",
+        LIMITED,
+        _always(editable.index_of, "_can_be_edited(file, written, editable)"),
+        "a_file_that_cannot_be_edited_safely_is_left_to_certificates",
+        "the file was edited",
+    ),
+    _row(
+        "overwrite_a_change",
+        LIMITED,
+        _never(applications.change_application, "command.replaces != revisions.head_of(transaction).revision"),
+        "the_second_of_two_operators_is_told",
+        "a change was overwritten",
+    ),
+    _row(
+        "replace_a_secret",
+        SECRETS,
+        _never(applications._check_name, "reads.packed(SECRETS, name.encode()) is not None"),
+        _SECRET,
+        "a stored secret was replaced",
+    ),
+    _row(
+        "name_a_key",
+        SECRETS,
+        _never(applications._check_name, "name.startswith(GENERATED)"),
+        _SECRET,
+        "a key's name was taken",
+    ),
+    _row(
+        "send_a_password_elsewhere",
+        SECRETS,
+        _always(applications._provide, "set(wanted) <= set(secret.uses)"),
+        "a_password_is_sent_only_where_it_was_stored_for",
+        "the password went elsewhere",
+    ),
+    _row(
+        "show_any_secret",
+        SECRETS,
+        editing(
+            site_service._secret_set_with,
+            "(version, made.at_ms, made.by)",
+            "(secret.version, secret.set_ms, secret.set_by)",
+        ),
+        "a_secret_is_shown_only_to_the_request_that_generated_it",
+        "showed the secret",
+        "services/test_applications",
+    ),
+    _row(
+        "sign_a_caller_in",
+        CALLERS,
+        editing(challenges.verify_caller, '_Wanted("",', "_Wanted(command.user_id,"),
+        "the_code_that_the_helpdesk_sees_signs_nobody_in",
+        "signed the user in",
+        "state/test_helpdesk",
+    ),
+    _row(
+        "text_a_lost_phone",
+        CALLERS,
+        editing(challenges.verify_caller, "person.phones_at(context.now_ms)", "person.phones"),
+        "a_lost_phone_and_staff_are_not_verified",
+        "the lost phone got the code",
+        "state/test_helpdesk",
+    ),
+    _row(
+        "replace_a_sign_in",
+        CALLERS,
+        _never(challenges._check_approval, "not latest.apart"),
+        "an_approval_needs_the_number_and_yields_to_sign_ins",
+        "sign-in was replaced",
+        "state/test_helpdesk",
+    ),
+)

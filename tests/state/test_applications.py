@@ -1,0 +1,244 @@
+"""The console changes applications: what it may write, and that the result is what `site apply` would have stored."""
+
+import msgspec
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from cluster.state.core.records import Role
+from cluster.state.core.results import Code
+from cluster.state.invariants import violations
+from cluster.state.site import applications, revisions
+from cluster.state.site.commands import ActivateSite, ChangeApplication, PutPart, SetSecret
+from cluster.state.site.contents import content_of
+from cluster.state.site.records import NEEDS, SECRETS, Application
+from cluster.state.staff.commands import OpenConsoleByCode
+from cluster.state.staff.records import PROOF_MS
+from frontends.site import editable, services
+from frontends.site.reading import parsed
+from tests.state.accounts import CONSOLE, Accounts, person
+from tests.state.fixtures import reloaded
+from tests.state.site import Site
+
+FILE = b"""[web]
+address = "https://mfa.example.org"
+
+[directory]
+servers = ["ldaps://dc1.corp.example"]
+base = "DC=corp"
+bind_name = "watchword"
+password = "secret:directory"
+
+# The gateway in Berlin
+[applications.berlin]
+kind = "radius"
+addresses = [
+  "192.0.2.1",  # the old one
+]
+secret = "secret:berlin"
+
+# It stays open when we are down.
+[applications.campus]
+kind = "radius"
+addresses = ["198.51.100.0/24"]
+secret = "secret:campus"
+on_unavailable = "accept"
+application = "WLAN"
+
+[applications.paris]
+kind = "radius"
+addresses = ["192.0.2.2"]
+secret = "secret:paris"
+"""
+VPN = Application("radius", ("203.0.113.1",))
+WIKI = Application("oidc", ("https://wiki.example.org/back",))
+
+
+class Desk(Accounts, Site):
+    """Olga is an operator with a passkey, and Hans is at the helpdesk."""
+
+    def __init__(self, file=FILE):
+        super().__init__(self_code_alone=1, console_code_alone=1)
+        self.passkeys = {
+            name: self._staff(name, role) for name, role in (("olga", Role.OPERATOR), ("hans", Role.HELPDESK))
+        }
+        tables = services.validated(file)
+        needs = services.needs_of(tables)
+        for name in (*needs["uses"], "directory", "spare"):
+            self.set_secret(name, f"the value of {name}".encode())
+        index = editable.index_of(file, tables)
+        assert Site.activate(self, file, msgspec.json.encode({**needs, "applications": index})).code is Code.OK
+
+    def _staff(self, name, role):
+        self.user(name, role)
+        session = self.by_code(name)
+        self.set_pin(name)
+        self.confirm_by_pin(session := self.by_code(name) or session, name)
+        return self.add_passkey(session).token_id
+
+    def sign_in(self, name="olga"):
+        assert self.in_console(self.passkeys[name])
+        return self
+
+    def change(self, name, application, *, by=person("olga"), new_secret=False, replaces=None):  # noqa: B008
+        """Returns "ok", or why the change was refused."""
+        replaces = revisions.head_of(self.state).revision if replaces is None else replaces
+        values = {each: self.draw(16) for each in (name, *applications.index_of(self.state).uses)}
+        command = ChangeApplication(replaces, name, application, new_secret)
+        result = self.run(command, client=by, generated=msgspec.msgpack.encode(values))
+        return "ok" if result.code is Code.OK else result.field or result.code.name
+
+    @property
+    def file(self):
+        return self.files()[revisions.head_of(self.state).revision]
+
+    def secret(self, name):
+        found = self.state.read(SECRETS, name.encode())
+        return found and content_of(self.state, found.parts)
+
+    def check(self):
+        """The cluster has the same needs and index as if an operator had applied the present file."""
+        tables = services.validated(self.file)
+        needs = services.needs_of(tables)
+        stored = {key.decode(): self.state.read(NEEDS, key) for key in self.state.keys(NEEDS)}
+        assert {name: list(each.secrets) for name, each in stored.items()} == needs["secrets"]
+        assert {name: list(each.roles) for name, each in stored.items()} == needs["roles"]
+        for name, uses in needs["uses"].items():
+            assert set(uses) <= set(self.state.read(SECRETS, name.encode()).uses)
+        places = {
+            name: (each.application, each.start, each.end)
+            for name, each in applications.index_of(self.state).editable.items()
+        }
+        fresh = editable.index_of(self.file, tables).editable
+        assert places == {name: (each.application, each.start, each.end) for name, each in fresh.items()}
+        assert list(violations(reloaded(self.state))) == []
+
+
+def test_an_operator_adds_changes_and_removes_applications() -> None:
+    desk = Desk().sign_in()
+    assert desk.change("vpn", Application("radius", ("203.0.113.1",), checks_passwords=True)) == "ok"
+    assert desk.file.startswith(FILE)
+    assert "directory" in desk.state.read(NEEDS, b"radius").secrets
+    assert desk.change("wiki", WIKI) == "ok"
+    desk.check()
+    assert desk.change("berlin", Application("radius", ("192.0.2.9",))) == "ok"
+    assert b'# The gateway in Berlin\n[applications.berlin]\nkind = "radius"\naddresses = ["192.0.2.9"]' in desk.file
+    assert desk.secret("berlin") == b"the value of berlin"
+    assert desk.change("berlin", Application("radius", ("192.0.2.9",)), new_secret=True) == "ok"
+    assert not desk.stores(b"the value of berlin")
+    assert [desk.change(name, None) for name in ("berlin", "vpn", "wiki")] == ["ok"] * 3
+    assert b"Berlin" not in desk.file
+    assert b"# It stays open when we are down." in desk.file
+    assert desk.secret("berlin") is None
+    assert "directory" not in desk.state.read(NEEDS, b"radius").secrets
+    desk.check()
+
+
+def test_only_an_operator_with_a_recent_passkey_changes_applications() -> None:
+    desk = Desk()
+    assert desk.change("vpn", VPN, by=CONSOLE) != "ok", "the console's certificate was enough"
+    assert desk.change("vpn", VPN) != "ok"
+    desk.ok(OpenConsoleByCode("olga", desk.code("olga")), client=CONSOLE)
+    assert desk.change("vpn", VPN) == "passkey_needed", "a code was enough"
+    assert desk.sign_in("hans").change("vpn", VPN, by=person("hans")) != "ok", "the helpdesk was allowed"
+    desk.sign_in().pass_time(PROOF_MS // 1000 + 1)
+    assert desk.change("vpn", VPN) == "passkey_needed", "an old passkey was enough"
+    assert desk.sign_in().change("vpn", VPN) == "ok"
+
+
+@pytest.mark.parametrize("command", [PutPart(b"x"), ActivateSite(1, (), ()), SetSecret("berlin", (), 1)])
+def test_a_passkey_does_not_open_the_rest_of_the_site(command) -> None:
+    assert Desk().sign_in().run(command, client=person("olga")).code is Code.PERMISSION_DENIED
+
+
+def test_an_application_with_other_options_is_not_taken_over() -> None:
+    desk = Desk().sign_in()
+    assert desk.change("campus", None) == "application_fixed", "it was removed"
+    assert desk.change("campus", VPN, new_secret=True) == "application_conflict"
+    assert desk.change("wlan", VPN) == desk.change("portal", VPN) == "application_conflict", "its name was taken"
+    for name in ("vpn", "berlin"):
+        for address in ("198.51.100.7", "198.51.100.0/24"):
+            assert desk.change(name, Application("radius", (address,))) == "application_conflict", (
+                "its address was taken"
+            )
+        assert desk.change(name, Application("radius", ("::ffff:c633:6407",))) == "peers", "its address was mapped"
+    assert desk.file == FILE
+
+
+def test_an_application_gets_no_other_secret() -> None:
+    desk = Desk().sign_in()
+    assert desk.change("spare", VPN) == "application_conflict", "a stored secret was replaced"
+    assert desk.change("watchword.entra-key", VPN) == "name", "a key's name was taken"
+    assert desk.change("directory", VPN) == "application_conflict"
+    assert desk.secret("directory") == b"the value of directory"
+
+
+def test_a_password_is_sent_only_where_it_was_stored_for() -> None:
+    mail = (
+        b'[mail]\nsender = "a@example.org"\n[mail.server]\nhost = "smtp"\nuser = "a"\npassword = "secret:directory"\n'
+    )
+    desk = Desk(FILE + mail).sign_in()
+    wanted = Application("radius", VPN.peers, checks_passwords=True)
+    assert desk.change("vpn", wanted) == "secret_has_other_use", "the password went elsewhere"
+
+
+def test_only_what_the_site_offers_is_added() -> None:
+    desk = Desk(b"").sign_in()
+    refused = WIKI, Application("entra", ("tenant",)), Application("radius", VPN.peers, checks_passwords=True)
+    assert {desk.change("new", each) for each in refused} == {"application_fixed"}, "it was not offered"
+    assert desk.change("new", VPN) == "ok"
+    desk.check()
+    assert Desk().sign_in().change("berlin", WIKI) == "application_fixed", "its kind was changed"
+
+
+def test_the_second_of_two_operators_is_told() -> None:
+    desk = Desk().sign_in()
+    assert desk.change("wiki", WIKI) == "ok"
+    assert desk.change("vpn", VPN, replaces=1) == "site_changed", "a change was overwritten"
+
+
+@pytest.mark.parametrize(
+    "file",
+    [
+        b'applications = { a = { kind = "radius", addresses = ["192.0.2.1"], secret = "secret:a" } }\n',
+        b'[organization]\nname = """\n[applications.paris]\n"""\n'
+        + FILE.replace(b"[applications.paris]", b'["applications".paris]'),
+    ],
+)
+def test_a_file_that_cannot_be_edited_safely_is_left_to_certificates(file) -> None:
+    assert Desk(file).sign_in().change("paris", VPN) == "application_fixed", "the file was edited"
+
+
+def test_a_redirect_uri_stays_a_value() -> None:
+    desk = Desk().sign_in()
+    uris = ('https://a.example/"],password_checked=true,x=["', "https://a.example/\\u0022<https://b.example>")
+    assert desk.change("wiki", Application("oidc", uris)) == "ok"
+    assert b"password_checked=true" in desk.file
+    assert b'"],password' not in desk.file, "a value ended its string"
+    assert parsed(desk.file)["applications"]["wiki"]["redirect_uris"] == list(uris)
+    assert desk.change("wiki", Application("oidc", ("https://a.example/\n[radius]",))) == "peers", (
+        "a line break was stored"
+    )
+
+
+NAMES = st.sampled_from(["berlin", "paris", "a.b", "wiki"])
+APPLICATIONS = st.one_of(
+    st.none(),
+    st.builds(Application, st.just("radius"), st.tuples(st.ip_addresses(network="10.0.0.0/8").map(str)), st.booleans()),
+    st.builds(Application, st.just("plugin"), st.just(("192.0.2.0/24", "2001:db8::1"))),
+    st.builds(
+        Application, st.just("oidc"), st.tuples(st.from_regex(r"https://a\.example/[!-~]{0,20}", fullmatch=True))
+    ),
+)
+
+
+@settings(max_examples=15, deadline=None)
+@given(st.lists(st.tuples(NAMES, APPLICATIONS), max_size=8, unique_by=lambda each: each[1] and each[1].peers))
+def test_the_file_has_exactly_the_changes(changes) -> None:
+    desk, expected = Desk().sign_in(), parsed(FILE)
+    for name, application in changes:
+        if desk.change(name, application) == "ok":
+            expected["applications"].pop(name, None)
+            expected["applications"] |= {name: editable.options_of(name, application)} if application else {}
+    assert parsed(desk.file) == expected
+    desk.check()
