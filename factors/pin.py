@@ -10,7 +10,7 @@ from hmac import compare_digest
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
+from argon2.low_level import Type, hash_secret_raw
 
 DIGITS_MIN: Final = 4
 DIGITS_MAX: Final = 16
@@ -49,6 +49,13 @@ class Cost(NamedTuple):
 
 
 COST: Final = Cost(memory_kib=19 * 1024, passes=2, lanes=1)
+IMPORTED_COST_MAX: Final = Cost(memory_kib=64 * 1024, passes=10, lanes=8)  # privacyIDEA uses 64 MiB and 9 passes
+
+
+def is_importable(salt: bytes, hashed: bytes, cost: Cost) -> bool:
+    """Whether another server's Argon2id hash can be verified here, in bounded time and memory."""
+    is_bounded = all(1 <= value <= most for value, most in zip(cost, IMPORTED_COST_MAX, strict=True))
+    return is_bounded and cost.memory_kib >= 8 * cost.lanes and (len(salt), len(hashed)) == (SALT_BYTES, HASH_BYTES)
 
 
 def has_shape(pin: str) -> bool:
@@ -97,10 +104,8 @@ def _has_run(pin: str, step: int) -> bool:
 
 def hash_pin(pin: str, salt: bytes, cost: Cost = COST) -> bytes:
     """Hash a PIN with Argon2id. Takes tens of milliseconds and `memory_kib` of memory, and releases the GIL."""
-    derived = Argon2id(
-        salt=salt, length=HASH_BYTES, iterations=cost.passes, lanes=cost.lanes, memory_cost=cost.memory_kib
-    )
-    return derived.derive(pin.encode())
+    # Not OpenSSL's Argon2id: that deadlocks or fails if two threads compute hashes with several lanes at once.
+    return hash_secret_raw(pin.encode(), salt, cost.passes, cost.memory_kib, cost.lanes, HASH_BYTES, Type.ID)
 
 
 def is_pin(pin: str, salt: bytes, cost: Cost, expected: bytes) -> bool:

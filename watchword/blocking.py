@@ -126,6 +126,7 @@ class BlockingClient:
     renew_client = _blocking(Client.renew_client)
     change_pin = _blocking(Client.change_pin)
     set_pin = _blocking(Client.set_pin)
+    import_pin = _blocking(Client.import_pin)
     issue_recovery_codes = _blocking(Client.issue_recovery_codes)
     issue_bypass = _blocking(Client.issue_bypass)
     get_settings = _blocking(Client.get_settings)

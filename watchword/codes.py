@@ -67,6 +67,13 @@ class CodeCalls(Calls):
         )
         await self._call(lambda stubs: stubs.administration.SetPin, request, attempt_s_max=PINS_S_MAX)
 
+    async def import_pin(self, user_id: str, hashed: codes.PinHash, *, request_id: str | None = None) -> None:
+        """Give a user the PIN that another server has hashed. A PIN that the user already has is kept."""
+        request = codes.ImportPinRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), hash=hashed
+        )
+        await self._call(lambda stubs: stubs.administration.ImportPin, request)
+
     async def issue_activation(self, user_id: str, *, request_id: str | None = None) -> app.Activation:
         """Issue an activation code, which registers one of the user's phones for approving sign-ins in the app."""
         request = codes.IssueActivationRequest(

@@ -78,6 +78,7 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import (
     ChangePin,
     Exempt,
+    ImportPin,
     IssueBypass,
     IssueRecoveryCodes,
     PutContinuation,
@@ -182,6 +183,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RevokeClient": RevokeClient.ACCESS,
         "RenewClient": RenewClient.ACCESS,
         "SetPin": SetPin.ACCESS,
+        "ImportPin": ImportPin.ACCESS,
         "IssueRecoveryCodes": IssueRecoveryCodes.ACCESS,
         "IssueBypass": IssueBypass.ACCESS,
         "SendEnrolment": SendEnrolment.ACCESS,

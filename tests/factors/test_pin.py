@@ -1,6 +1,9 @@
 """PINs: their rules and their hash."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
+from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -78,3 +81,11 @@ def test_a_hash_is_that_of_its_pin_its_salt_and_its_cost() -> None:
     assert not is_pin("2468", b"another salt 16 ", CHEAP, kept)
     assert not is_pin("2468", SALT, Cost(16, 1, 1), kept)
     assert len(kept) == 32
+
+
+@pytest.mark.timeout(60)
+def test_imported_hashes_with_several_lanes_can_be_checked_side_by_side() -> None:
+    cost = Cost(memory_kib=4096, passes=3, lanes=4)
+    expected = Argon2id(salt=bytes(16), length=32, iterations=3, lanes=4, memory_cost=4096).derive(b"1357")
+    with ThreadPoolExecutor(2) as threads:
+        assert all(threads.map(lambda _: is_pin("1357", bytes(16), cost, expected), range(12)))

@@ -472,3 +472,38 @@ async def test_failures_without_a_password_are_apart_with_pins_too(server: Runni
         assert await verify(f"{PIN}{number:06}", without_password=True) == DECISION_REJECT
     assert await verify(PIN + code(0), without_password=True) == DECISION_REJECT, "locked"
     assert await verify(PIN + code(0), without_password=False) == DECISION_ACCEPT
+
+
+def foreign(pin: str, **cost: int) -> codes_pb2.PinHash:
+    salt, dear = bytes(range(16)), Cost(64, 3, 4)
+    return codes_pb2.PinHash(salt=salt, hash=hashing.pins.hash_pin(pin, salt, dear), **dear._asdict() | cost)
+
+
+async def test_an_imported_pin_is_rehashed_at_its_first_use_and_replaces_none(
+    server: RunningServer, node: DirectNode, alice: str
+) -> None:
+    stub = administration_pb2_grpc.AdministrationStub(server.channel("operator"))
+    await stub.AddUser(administration_pb2.AddUserRequest(request_id="bob", user_id="bob"))
+    hotp = administration_pb2.TOKEN_TYPE_HOTP
+    await stub.AddToken(administration_pb2.AddTokenRequest(request_id="t", user_id="bob", type=hotp, secret=SECRET))
+    for user in ("alice", "bob"):
+        await stub.ImportPin(codes_pb2.ImportPinRequest(request_id=f"i-{user}", user_id=user, hash=foreign("1111")))
+    assert (await verify(server, "1111" + code(0), "a")).decision == DECISION_REJECT
+
+    def stored() -> tuple[Cost, bool]:
+        pin = sign_in_reads.pin(node.state, "bob")
+        assert pin is not None
+        return pin.current.cost, pin.imported
+
+    assert (await verify(server, "1111" + code(500), "b0", user_id="bob")).decision == DECISION_REJECT
+    assert stored() == (Cost(64, 3, 4), True)
+    for request_id, counter in (("b1", 0), ("b1", 0), ("b2", 1), ("b3", 2)):  # the second is a retry
+        assert (await verify(server, "1111" + code(counter), request_id, user_id="bob")).decision == DECISION_ACCEPT
+        assert stored() == (CHEAP, False)
+
+
+@pytest.mark.parametrize("cost", [{"memory_kib": 1 << 20}, {"memory_kib": 8}, {"passes": 11}, {"lanes": 0}])
+async def test_an_imported_hash_has_a_bounded_cost(server: RunningServer, alice: str, cost: dict[str, int]) -> None:
+    stub = administration_pb2_grpc.AdministrationStub(server.channel("operator"))
+    request = codes_pb2.ImportPinRequest(request_id="i", user_id="alice", hash=foreign("1111", **cost))
+    assert (await error_of(stub.ImportPin(request))).code() == grpc.StatusCode.INVALID_ARGUMENT

@@ -13,7 +13,10 @@ def methods_of(role):
 @pytest.mark.parametrize(
     "method",
     [
-        *(f"Administration/{each}" for each in ("AddToken", "PutTokens", "SetPin", "IssueRecoveryCodes", "ShowLink")),
+        *(
+            f"Administration/{each}"
+            for each in ("AddToken", "PutTokens", "SetPin", "ImportPin", "IssueRecoveryCodes", "ShowLink")
+        ),
         *(f"Administration/{each}" for each in ("AddClient", "RevokeClient", "ApproveDevices", "DecideChange")),
         *(f"Cluster/{each}" for each in ("Invite", "RemoveMember", "RotateKeys")),
         *("Administration/SetSettings", "Backup/Create", "Backup/ExportTokens", "Console/SetUserRole"),

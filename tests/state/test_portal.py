@@ -28,7 +28,7 @@ from cluster.state.sessions.commands import (
 from cluster.state.sessions.links import RANDOM_BYTES
 from cluster.state.sessions.records import LINKS, OWN_ACCESS, SESSIONS, SESSIONS_OF_A_USER_MAX
 from cluster.state.settings.commands import SetSettings
-from cluster.state.sign_in.commands import PinGenerated, SetPin
+from cluster.state.sign_in.commands import ImportPin, PinGenerated, RehashPin, SetPin
 from cluster.state.sign_in.records import PinHash
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.commands import PutPerson
@@ -137,6 +137,29 @@ def test_a_link_for_a_pin_ends_when_an_operator_sets_it() -> None:
     assert portal.link_of("anna")
     assert portal.run(SetPin("anna", must_change=False), generated=encode(PinGenerated(b"", PIN))).code is Code.OK
     assert portal.link_of("anna") == b""
+
+
+@pytest.mark.parametrize("was_used", [False, True])
+def test_a_link_replaces_an_imported_pin_until_its_first_use(was_used: bool) -> None:
+    portal = Portal()
+    session = portal.press(portal.link_of("anna"))
+    app = portal.add_app(session).token_id
+    portal.run(ConfirmOwnApp(session, app, portal.code_of(app)), client=PORTAL)
+    portal.run(SetSettings((("oath_pin", 1),)))
+    imported = PinHash(b"i" * 16, b"h" * 32, 64, 3, 4)
+    assert portal.run(ImportPin("anna", imported)).code is Code.OK
+    assert portal.run(SendEnrolment("anna")).code is Code.OK
+    portal.take()
+    portal.pass_time(31)
+    opened = portal.run(
+        OpenForPin("anna", portal.code_of(app), link=portal.link_of("anna"), browser=BROWSER), client=PORTAL
+    )
+    if was_used:
+        portal.run(RehashPin("anna"), client=PORTAL, generated=encode(PinGenerated(imported.salt, imported)))
+    facts = encode(OwnPinFacts(imported.salt, False, False, PIN))
+    result = portal.run(SetOwnPin(bytes.fromhex(opened.token_id)), client=PORTAL, generated=facts)
+    assert (result.reason is Reason.ACCEPTED) != was_used
+    assert portal.run(SendEnrolment("anna")).field == "has_factor"
 
 
 def test_a_person_has_eight_sessions_at_most() -> None:

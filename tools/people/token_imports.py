@@ -91,7 +91,9 @@ SecretsOption = Annotated[
 KeyOption = Annotated[
     Path | None,
     typer.Option(
-        help="A file with the key of an encrypted PSKC file, in hexadecimal digits.", metavar="FILE", show_default=False
+        help="A file with the key of privacyIDEA's export, or of an encrypted PSKC file (in hexadecimal digits).",
+        metavar="FILE",
+        show_default=False,
     ),
 ]
 PasswordOption = Annotated[
@@ -111,6 +113,7 @@ DomainOption = Annotated[
         "--without-domain", help="Remove this domain or realm from usernames.", metavar="DOMAIN", show_default=False
     ),
 ]
+CreateOption = Annotated[bool, typer.Option("--create-users", help="Add the tokens' users if they don't exist yet.")]
 
 
 def register(_app: typer.Typer) -> None:
@@ -122,6 +125,7 @@ async def import_tokens(
     session: Session,
     file: FileArgument,
     users_file: UsersOption = None,
+    create_users: CreateOption = False,
     type_: TypeOption = None,
     interval: IntervalOption = None,
     digits: DigitsOption = None,
@@ -144,10 +148,10 @@ async def import_tokens(
 ) -> ExitCode:
     """Import assigned or unassigned tokens from a file.
 
-    The file can be a vendor's (PSKC, or a table of serial numbers and secrets), a list of otpauth:// URIs, or the
-    output of `watchword token export` (with --kek). All tokens are checked before any is added. In a terminal, the
-    import shows a plan and asks you to confirm it. --dry-run shows how each row was read. docs/tokens.md describes the
-    files. Delete the file afterwards, since it holds secrets.
+    The file can be a vendor's (PSKC or a table), a list of otpauth:// URIs, an export of privacyIDEA (with --key),
+    Keycloak or Watchword (with --kek), or a file or folder of multiOTP or google-authenticator: see docs/tokens.md. All
+    tokens are checked before any is added. In a terminal, the import shows a plan and asks you to confirm it. --dry-run
+    shows how each row was read. Delete the file afterwards, since it holds secrets.
 
     Exit codes: 1 if a token is wrong, or if a proposal or the plan was not confirmed. Nothing was changed then, unless
     --partial was given, or the cluster refused the token only during the import.
@@ -164,29 +168,35 @@ async def import_tokens(
 
     layout = Layout(separator, header_line, sheet)
     defaults = TokenDefaults(type_ or "", str(interval or ""), str(digits or ""), algorithm or "", secrets or "")
-    columns = named_columns(column, COLUMNS)
-    unlock, phrase = key_in(key) if key else None, read_secret("password") if password else ""
+    columns, unlock = named_columns(column, COLUMNS), key_in(key) if key else None
+    phrase = read_secret("password") if password else ""
     mapping = TokenMapping(columns, unlock, phrase, ignore_columns, layout, defaults, ignore_remarks=ignore_remarks)
     options = {**asdict(defaults), **asdict(layout), "users": users_file, "encoding": encoding, "key": key, "kek": kek}
     options |= {"password": password, "dry-run": dry_run, "partial": partial, "yes": yes, "without-domain": domain}
     options |= {"ignore-remarks": ignore_remarks, "ignore-columns": ignore_columns, "column": column}
-    with ImportDialog(session, "token", file, options) as dialog:
+    with ImportDialog(session, "token", file, options | {"create-users": create_users}) as dialog:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             read_users = with_arguments(_assignments, file, users_file, encoding, mapping, partial=partial)
             assigned = await dialog.settle(read_users, client)
             read = _reader(session, file, encoding, replace(mapping, users_sheet=assigned.sheet), kek)
             found = await dialog.settle(read, client)
-            work, preview = TokenImport(found, assigned, dialog.report, dialog.progress, domain), TokenPreview(dialog)
+            work = TokenImport(found, assigned, dialog.report, dialog.progress, domain, create_users=create_users)
+            preview = TokenPreview(dialog)
             if dry_run:
                 outcome = await work.check(client, preview.add)
                 preview.flush()
             else:
                 outcome = await work.run(client, partial=partial, confirm=dialog.confirm, show=preview.count)
         code = dialog.finish(outcome, work.plan, found.description, {"tokens": preview.documents})
-    if preview.unassigned and (outcome.done or (dry_run and (partial or not outcome.wrong))):
-        listed = "" if dry_run else f": {session.command_line('token', 'list', '--unassigned')}"
-        session.output.note(f"{preview.unassigned:,} tokens have no user yet{listed}")
+    if outcome.done or (dry_run and (partial or not outcome.wrong)):
+        _note_unassigned(session, preview.unassigned, dry_run=dry_run)
     return code
+
+
+def _note_unassigned(session: Session, count: int, *, dry_run: bool) -> None:
+    if count:
+        listed = "" if dry_run else f": {session.command_line('token', 'list', '--unassigned')}"
+        session.output.note(f"{count:,} tokens have no user yet{listed}")
 
 
 def _assignments(
@@ -206,12 +216,14 @@ def _reader(
     session: Session, file: Path, encoding: str, mapping: "TokenMapping", kek: list[Path] | None
 ) -> "Callable[[Answers], TokenFile]":
     from connectors.imports.tables.source import SourceFile
-    from connectors.imports.tokens.reading import read_exported_tokens, read_tokens
+    from connectors.imports.tokens.reading import read_exported_tokens, read_folder, read_tokens
 
     def read(answers: "Answers") -> "TokenFile":
         with SourceFile(file, encoding) as source:
             return read_tokens(source, replace(mapping, answers=answers))
 
+    if file.is_dir():
+        return lambda _: read_folder(file, mapping)
     if not is_sealed(file):
         return read
     keys = required_keys(session, kek)
@@ -219,15 +231,14 @@ def _reader(
 
 
 def key_in(path: Path) -> bytes:
-    """Read a key in hexadecimal digits. Raises InvalidArgument."""
+    """Read the key of an encrypted file. Raises InvalidArgument."""
     from connectors.imports.tables.source import SourceFile
+    from connectors.imports.tokens.model import NO_KEY, key_of
     from watchword.errors import InvalidArgument
 
     with SourceFile(path) as source:
         text = source.contents(1024).decode(source.encoding, "replace")
-    try:
-        return bytes.fromhex(text)
-    except ValueError:
-        raise InvalidArgument(
-            f"--key {path}: the file must contain only hexadecimal digits", advice="write only the key to it"
-        ) from None
+    key = key_of(text)
+    if key is None:
+        raise InvalidArgument(f"--key {path}: {NO_KEY}", advice="write only the key to it")
+    return key

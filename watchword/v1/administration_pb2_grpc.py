@@ -148,6 +148,11 @@ class AdministrationStub:
                 request_serializer=watchword_dot_v1_dot_codes__pb2.SetPinRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_codes__pb2.SetPinResponse.FromString,
                 _registered_method=True)
+        self.ImportPin = channel.unary_unary(
+                '/watchword.v1.Administration/ImportPin',
+                request_serializer=watchword_dot_v1_dot_codes__pb2.ImportPinRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_codes__pb2.ImportPinResponse.FromString,
+                _registered_method=True)
         self.IssueRecoveryCodes = channel.unary_unary(
                 '/watchword.v1.Administration/IssueRecoveryCodes',
                 request_serializer=watchword_dot_v1_dot_codes__pb2.IssueRecoveryCodesRequest.SerializeToString,
@@ -377,6 +382,14 @@ class AdministrationServicer:
 
     def SetPin(self, request, context):
         """Sets a user's PIN. INVALID_ARGUMENT if it breaks a rule, FAILED_PRECONDITION if it is in the user's PIN history.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ImportPin(self, request, context):
+        """Gives a user the PIN that another server has hashed. It has no effect if the user already has a PIN. The first
+        sign-in with the PIN and a code replaces the hash with one of the default cost.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -613,6 +626,11 @@ def add_AdministrationServicer_to_server(servicer, server):
                     servicer.SetPin,
                     request_deserializer=watchword_dot_v1_dot_codes__pb2.SetPinRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_codes__pb2.SetPinResponse.SerializeToString,
+            ),
+            'ImportPin': grpc.unary_unary_rpc_method_handler(
+                    servicer.ImportPin,
+                    request_deserializer=watchword_dot_v1_dot_codes__pb2.ImportPinRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_codes__pb2.ImportPinResponse.SerializeToString,
             ),
             'IssueRecoveryCodes': grpc.unary_unary_rpc_method_handler(
                     servicer.IssueRecoveryCodes,
@@ -1289,6 +1307,33 @@ class Administration:
             '/watchword.v1.Administration/SetPin',
             watchword_dot_v1_dot_codes__pb2.SetPinRequest.SerializeToString,
             watchword_dot_v1_dot_codes__pb2.SetPinResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ImportPin(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/ImportPin',
+            watchword_dot_v1_dot_codes__pb2.ImportPinRequest.SerializeToString,
+            watchword_dot_v1_dot_codes__pb2.ImportPinResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -81,6 +81,10 @@ class AdministrationStub:
     DeleteToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.DeleteTokenRequest, _administration_pb2.DeleteTokenResponse]
     SetPin: _grpc.UnaryUnaryMultiCallable[_codes_pb2.SetPinRequest, _codes_pb2.SetPinResponse]
     """Sets a user's PIN. INVALID_ARGUMENT if it breaks a rule, FAILED_PRECONDITION if it is in the user's PIN history."""
+    ImportPin: _grpc.UnaryUnaryMultiCallable[_codes_pb2.ImportPinRequest, _codes_pb2.ImportPinResponse]
+    """Gives a user the PIN that another server has hashed. It has no effect if the user already has a PIN. The first
+    sign-in with the PIN and a code replaces the hash with one of the default cost.
+    """
     IssueRecoveryCodes: _grpc.UnaryUnaryMultiCallable[_codes_pb2.IssueRecoveryCodesRequest, _codes_pb2.IssueRecoveryCodesResponse]
     """Issues ten recovery codes, each valid for one sign-in. The user's earlier ones become invalid. No later response
     shows them. FAILED_PRECONDITION for a retry if newer codes were issued in the meantime.
@@ -173,6 +177,10 @@ class AdministrationAsyncStub(AdministrationStub):
     DeleteToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.DeleteTokenRequest, _administration_pb2.DeleteTokenResponse]  # type: ignore[assignment]
     SetPin: _aio.UnaryUnaryMultiCallable[_codes_pb2.SetPinRequest, _codes_pb2.SetPinResponse]  # type: ignore[assignment]
     """Sets a user's PIN. INVALID_ARGUMENT if it breaks a rule, FAILED_PRECONDITION if it is in the user's PIN history."""
+    ImportPin: _aio.UnaryUnaryMultiCallable[_codes_pb2.ImportPinRequest, _codes_pb2.ImportPinResponse]  # type: ignore[assignment]
+    """Gives a user the PIN that another server has hashed. It has no effect if the user already has a PIN. The first
+    sign-in with the PIN and a code replaces the hash with one of the default cost.
+    """
     IssueRecoveryCodes: _aio.UnaryUnaryMultiCallable[_codes_pb2.IssueRecoveryCodesRequest, _codes_pb2.IssueRecoveryCodesResponse]  # type: ignore[assignment]
     """Issues ten recovery codes, each valid for one sign-in. The user's earlier ones become invalid. No later response
     shows them. FAILED_PRECONDITION for a retry if newer codes were issued in the meantime.
@@ -394,6 +402,16 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_codes_pb2.SetPinResponse, _abc.Awaitable[_codes_pb2.SetPinResponse]]:
         """Sets a user's PIN. INVALID_ARGUMENT if it breaks a rule, FAILED_PRECONDITION if it is in the user's PIN history."""
+
+    @_abc_1.abstractmethod
+    def ImportPin(
+        self,
+        request: _codes_pb2.ImportPinRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_codes_pb2.ImportPinResponse, _abc.Awaitable[_codes_pb2.ImportPinResponse]]:
+        """Gives a user the PIN that another server has hashed. It has no effect if the user already has a PIN. The first
+        sign-in with the PIN and a code replaces the hash with one of the default cost.
+        """
 
     @_abc_1.abstractmethod
     def IssueRecoveryCodes(

@@ -65,6 +65,83 @@ class SetPinResponse(_message.Message):
 Global___SetPinResponse: _TypeAlias = SetPinResponse  # noqa: Y015
 
 @_typing.final
+class PinHash(_message.Message):
+    """The Argon2id hash of a PIN (RFC 9106, version 19)."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SALT_FIELD_NUMBER: _builtins.int
+    HASH_FIELD_NUMBER: _builtins.int
+    MEMORY_KIB_FIELD_NUMBER: _builtins.int
+    PASSES_FIELD_NUMBER: _builtins.int
+    LANES_FIELD_NUMBER: _builtins.int
+    salt: _builtins.bytes
+    """16 bytes."""
+    hash: _builtins.bytes
+    """32 bytes."""
+    memory_kib: _builtins.int
+    """At most 65,536 KiB, 10 passes and 8 lanes."""
+    passes: _builtins.int
+    lanes: _builtins.int
+    def __init__(
+        self,
+        *,
+        salt: _builtins.bytes = ...,
+        hash: _builtins.bytes = ...,
+        memory_kib: _builtins.int = ...,
+        passes: _builtins.int = ...,
+        lanes: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hash", b"hash", "lanes", b"lanes", "memory_kib", b"memory_kib", "passes", b"passes", "salt", b"salt"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___PinHash: _TypeAlias = PinHash  # noqa: Y015
+
+@_typing.final
+class ImportPinRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    HASH_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    @_builtins.property
+    def hash(self) -> Global___PinHash: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        hash: Global___PinHash | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["hash", b"hash"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["hash", b"hash", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ImportPinRequest: _TypeAlias = ImportPinRequest  # noqa: Y015
+
+@_typing.final
+class ImportPinResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ImportPinResponse: _TypeAlias = ImportPinResponse  # noqa: Y015
+
+@_typing.final
 class IssueRecoveryCodesRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

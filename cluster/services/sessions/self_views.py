@@ -4,7 +4,7 @@ from cluster.services.challenges.phones import last_digits
 from cluster.services.views import app_message
 from cluster.state.apply import State
 from cluster.state.core.results import Decision
-from cluster.state.sessions import own_details, own_rights, second_proof
+from cluster.state.sessions import links, own_details, own_rights, second_proof
 from cluster.state.sessions.own_rights import Right
 from cluster.state.sessions.records import Session
 from cluster.state.settings.records import OwnRules
@@ -42,7 +42,7 @@ def self_message(state: State, session: Session) -> messages.Self:
         may=_permissions(state, session, has_factor=working_factors.has_any(state, key, now_ms)),
         devices=map(device_message, devices),
         recovery_codes=user.recovery_codes,
-        has_pin=user.pin_changed_ms is not None,
+        has_pin=user.pin_changed_ms is not None and not (session.for_pin and links.may_choose_pin(state, key)),
         needs_pin=pin_required or person.pin_mode,
         pin_due=user.pin_due,
         pin_length_min=state.settings.pin_length_min,

@@ -20,6 +20,7 @@ request is then decided once more with the previous PIN.
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
@@ -55,6 +56,7 @@ from cluster.state.sign_in.commands import (
     ChangePin,
     PinGenerated,
     PinSplit,
+    RehashPin,
     SetPin,
     TypedGenerated,
     Verify,
@@ -147,7 +149,7 @@ class SignIns:
         return self._gateway.state.settings.oath_pin == OathPin.REQUIRED
 
     async def verify(self, command: Verify, origin: Origin) -> Result:
-        async def decide(_: Pin | None, current: PinHash | None) -> Result:
+        async def decide(pin: Pin | None, current: PinHash | None) -> Result:
             if not self.pin_required:
                 return await self._without_pin(command, origin)
             # Anyone can make attempts without a password, so their number of hashes must not depend on the user.
@@ -168,10 +170,21 @@ class SignIns:
                 return early  # the code was used in the meantime; this rejection takes as long as any other
             result = await self._decide(command, pin_splits, checked, current, origin)
             if current is not None and result.decision is Decision.ACCEPT and any(checked.right):
-                self._memory.keep(command.user_id, pin_splits[checked.right.index(True)].pin, current)
+                typed = pin_splits[checked.right.index(True)].pin
+                if pin is not None and pin.imported:
+                    await self._rehash(command.user_id, typed, current.salt, origin)
+                else:
+                    self._memory.keep(command.user_id, typed, current)
             return result
 
         return await self._until_settled(command.user_id, decide)
+
+    async def _rehash(self, user_id: str, typed: str, salt: bytes, origin: Origin) -> None:
+        """Replace an imported hash with a cheaper one. If that fails, the next sign-in tries again."""
+        own = Origin(f"rehash.{self._random_bytes(pins.SALT_BYTES).hex()}", origin.client, origin.deadline)
+        with suppress(CallError):
+            made = await self._hash(lambda: hashing.new_hash(typed, salt), 1, own)
+            await self._answer(RehashPin(user_id), own, PinGenerated(salt, made))
 
     def _from_memory(
         self, command: Verify, pin_splits: Sequence[Split], current: PinHash | None, origin: Origin

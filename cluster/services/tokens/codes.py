@@ -17,8 +17,9 @@ from cluster.state.app.commands import IssueActivation
 from cluster.state.apply import State
 from cluster.state.sessions.commands import SendEnrolment
 from cluster.state.sign_in import one_time_codes
-from cluster.state.sign_in.commands import IssueBypass, IssueOpenBypass, IssueRecoveryCodes
-from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
+from cluster.state.sign_in.commands import ImportPin, IssueBypass, IssueOpenBypass, IssueRecoveryCodes
+from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES, PinHash
+from factors import pin as pins
 from factors import recovery
 from factors.passcode import normalise
 from watchword.v1 import administration_pb2_grpc
@@ -41,6 +42,14 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
         pin = normalise(fields.passcode("pin", request.pin))
         await self._sign_ins.set_pin(user_id, pin, request.must_change, origin_of(request.request_id, context))
         return messages.SetPinResponse()
+
+    async def ImportPin(self, request: messages.ImportPinRequest, context: Context) -> messages.ImportPinResponse:
+        given = request.hash
+        hashed = PinHash(given.salt, given.hash, given.memory_kib, given.passes, given.lanes)
+        if not pins.is_importable(hashed.salt, hashed.hash, hashed.cost):
+            raise invalid("hash", "must have the lengths that the contract names, and at most its cost")
+        await self._gateway.change(ImportPin(fields.user_id(request.user_id), hashed), request.request_id, context)
+        return messages.ImportPinResponse()
 
     async def IssueRecoveryCodes(
         self, request: messages.IssueRecoveryCodesRequest, context: Context

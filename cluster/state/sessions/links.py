@@ -70,13 +70,24 @@ def usable_for_pin(reads: Reads, key: bytes, browser: bytes, user_id: str, conte
 def is_needed(reads: Reads, key: bytes, now_ms: int, *, for_pin: bool) -> bool:
     """Whether the user lacks what the link is for."""
     has_factor = working_factors.has_any(reads, key, now_ms)
-    return has_factor and lacks_pin(reads, key) if for_pin else not has_factor
+    return has_factor and may_choose_pin(reads, key) if for_pin else not has_factor
 
 
 def lacks_pin(reads: Reads, key: bytes) -> bool:
     """Whether the user needs a PIN, and has none."""
-    if reads.packed(PINS, key) is not None:
-        return False
+    return reads.packed(PINS, key) is None and _needs_pin(reads, key)
+
+
+def may_choose_pin(reads: Reads, key: bytes) -> bool:
+    """Whether the user needs a PIN, and has none that is known to work.
+
+    An imported PIN may be empty or have letters, which its hash does not show. A link can replace it until it is used.
+    """
+    pin = reads.read(PINS, key)
+    return (pin is None or pin.imported) and _needs_pin(reads, key)
+
+
+def _needs_pin(reads: Reads, key: bytes) -> bool:
     settings, person = reads.read(SETTINGS, SINGLE), reads.read(PEOPLE, key) or NOBODY
     is_required = settings is not None and settings.oath_pin == OathPin.REQUIRED
     return is_required or (person.pin_mode and not methods_of(reads, person).isdisjoint(LEASE_OF))
@@ -86,7 +97,7 @@ def needed(reads: Reads, key: bytes, now_ms: int) -> MailKind | None:
     """Return the kind of email whose link the user needs in order to sign in, or None if nothing is missing."""
     if is_needed(reads, key, now_ms, for_pin=False):
         return MailKind.ENROLMENT
-    return MailKind.CHOOSE_PIN if lacks_pin(reads, key) else None
+    return MailKind.CHOOSE_PIN if may_choose_pin(reads, key) else None
 
 
 def is_due(reads: Reads, user_id: str, context: Context, *, for_pin: bool = False) -> bool:

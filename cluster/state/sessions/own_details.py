@@ -51,11 +51,12 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
     key = session.user_id.encode()
     pin = transaction.read(PINS, key)
-    if pin is None:
+    is_first = pin is None or (pin.imported and session.for_pin)
+    if is_first:
         _check_first_pin(transaction, session, context)
     if facts.version != pins.version_of(pin):
         raise Refused(Code.STALE, "pin")
-    if pin is not None:
+    if not is_first:
         counted = FAILED_CONFIRMATIONS if context.is_strict else FAILURES_APART
         if is_locked(attempts.lockout_of(transaction, key, counted), context.now_ms):
             return Result(Code.OK, Reason.LOCKED)

@@ -89,6 +89,28 @@ class SetPin(Command, frozen=True):
     must_change: bool = False
 
 
+class ImportPin(Command, frozen=True):
+    """Gives a user who has no PIN the hash of one from another server. An existing PIN is kept."""
+
+    KIND = 390
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    user_id: str
+    hash: PinHash
+
+
+class RehashPin(Command, frozen=True):
+    """Replaces an imported hash with one of the default cost, after the PIN's first use. `generated` is a PinGenerated.
+
+    The salt stays, since it is the PIN's version: sign-ins that are under way and their retries remain valid.
+    """
+
+    KIND = 391
+    SINCE = 7
+    ACCESS = allow(Role.FRONTEND, Role.PORTAL, Role.CONSOLE)
+    user_id: str
+
+
 class PinGenerated(Record, frozen=True):
     """The `generated` part of commands about a PIN.
 

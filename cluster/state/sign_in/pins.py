@@ -19,12 +19,22 @@ from cluster.state.mail import outbox
 from cluster.state.sessions import links
 from cluster.state.sign_in import authentication
 from cluster.state.sign_in.authentication import TypedPasscode
-from cluster.state.sign_in.commands import ChangePin, SetPin, TypedGenerated, VerifyPin, VerifyPinApart, WithPin
+from cluster.state.sign_in.commands import (
+    ChangePin,
+    ImportPin,
+    RehashPin,
+    SetPin,
+    TypedGenerated,
+    VerifyPin,
+    VerifyPinApart,
+    WithPin,
+)
 from cluster.state.sign_in.records import PINS, Pin, PinHash
 from cluster.state.tokens.code_search import is_asked_for_codes
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS
 from factors.passcode import LETTERED
+from factors.pin import is_importable
 from factors.recovery import CHARACTERS, canonical
 
 SPLITS_MAX: Final = 2
@@ -75,6 +85,29 @@ def set_pin(transaction: Transaction, command: SetPin, context: Context) -> Resu
     write(transaction, command.user_id, generated.hash, context, must_change=command.must_change)
     failed = outbox.notify_of_pin(transaction, command.user_id, context)
     return Result(Code.OK, events=(context.event("pin_set", command.user_id), *failed))
+
+
+@handles(ImportPin)
+def import_pin(transaction: Transaction, command: ImportPin, context: Context) -> Result:
+    key, hashed = command.user_id.encode(), command.hash
+    if not is_importable(hashed.salt, hashed.hash, hashed.cost):
+        raise Refused(Code.INVALID_ARGUMENT, "hash")
+    if transaction.packed(USERS, key) is None:
+        raise Refused(Code.NOT_FOUND, "user_id")
+    if transaction.packed(PINS, key) is not None:
+        return Result(Code.OK)
+    transaction.write(PINS, key, Pin(hashed, context.now_ms, imported=True))
+    return context.done("pin_set", command.user_id)
+
+
+@handles(RehashPin)
+def rehash_pin(transaction: Transaction, command: RehashPin, context: Context) -> Result:
+    key, hashed = command.user_id.encode(), _generated_of(context).hash
+    pin = transaction.read(PINS, key)
+    if hashed is None or pin is None or not pin.imported or hashed.salt != pin.version:
+        raise Refused(Code.STALE, "pin")
+    transaction.write(PINS, key, msgspec.structs.replace(pin, current=hashed, imported=False))
+    return Result(Code.OK)
 
 
 def write_initial(transaction: Transaction, key: bytes, hashed: PinHash, context: Context) -> None:

@@ -237,6 +237,7 @@ def _barred(case: _Case) -> Iterator[Problem]:
         count = case.rules.lockout.failures_max
         yield Problem(Kind.LOCKED, remedies, since_ms, lockout.locked_until_ms, count, wrong)
     is_missing = case.rules.pin_required and links.needed(state, key, now_ms) is MailKind.CHOOSE_PIN
+    is_missing = is_missing and links.lacks_pin(state, key)  # an imported PIN may well work
     if is_missing and working_factors.methods(state, key, now_ms, slack_ms=working_factors.SET_UP_MS):
         yield from _without_pin(case)
 

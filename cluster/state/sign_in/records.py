@@ -63,6 +63,7 @@ class Pin(Record, frozen=True):
     changed_ms: int
     must_change: bool = False
     earlier: tuple[PinHash, ...] = ()
+    imported: bool = False  # since command version 7: it comes from another server, and has not been used here yet
 
     @property
     def version(self) -> bytes:
@@ -94,7 +95,7 @@ FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=Tr
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application
 RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=True)  # by user id: see `failure_budget`
 ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=True)  # by user id, oldest first
-PINS: Final = Table("pins", Pin, of_user=True)  # by user id
+PINS: Final = Table("pins", Pin, later_fields=1, of_user=True)  # by user id
 RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=True)  # by user id
 # Recovery codes and bypasses that a restore closed, by user id.
 CLOSED_CODES: Final = Table("closed_codes", tuple[RecoveryCodes, ...], of_user=True)

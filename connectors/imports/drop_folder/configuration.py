@@ -13,7 +13,7 @@ from connectors.errors import ConfigurationError
 from connectors.imports.tables.encodings import named_encoding
 from connectors.imports.tables.table import Layout
 from connectors.imports.tokens.mapping import COLUMNS as TOKEN_COLUMNS
-from connectors.imports.tokens.model import TokenDefaults, TokenMapping
+from connectors.imports.tokens.model import NO_KEY, TokenDefaults, TokenMapping, key_of
 from connectors.imports.users.decisions import WITH_WORDS, Decisions, word_of
 from connectors.imports.users.mapping import COLUMNS as USER_COLUMNS
 from connectors.imports.users.mapping import UserMapping
@@ -106,12 +106,10 @@ def load_configuration(path: Path) -> Configuration:
 
 
 def _key(spec: str, base: Path) -> bytes:
-    try:
-        return bytes.fromhex(read_secret(spec, base, "key"))
-    except ValueError:
-        raise ConfigurationError(
-            "key: the file must contain only hexadecimal digits", advice="write only the key to it"
-        ) from None
+    key = key_of(read_secret(spec, base, "key"))
+    if key is None:
+        raise ConfigurationError(f"key: {NO_KEY}", advice="write only the key to it")
+    return key
 
 
 def _check(options: Options) -> None:

@@ -24,6 +24,7 @@ from watchword.v1.people_pb2 import HeldLease
 
 def in_configuration(text: str) -> str:
     """Rewrite advice about command-line options as advice about the connector's configuration."""
+    text = text.replace(" or use --create-users", "")
     text = text.replace("--value enabled:=no", '"" = "no" under [values.enabled] in the configuration')
     text = re.sub(r"--value (\w+):WORD=(\w+)", r'WORD = "\2" under [values.\1] in the configuration', text)
     text = re.sub(r"--column (\w+)=HEADING", r'--column \1="HEADING"', text)

@@ -37,7 +37,7 @@ NO_INTERVAL: Final = (
 )
 
 Rows = list[FoundToken | Problem]
-_contents: Final = attrgetter(*(each.name for each in fields(FoundToken) if each.name != "line"))
+_contents: Final = attrgetter(*(each.name for each in fields(FoundToken) if each.name not in ("line", "pin")))
 
 
 def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:

@@ -9,16 +9,18 @@ from functools import partial
 from typing import Final, Protocol
 
 from connectors.imports.errors import Problem
-from connectors.imports.pace import CHANGED_MAX, Pace, Status, batches, with_retries
+from connectors.imports.line_lists import WARNING_LINES_MAX
+from connectors.imports.pace import CHANGED_MAX, Pace, batches, with_retries
 from connectors.imports.plan import UNCHANGED, Confirm, Outcome, Plan, Progress, Report
 from connectors.imports.proposals import HasSettings
 from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
 from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, TokenFile, valid
+from connectors.imports.tokens.owners import OwnerCalls, Owners
 from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
-from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, AddTokenRequest, Token
+from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, TOKEN_TYPE_HOTP, AddTokenRequest, Token
 
 RUN_BYTES: Final = 12
 ADDED, ASSIGNED, THERE = "added", "assigned", "there already"  # values of "change" in the JSON output
@@ -28,15 +30,18 @@ OTHER_SETTINGS: Final = (
     "with `watchword token delete`, and import it again"
 )
 NO_SUCH_USER: Final = (
-    "its user{where} does not exist; add the user, correct the name, or remove a domain with --without-domain; "
-    "a token in stock needs a serial number and no user"
+    "its user{where} does not exist; add the user or use --create-users, correct the name, or remove a domain with "
+    "--without-domain; a token in stock needs a serial number and no user"
+)
+STILL_WORKS: Final = (
+    "these tokens no longer work on the old server, but are active here; disable them with `watchword token disable`"
 )
 
 Show = Callable[[FoundToken, str], None]
 Results = Sequence[StoredToken | WatchwordError]
 
 
-class Cluster(Status, HasSettings, Protocol):
+class Cluster(HasSettings, OwnerCalls, Protocol):
     """The methods of `watchword.client.Client` that are used here."""
 
     async def check_tokens(self, tokens: Sequence[AddTokenRequest]) -> Results: ...
@@ -58,8 +63,12 @@ class TokenImport:
         report: Report,
         progress: Progress = lambda _step, _done, _total: None,
         domain: str = "",
+        *,
+        create_users: bool = False,
     ) -> None:
-        self._report = report
+        self._file = file
+        self._report = lambda problem: report(_labeled(problem, file.labels))
+        self._domain = domain
         self._progress = progress
         assigner = Assigner(assignments)
         self.rows = [each if isinstance(each, Problem) else _completed(each, assigner, domain) for each in file.found]
@@ -67,6 +76,9 @@ class TokenImport:
         self.plan = Plan()
         self.plan.mapping, self.plan.notes = file.mapping, [*file.notes, *assignments.notes]
         self.plan.warn_of_file(*file.warnings, *assigner.warnings())
+        self.plan.notes += _left_behind(file)
+        phones = [replace(each, user=_without_domain(each.user, domain)) for each in file.phones]
+        self._owners = Owners(phones, self.plan, self._report, create=create_users)
 
     async def run(
         self, cluster: Cluster, *, partial: bool, confirm: Confirm = lambda _plan: True, show: Show | None = None
@@ -80,10 +92,13 @@ class TokenImport:
         async def put(requests: Sequence[AddTokenRequest], number: int) -> Results:
             return await cluster.put_tokens(requests, request_id=f"{run}.{number}")
 
+        await self._owners.put_users(cluster, run)
         async for token, result in self._results("importing", cluster, self._accepted, put, CHANGED_MAX):
             if isinstance(result, WatchwordError):
                 self._report(_refusal(token, result))
-                wrong += 1
+                self._owners.failed.add(token.line)
+        await self._owners.put_pins(cluster, run)
+        wrong += len(self._owners.failed)
         return Outcome(checked.rows, wrong, checked.rows - wrong)
 
     async def check(self, cluster: Cluster, show: Show | None = None) -> Outcome:
@@ -91,14 +106,18 @@ class TokenImport:
         for each in self.rows:
             if isinstance(each, Problem):
                 self._report(each)
-        most = (await cluster.get_settings()).tokens_per_user_max
+        settings = await cluster.get_settings()
+        most = settings.tokens_per_user_max
         checked: list[tuple[FoundToken, StoredToken]] = []
         new = Counter[str]()  # by user
         results = self._results(
             "checking", cluster, valid(self.rows), lambda each, _: cluster.check_tokens(each), TOKENS_MAX
         )
         async for token, result in results:
-            if isinstance(result, WatchwordError):
+            if isinstance(result, NotFound) and self._owners.create:
+                checked.append((token, StoredToken("", 0)))
+                new[normalised_name(token.user)] += 1
+            elif isinstance(result, WatchwordError):
                 self._report(_refusal(token, result))
             elif result.settings and (other := "; ".join(_differences(token, result.settings))):
                 self._report(Problem(token.line, OTHER_SETTINGS.format(other=other)))
@@ -119,7 +138,26 @@ class TokenImport:
             self._accepted.append(token)
             if show:
                 show(token, change)
-        return Outcome(len(self.rows), len(self.rows) - len(self._accepted), 0)
+        await self._check_retired(cluster)
+        wrong = len(self.rows) - len(self._accepted) + await self._owners.check(cluster, self._accepted, settings)
+        return Outcome(len(self.rows) + len(self._file.phones), wrong, 0)
+
+    async def _check_retired(self, cluster: Cluster) -> None:
+        """Warn of tokens that an earlier import added, and that were disabled or revoked on the old server since."""
+        retired = [
+            replace(each.token, line=each.line, user="" if each.token.serial else user)
+            for each in self._file.left_behind
+            if each.token and not any(limit_errors(each.token))
+            for user in [_without_domain(each.token.user, self._domain)]
+        ]
+        results = self._results("checking", cluster, retired, lambda each, _: cluster.check_tokens(each), TOKENS_MAX)
+        active = [
+            token.line
+            async for token, result in results
+            if isinstance(result, StoredToken) and result.settings and result.settings.state == TOKEN_STATE_ACTIVE
+        ]
+        if active:
+            self.plan.warn_of_file(f"{_entries(active, self._file.labels)}: {STILL_WORKS}")
 
     async def _results(
         self,
@@ -141,20 +179,38 @@ class TokenImport:
             await pace.pause(begun_s)
 
 
+def _labeled(problem: Problem, labels: Mapping[int, str]) -> Problem:
+    return replace(problem, what=f"{labels[problem.line]}: {problem.what}") if problem.line in labels else problem
+
+
+def _left_behind(file: TokenFile) -> list[str]:
+    """Return one note for each reason why entries are not imported."""
+    lines: dict[str, list[int]] = {}
+    for each in file.left_behind:
+        lines.setdefault(each.why, []).append(each.line)
+    return [f"not imported, {why}: {_entries(found, file.labels)}" for why, found in lines.items()]
+
+
+def _entries(lines: Sequence[int], labels: Mapping[int, str]) -> str:
+    more = f" and {len(lines) - WARNING_LINES_MAX:,} more" if len(lines) > WARNING_LINES_MAX else ""
+    return ", ".join(labels.get(line, f"line {line}") for line in lines[:WARNING_LINES_MAX]) + more
+
+
 def _completed(token: FoundToken, assigner: Assigner, domain: str) -> FoundToken | Problem:
     """Return the token with its final user, or a Problem."""
     try:
         token = assigner.assign(token)
     except ValueError as error:
         return Problem(token.line, str(error))
-    if domain:
-        token = replace(token, user=_without_domain(token.user, domain))
+    token = replace(token, user=_without_domain(token.user, domain))
     errors = "; ".join(limit_errors(token))
     return Problem(token.line, errors) if errors else token
 
 
 def _without_domain(name: str, domain: str) -> str:
     """Return `anna` for `anna@DOMAIN` and `DOMAIN\\anna`. Other domains stay, since their users are other people."""
+    if not domain:
+        return name
     before, _, short = name.rpartition("\\")
     if before.casefold() == domain.casefold():
         return short
@@ -174,6 +230,7 @@ def _request(token: FoundToken) -> AddTokenRequest:
         last_step=0 if token.last_step is None and token.drift_steps else token.last_step,  # a drift needs a last step
         drift_steps=token.drift_steps,
         serial=token.serial,
+        pending=token.pending,
     )
 
 

@@ -1,6 +1,7 @@
 """An OATH token as it was read from a file of any format, and what the operator says about that file."""
 
 import re
+from base64 import urlsafe_b64decode
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
@@ -18,6 +19,7 @@ from watchword.v1.administration_pb2 import (
     Algorithm,
     TokenType,
 )
+from watchword.v1.codes_pb2 import PinHash
 
 TYPES: Final = {"totp": TOKEN_TYPE_TOTP, "hotp": TOKEN_TYPE_HOTP}
 ALGORITHMS: Final = {"sha1": ALGORITHM_SHA1, "sha256": ALGORITHM_SHA256, "sha512": ALGORITHM_SHA512}
@@ -28,6 +30,8 @@ PERIOD_S: Final = 30
 UNKNOWN: Final = -1  # a period that the file does not state
 USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
 SHA2_SECRET_BYTES: Final = (32, 64)
+NO_KEY: Final = "the file must contain only hexadecimal digits, or the key that privacyIDEA printed"
+_BASE64_KEY: Final = re.compile(r"[A-Za-z0-9_-]{43}=")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +53,7 @@ class TokenMapping:
     """What the operator says about a file of tokens: the options of `token import`, and the answers to proposals."""
 
     columns: Mapping[str, str] = field(default_factory=dict)  # headings by field
-    key: bytes | None = field(default=None, repr=False)  # of an encrypted PSKC file
+    key: bytes | None = field(default=None, repr=False)  # of an encrypted PSKC file, or of privacyIDEA's export
     password: str = field(default="", repr=False)
     ignore_columns: bool = False
     layout: Layout = DETECTED
@@ -76,6 +80,31 @@ class FoundToken:
     drift_steps: int = 0
     remarks: tuple[str, ...] = field(default=(), compare=False, repr=False)  # in formats other than tables
     user_line: int = field(default=0, compare=False, repr=False)  # if its user comes from the list of users
+    pending: bool = False  # its user has not confirmed the enrollment yet
+    pin: PinHash | str | None = field(default=None, compare=False, repr=False)  # as a hash, or as its digits
+    used_s: float = field(default=0, compare=False, repr=False)  # the Unix time of its last use, if that is known
+
+
+@dataclass(frozen=True, slots=True)
+class FoundPhone:
+    """The phone number to which another server sends a user's codes, in E.164 format."""
+
+    line: int
+    user: str
+    number: str = field(repr=False)
+    pin: PinHash | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class LeftBehind:
+    """An entry in another server's export that is not imported, and is not an error.
+
+    `why` completes "not imported, ". `token` is set if the entry is a token that no longer works on that server.
+    """
+
+    line: int
+    why: str
+    token: FoundToken | None = None
 
 
 @dataclass(slots=True)
@@ -87,6 +116,22 @@ class TokenFile:
     notes: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     mapping: str = ""
+    phones: list[FoundPhone] = field(default_factory=list)
+    left_behind: list[LeftBehind] = field(default_factory=list)
+    labels: dict[int, str] = field(default_factory=dict)  # what identifies an entry, if its "line" is only a position
+
+
+def key_of(text: str) -> bytes | None:
+    """Decode the key of an encrypted file: hexadecimal digits, or the URL-safe base64 that privacyIDEA prints."""
+    try:
+        return urlsafe_b64decode(text.strip()) if _BASE64_KEY.fullmatch(text.strip()) else bytes.fromhex(text)
+    except ValueError:
+        return None
+
+
+def printable(label: str, characters_max: int = 64) -> str:
+    """Make text from a file safe to show in a terminal."""
+    return "".join(each if each.isprintable() else "?" for each in label[:characters_max])
 
 
 def valid(found: Iterable[FoundToken | Problem]) -> list[FoundToken]:

@@ -25,6 +25,8 @@ _has_no_extension: Final = user_words("mobile", "private")
 _SAMPLE_MIN: Final = 4  # numbers that are needed to judge a column
 _EXTENSION_DIGITS_MAX: Final = 6
 _BEFORE_EXTENSION: Final = re.compile(r"(?:x|#|extn?)[\s.:]*", re.IGNORECASE)
+# An extension with pauses or special keys, as Azure MFA Server allows. "12,0" is a number that a spreadsheet formatted.
+_DIALED_KEYS: Final = re.compile(r"(?!#?[0-9]+(?:,00?)?$)(?=.*[0-9])[0-9,*#@]{2,16}")
 _INTERNATIONAL: Final = re.compile(r"[\s'(\[]*(?:\+|00)")
 _AMOUNT: Final = re.compile(r"([1-9]\d{8,})(?:[.,]0+)?")
 _LABEL: Final = re.compile(r"\((?:mobile?|cell|handy|landline|telephone|work|office)\)$", re.IGNORECASE)
@@ -138,6 +140,12 @@ class PhoneColumns:
                 country = self._country_of_user(row, number)
         if name in self._without_extension or extension.strip("0-") == direct_dial.strip("0-") == "":
             return phone_number(number, country)
+        if (
+            not direct_dial
+            and _DIALED_KEYS.fullmatch(extension)
+            and "x" not in (plain := phone_number(number, country))
+        ):
+            return f"{plain}x{extension}"
         if not direct_dial:
             return phone_number(f"{number} x{unformatted(_BEFORE_EXTENSION.sub('', extension))}", country)
         if is_mobile(e164(number, country)) or number.endswith(f"-{direct_dial.removeprefix('-')}"):

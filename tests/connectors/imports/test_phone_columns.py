@@ -15,6 +15,9 @@ from tests.connectors.imports.reading_files import only, read
     [
         ("Country Code,Phone,Extension", "49,1701234567,", "+491701234567"),  # Azure MFA Server
         ("Country Code,Phone,Extension", "1,2025550123,12", "+12025550123x12"),
+        ("Country Code,Phone,Extension", '1,2025550123,"3,,4#"', "+12025550123x3,,4#"),
+        ("Country Code,Phone,Extension", '1,2025550123,"3,4"', "+12025550123x3,4"),
+        ("Country Code,Phone,Extension", "1,2025550123,@34", "+12025550123x@34"),
         ("Country Code,Phone,Extension", "43.0,6644619876.0,", "+436644619876"),  # pandas
         ("Country Code,Phone,Extension", "AT,0664 1234567,", "+436641234567"),
         ("Country Code,Phone,Extension", "49,+43 664 1234567,", "+436641234567"),

@@ -412,11 +412,6 @@ def test_uris_from_a_mail(tmp_path: Path) -> None:
     ]
 
 
-def test_a_file_of_google_authenticator_for_pam_is_named(tmp_path: Path) -> None:
-    with pytest.raises(FileRefused, match="Google Authenticator for PAM"):
-        read(tmp_path / "list", f'{"A2" * 16}\n" WINDOW_SIZE 17\n" TOTP_AUTH\n12345678\n')
-
-
 def test_who_has_handed_a_token_out_does_not_get_it(tmp_path: Path) -> None:
     text = f"serial,secret,interval,Uitgegeven door,Uitgegeven aan\n2608300100075,{HEX[0]},30,sven.berg,piet.tal\n"
     assert [each.user for each in read(tmp_path / "list", text).found] == ["piet.tal"]

@@ -9,6 +9,10 @@ from typing import Final
 from xml.etree import ElementTree as ET
 
 ROOT: Final = "keycontainer"
+WITHOUT_STATES: Final = (
+    "privacyIDEA's PSKC and CSV exports don't show which tokens are disabled or revoked, so these would work again; "
+    "export in the default format instead, with `pi-tokenjanitor find export --file FILE`"
+)
 _NAMES: Final = {
     name.lower(): name
     for name in """

@@ -67,6 +67,8 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
     found.found += tokens_in_container(
         data, key=mapping.key, password=mapping.password, defaults=mapping.defaults, warn=found.warnings.append
     )
+    if xml_text.root_of(file) == privacyidea.ROOT:
+        found.warnings.append(privacyidea.WITHOUT_STATES)
     sha1 = (token for token in valid(found.found) if token.algorithm == ALGORITHMS["sha1"])
     if not mapping.defaults.algorithm and (
         lines := [each.line for each in sha1 if len(each.secret) in SHA2_SECRET_BYTES]

@@ -19,6 +19,7 @@ from connectors.imports.tables.unused_columns import UnusedColumns
 from connectors.imports.tokens.checks import NO_COUNTER, without_odd_secrets, without_truncated
 from connectors.imports.tokens.formats import yubico
 from connectors.imports.tokens.formats.headerless_lists import COMMENT, find_table
+from connectors.imports.tokens.formats.privacyidea import WITHOUT_STATES
 from connectors.imports.tokens.lost_tokens import LostTokens, Status, is_nobody
 from connectors.imports.tokens.mapping import KNOWN, headings_of, map_tokens
 from connectors.imports.tokens.mentions import USUAL, is_sentence, mentioned_in, titles_of
@@ -104,6 +105,8 @@ def read_table_of_tokens(table: Table, mapping: TokenMapping, file_name: str = "
         if getattr(defaults, name) != getattr(mapping.defaults, name)
     ]
     found.notes += cells.notes.texts()
+    if not table.header_line and tuple(table.columns[:4]) == ("user", "serial", "secret", "type"):
+        found.warnings.append(WITHOUT_STATES)
     if "slot_counter" in table.columns and not defaults.digits:
         found.notes.append("this log does not give the length of the codes, so 6 is used; for 8, add --digits 8")
     return found

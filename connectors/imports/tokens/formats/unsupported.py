@@ -9,11 +9,6 @@ from connectors.imports.tokens.model import TokenFile, TokenMapping
 
 # A pattern for the first lines, what such a file is, and what to do.
 _KINDS: Final = (
-    (
-        r'(?ms).*^" (?:TOTP_AUTH|HOTP_COUNTER)',
-        "one user's file of Google Authenticator for PAM",
-        "write a table with the headings user and secret; the secret is the first line of this file",
-    ),
     ("(?i)# ===== safeword|dn: scc", "a file of SafeWord records", "ask the vendor for PSKC or CSV"),
     ("(?i)scc[a-z]+ ?=", "a .dat file of SafeNet's eToken PASS", "ask the vendor for PSKC, or for its XML file"),
     ("(?i)-----begin pgp", "encrypted with PGP", "decrypt it first with gpg --decrypt"),
