@@ -3,6 +3,9 @@
 A front end takes a step, and passes the result to `next_step`: it shows an `Ask` and passes what the user `Entered`,
 or it sends a request to the cluster and passes the response. `Accept` and `Reject` end the sign-in. Between two
 requests, each protocol stores the last `Ask` in its own sealed format.
+
+After a checked password, the first step is `Assess`. The cluster enforces the access rules in every later request, and
+`Challenge.others` lists only the methods that they allow.
 """
 
 from collections.abc import Awaitable
@@ -10,9 +13,10 @@ from enum import Enum, IntEnum, auto
 
 from msgspec import Struct
 
-from frontends.methods import TEXT
+from frontends.methods import ALL, TEXT
 from frontends.pins import PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
 from watchword import errors
+from watchword.access import Requirement
 from watchword.challenge import Challenge
 from watchword.verification import Verification
 
@@ -37,6 +41,16 @@ class Problem(Enum):
     UNANSWERED = auto()  # the challenge ended without the user approving or denying it
 
 
+class Obstacle(Enum):
+    """Why a user can't give a second factor. The names match `Requirement.kind`."""
+
+    DENY = auto()  # an access rule denies the sign-in
+    LOCKED = auto()
+    NO_FACTOR = auto()  # the user has no method that works here, and must ask the helpdesk
+    EMAIL_LINK = auto()  # the user has never had a factor; a page offers to send a setup link
+    ENROLL = auto()  # the user has never had a factor; a page lets the user set one up now
+
+
 class _Value(Struct, frozen=True):
     def __repr__(self) -> str:
         return f"{type(self).__name__}()"  # without passcodes and PINs
@@ -51,6 +65,26 @@ class Ask(_Value, frozen=True):
     new_pin: str = ""
     method: str = ""
     challenge: Challenge | None = None
+
+
+class Assess(_Value, frozen=True):
+    """Ask the cluster what the user must do here. `methods` are those that this front end can offer."""
+
+    methods: frozenset[str] = ALL
+
+
+class Choose(_Value, frozen=True):
+    """Start the second factor, with one of `methods`: the user has them, the rule allows them, and they work here."""
+
+    methods: frozenset[str]
+    requirement: Requirement
+
+
+class Tell(_Value, frozen=True):
+    """The sign-in can't continue, and the user may be told why, because the password was correct."""
+
+    obstacle: Obstacle
+    locked_until_ms: int = 0
 
 
 class Verify(_Value, frozen=True):
@@ -86,7 +120,7 @@ class ChangePin(_Value, frozen=True):
 class Accept(_Value, frozen=True):
     """The cluster has accepted the user."""
 
-    result: Verification | Challenge
+    result: Verification | Challenge | Requirement
 
 
 class Reject(_Value, frozen=True):
@@ -102,12 +136,14 @@ class Entered(_Value, frozen=True):
     change_pin: bool = True
 
 
-Step = Ask | Verify | Begin | Poll | ChangePin | Accept | Reject
+Step = Assess | Choose | Tell | Ask | Verify | Begin | Poll | ChangePin | Accept | Reject
 
 
-def next_step(step: Step, result: Entered | Verification | Challenge | Problem) -> Step:
+def next_step(step: Step, result: Entered | Verification | Challenge | Requirement | Problem) -> Step:
     """Return the step that follows `step` and its result. Only an acceptance by the cluster leads to `Accept`."""
     match step, result:
+        case Assess(methods), Requirement() as required:
+            return _after_assessment(methods, required)
         case Ask() as asked, Entered() as entered:
             return _after_answer(asked, entered)
         case Verify(passcode, change_pin=True), Verification(accepted=True, advice="CHANGE_PIN"):
@@ -119,6 +155,16 @@ def next_step(step: Step, result: Entered | Verification | Challenge | Problem) 
         case Begin() | Poll(), Challenge() as challenge:
             return _after_challenge(challenge)
     return Reject()
+
+
+def _after_assessment(offered: frozenset[str], required: Requirement) -> Step:
+    if required.accepted:
+        return Accept(required)
+    if required.kind != "SECOND_FACTOR":
+        return Tell(Obstacle.__members__.get(required.kind, Obstacle.DENY), required.locked_until_ms)
+    if methods := offered & required.methods:
+        return Choose(methods, required)
+    return Tell(Obstacle.LOCKED if required.locked_until_ms else Obstacle.NO_FACTOR, required.locked_until_ms)
 
 
 def _after_answer(asked: Ask, entered: Entered) -> Step:  # noqa: PLR0911  # one case for each stage

@@ -12,6 +12,7 @@ from concurrent.futures import CancelledError
 from types import TracebackType
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
+from watchword.access import AccessContext
 from watchword.client import TIMEOUT_S, Client
 from watchword.coalesce import IN_FLIGHT_MAX, CoalescingVerifier
 from watchword.credentials import Credentials
@@ -190,6 +191,7 @@ class BlockingVerifier:
         token_id: str | None = None,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Verification:
         """Check a passcode, as `Client.verify` does. Grant access only if `accepted` is true."""
@@ -200,6 +202,7 @@ class BlockingVerifier:
                 token_id=token_id,
                 application=application,
                 address=address,
+                access=access,
                 request_id=request_id,
             )
         )

@@ -23,6 +23,7 @@ from watchword.v1.errands_pb2_grpc import ErrandsStub
 from watchword.v1.events_pb2_grpc import EventsStub
 from watchword.v1.people_pb2_grpc import PeopleStub
 from watchword.v1.phones_pb2_grpc import PhonesStub
+from watchword.v1.rules_pb2_grpc import RulesStub
 from watchword.v1.self_service_pb2_grpc import SelfServiceStub
 from watchword.v1.site_pb2_grpc import SiteStub
 from watchword.v1.store_app_pb2_grpc import StoreAppStub
@@ -67,6 +68,7 @@ class Stubs:
         self.app = AppStub(self.channel)
         self.store_app = StoreAppStub(self.channel)
         self.console = ConsoleStub(self.channel)
+        self.rules = RulesStub(self.channel)
         self.site = SiteStub(self.channel)
         self.api_keys = ApiKeysStub(self.channel)
 

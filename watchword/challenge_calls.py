@@ -3,11 +3,12 @@
 import time
 
 from watchword import errors
+from watchword.access import AccessContext
 from watchword.calls import Calls
 from watchword.challenge import Challenge, challenge_of
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import people_pb2 as people
-from watchword.verification import name_of, text
+from watchword.verification import describe_client, name_of, text
 
 AWAIT_S = 120.0
 LOOK_S = 1.0  # the shortest timeout in which a node can respond
@@ -35,6 +36,7 @@ class ChallengeCalls(Calls):
         language: str = "",
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Challenge:
         """Begin a call, a text message or an app approval. Call this only after the first factor was checked.
@@ -56,9 +58,7 @@ class ChallengeCalls(Calls):
             pin=text("pin", pin),
             language=text("language", language),
         )
-        if application or address:
-            request.client.application = text("application", application)
-            request.client.address = text("address", address)
+        describe_client(request.client, application, address, access)
         return challenge_of(await self._call(lambda stubs: stubs.challenges.Begin, request))
 
     async def exempt(
@@ -70,6 +70,7 @@ class ChallengeCalls(Calls):
         bypass: bool = False,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Challenge:
         """Ask whether a user may sign in without a second factor. Call this only after the first factor was checked.
@@ -85,9 +86,7 @@ class ChallengeCalls(Calls):
             remembered_seconds=remembered_s,
             bypass=bypass,
         )
-        if application or address:
-            request.client.application = text("application", application)
-            request.client.address = text("address", address)
+        describe_client(request.client, application, address, access)
         return challenge_of(await self._call(lambda stubs: stubs.challenges.Exempt, request))
 
     async def get_enrollment(self, user_id: str) -> str:

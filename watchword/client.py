@@ -25,6 +25,7 @@ import grpc.aio
 from google.protobuf.message import Message
 
 from watchword import errors
+from watchword.access import AccessContext, Requirement
 from watchword.account_calls import AccountCalls
 from watchword.api_key_calls import ApiKeyCalls
 from watchword.app_calls import AppCalls
@@ -51,6 +52,7 @@ from watchword.ms_chap_calls import MsChapCalls
 from watchword.people_calls import PeopleCalls
 from watchword.phone_calls import PhoneCalls
 from watchword.profile import Profile
+from watchword.rule_calls import RuleCalls
 from watchword.self_service_calls import SelfServiceCalls
 from watchword.site_calls import SiteCalls
 from watchword.token_calls import TokenCalls
@@ -58,7 +60,7 @@ from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import cluster_pb2 as cluster
 from watchword.verification import Verification, name_of, text, verification_of, verify_request
 
-__all__ = ["Challenge", "Client", "Verification", "name_of", "text", "verification_of"]
+__all__ = ["AccessContext", "Challenge", "Client", "Requirement", "Verification", "name_of", "text", "verification_of"]
 
 TIMEOUT_S = 10.0
 TIMEOUT_S_MAX = 30.0  # the cluster remembers request ids for 60 s, so a retry within this time is safe
@@ -92,6 +94,7 @@ class Client(
     AppCalls,
     ConsoleCalls,
     SiteCalls,
+    RuleCalls,
 ):
     """A client of one cluster, for one event loop. Close it, or use it as a context manager.
 
@@ -170,6 +173,7 @@ class Client(
         token_id: str | None = None,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         without_password: bool = False,
         passkey: str = "",
         request_id: str | None = None,
@@ -185,6 +189,7 @@ class Client(
             token_id=token_id,
             application=application,
             address=address,
+            access=access,
             without_password=without_password,
             passkey=passkey,
         )

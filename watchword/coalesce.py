@@ -18,6 +18,7 @@ import grpc
 import grpc.aio
 
 from watchword import errors
+from watchword.access import AccessContext
 from watchword.failover import FailoverPolicy, RetryBudget
 from watchword.grpc_errors import RETRIED, details_of, failed_of, preferred
 from watchword.incarnation import IncarnationMemory, checked_error
@@ -98,12 +99,13 @@ class CoalescingVerifier:
         token_id: str | None = None,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Verification:
         """Check a passcode, as `Client.verify` does. Grant access only if `accepted` is true."""
         request_id = self._new_request_id() if request_id is None else request_id
         request = verify_request(
-            request_id, user_id, passcode, token_id=token_id, application=application, address=address
+            request_id, user_id, passcode, token_id=token_id, application=application, address=address, access=access
         )
         if len(request_id) > REQUEST_ID_CHARACTERS_MAX:
             # The node would end the stream, and with it the requests of other callers.

@@ -2,12 +2,13 @@
 
 from collections.abc import Sequence
 
+from watchword.access import AccessContext
 from watchword.calls import PINS_S_MAX, Calls
 from watchword.v1 import app_pb2 as app
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import codes_pb2 as codes
 from watchword.v1 import settings_pb2 as settings
-from watchword.verification import Verification, name_of, text
+from watchword.verification import Verification, describe_client, name_of, text
 
 
 class CodeCalls(Calls):
@@ -22,6 +23,7 @@ class CodeCalls(Calls):
         *,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Verification:
         """Change a PIN for a user who knows the old one and has a code. The new PIN is valid if `accepted` is true.
@@ -39,9 +41,7 @@ class CodeCalls(Calls):
             code=text("code", code),
             new_pin=text("new_pin", new_pin),
         )
-        if application or address:
-            request.client.application = text("application", application)
-            request.client.address = text("address", address)
+        describe_client(request.client, application, address, access)
         response = await self._call(lambda stubs: stubs.authentication.ChangePin, request, attempt_s_max=PINS_S_MAX)
         return Verification(
             accepted=response.decision == authentication.DECISION_ACCEPT,

@@ -6,7 +6,7 @@ from typing import Self
 from watchword.calls import Calls
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
-from watchword.verification import text
+from watchword.verification import describe_client, text
 
 
 class ConsoleCalls(Calls):
@@ -35,9 +35,7 @@ class ConsoleCalls(Calls):
             request.passkey = text("passkey", passkey)
         else:
             request.passcode = text("passcode", passcode)
-        if application or address:
-            request.client.application = text("application", application)
-            request.client.address = text("address", address)
+        describe_client(request.client, application, address)
         return await self._call(lambda stubs: stubs.console.SignIn, request)
 
     async def set_user_role(

@@ -2,9 +2,10 @@
 
 from dataclasses import dataclass
 
+from watchword.access import AccessContext
 from watchword.calls import Calls
 from watchword.v1 import authentication_pb2 as authentication
-from watchword.verification import Verification, text, verification_of
+from watchword.verification import Verification, describe_client, text, verification_of
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -31,6 +32,7 @@ class MsChapCalls(Calls):
         *,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> MsChapVerification:
         """Check a code that was sent by MS-CHAPv2. `challenge` is the 8-byte hash of RFC 2759, section 8.2.
@@ -44,9 +46,7 @@ class MsChapCalls(Calls):
             challenge=challenge,
             nt_response=nt_response,
         )
-        if application or address:
-            request.client.application = text("application", application)
-            request.client.address = text("address", address)
+        describe_client(request.client, application, address, access)
         response = await self._call(lambda stubs: stubs.authentication.VerifyMsChap, request)
         return MsChapVerification(
             verification_of(response.decision), response.authenticator_response, response.master_key

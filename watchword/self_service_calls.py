@@ -9,7 +9,7 @@ from watchword.challenge_calls import method_of
 from watchword.v1 import app_pb2 as app
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import self_service_pb2 as portal
-from watchword.verification import text
+from watchword.verification import describe_client, text
 
 
 class SelfServiceCalls(Calls):
@@ -56,9 +56,7 @@ class SelfServiceCalls(Calls):
             request.passcode = text("passcode", passcode)
         if pin_link is not None:
             request.pin_link.CopyFrom(pin_link)
-        if application or address:
-            request.client.application = text("application", application)
-            request.client.address = text("address", address)
+        describe_client(request.client, application, address)
         return await self._call(lambda stubs: stubs.self_service.OpenSession, request)
 
     async def close_session(self, session: bytes, *, request_id: str | None = None) -> None:
@@ -86,9 +84,7 @@ class SelfServiceCalls(Calls):
             method=method_of(method),
             language=text("language", language),
         )
-        if application or address:
-            request.client.application = text("application", application)
-            request.client.address = text("address", address)
+        describe_client(request.client, application, address)
         return challenge_of(await self._call(lambda stubs: stubs.self_service.BeginByLink, request))
 
     async def begin_passkey(self) -> str:

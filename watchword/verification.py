@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from watchword import errors
+from watchword.access import AccessContext
 from watchword.v1 import authentication_pb2 as authentication
 
 
@@ -43,6 +44,7 @@ def verify_request(
     token_id: str | None,
     application: str,
     address: str,
+    access: AccessContext | None = None,
     without_password: bool = False,
     passkey: str = "",
 ) -> authentication.VerifyRequest:
@@ -55,10 +57,21 @@ def verify_request(
         without_password=without_password,
         passkey=text("passkey", passkey),
     )
-    if application or address:
-        request.client.application = text("application", application)
-        request.client.address = text("address", address)
+    describe_client(request.client, application, address, access)
     return request
+
+
+def describe_client(
+    client: authentication.ClientInfo, application: str, address: str, access: AccessContext | None = None
+) -> None:
+    """Fill in the field `client` of a request."""
+    if application or address:
+        client.application = text("application", application)
+        client.address = text("address", address)
+    if access is not None:
+        client.application_key = text("access.key", access.key)
+        client.user_address = text("access.user_address", access.user_address)
+        client.password_checked = access.password_checked
 
 
 def verification_of(response: authentication.VerifyResponse) -> Verification:

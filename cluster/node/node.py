@@ -65,6 +65,7 @@ from cluster.services.members.backup import BackupService
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
 from cluster.services.members.redemption import Redemption
+from cluster.services.rules.rules import RulesService
 from cluster.services.server import HEALTH_NAMES, PhoneServicers, build_server
 from cluster.services.sessions.self_service import SelfService
 from cluster.services.sign_in.authentication import AuthenticationService
@@ -363,6 +364,7 @@ class Node:
             console=self._console,
             api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             site=self._site,
+            rules=RulesService(self._gateway, self._hashes, self._clock.wall_ms),
             connections_max=connections_max(raise_limit()),
         )
 

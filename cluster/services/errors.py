@@ -79,6 +79,7 @@ class ErrorKind(Enum):
     A FAILED_PRECONDITION row has the name that `cluster.state` gives to the failed precondition.
     """
 
+    INVALID_RULES = _invalid("{rule}: {problem}", "correct the rule file", "file")
     INVALID_FIELD = _invalid("{field}: {what it must be}", "correct {field}", "{field}")
     MALFORMED_MESSAGE = _invalid(
         "the request is not a valid message for this method, or a string in it is not UTF-8",
@@ -99,6 +100,10 @@ class ErrorKind(Enum):
     NOT_THIS_MACHINE = _denied(
         "only a machine's own agent may do this, and only for that machine's services",
         "check them with `watchword machine list`",
+    )
+    NOT_THIS_APPLICATION = _denied(
+        "a service of the site may name only its own applications",
+        "check them with `watchword application list`",
     )
     NOT_ALLOWED = _denied(
         "{client} has {the role x}; this call needs {the role y}", "ask an operator for a certificate with that role"
@@ -309,6 +314,19 @@ class ErrorKind(Enum):
         "the certificate of the issuing CA has expired", "check the clocks of the nodes", "csr", "ISSUER_ENDED"
     )
 
+    RULES_CHANGED = _precondition(
+        "another operator has changed the access rules meanwhile",
+        "get the present ones with `watchword rules show`, and make your change there",
+        "replaces",
+    )
+    RULES_SHUT_OUT = _precondition(
+        "with these rules, no operator could open the console, now or after an `until`",
+        "allow a method that an operator has in the rules that name the console",
+        "file",
+    )
+    MEMBERSHIPS_MAX = _precondition(
+        "the groups that the access rules name have more than 1,000,000 members", "name smaller groups", "accounts"
+    )
     SITE_CHANGED = _precondition(
         "another operator has changed the site file meanwhile",
         "get the present one with `watchword site show`, and make your change there",

@@ -130,6 +130,7 @@ CALLS_IN_FLIGHT_MAX: Final = {
     "watchword.v1.App": 2_048,  # most of them wait
     "watchword.v1.StoreApp": 128,
     "watchword.v1.Console": 64,
+    "watchword.v1.Rules": 32,
     "watchword.v1.Site": 128,
     "watchword.v1.ApiKeys": 16,
     "grpc.health.v1.Health": 256,

@@ -55,6 +55,7 @@ from cluster.state.members.commands import (
     RotateKeys,
     TransferLeadership,
 )
+from cluster.state.rules.commands import Assess, PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.sessions.commands import (
     AddOwnApp,
     CloseSession,
@@ -229,6 +230,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ApproveConnector": ApproveConnector.ACCESS,
     },
     "Challenges": {
+        "Assess": Assess.ACCESS,
         "Begin": BeginChallenge.ACCESS,
         "Exempt": Exempt.ACCESS,
         "GetEnrollment": allow(Role.AUDITOR, Role.EXEMPTIONS),
@@ -295,6 +297,17 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ListSignIns": allow(*READERS, console=True),
         "GetReport": allow(*AUDIT, console=True),
         "SignIn": OpenConsoleByCode.ACCESS,
+    },
+    "Rules": {
+        "GetRules": allow(*READERS, console=True),
+        "PutRulesPart": PutRulesPart.ACCESS,
+        "ReplaceRules": ReplaceRules.ACCESS,
+        "ExplainRules": allow(*READERS, console=True),
+        "ListForwarded": allow(*READERS, console=True),
+        "GetWantedGroups": allow(Role.CONNECTOR),
+        "ListMemberships": allow(Role.CONNECTOR),
+        "PutMemberships": PutMemberships.ACCESS,
+        "ReportGroups": ReportGroups.ACCESS,
     },
     "Site": {
         "PutPart": PutPart.ACCESS,

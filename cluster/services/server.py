@@ -35,6 +35,8 @@ from watchword.v1 import (
     people_pb2_grpc,
     phones_pb2,
     phones_pb2_grpc,
+    rules_pb2,
+    rules_pb2_grpc,
     self_service_pb2,
     self_service_pb2_grpc,
     site_pb2,
@@ -64,6 +66,7 @@ HEALTH_NAMES: Final = (
             (console_pb2, "Console"),
             (site_pb2, "Site"),
             (api_keys_pb2, "ApiKeys"),
+            (rules_pb2, "Rules"),
         )
     ),
 )
@@ -153,6 +156,7 @@ def build_server(
     console: console_pb2_grpc.ConsoleServicer,
     site: site_pb2_grpc.SiteServicer,
     api_keys: api_keys_pb2_grpc.ApiKeysServicer,
+    rules: rules_pb2_grpc.RulesServicer,
     health_servicer: health_pb2_grpc.HealthServicer,
     connections_max: int = limits.CONNECTIONS_MAX,
 ) -> aio.Server:
@@ -180,6 +184,7 @@ def build_server(
     console_pb2_grpc.add_ConsoleServicer_to_server(console, others)
     site_pb2_grpc.add_SiteServicer_to_server(site, others)
     api_keys_pb2_grpc.add_ApiKeysServicer_to_server(api_keys, others)
+    rules_pb2_grpc.add_RulesServicer_to_server(rules, others)
     health_pb2_grpc.add_HealthServicer_to_server(health_servicer, others)
     reflection.enable_server_reflection(
         (*(name for name in HEALTH_NAMES if name), health.SERVICE_NAME, reflection.SERVICE_NAME), server

@@ -49,11 +49,15 @@ from cluster.state.core.vocabulary import Vocabulary
 from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
 from cluster.state.members import membership
+from cluster.state.rules import revisions as rule_revisions
+from cluster.state.rules.deciding import NO_RULES
+from cluster.state.rules.records import ACTIVE, RULE_LISTS, RuleList
 from cluster.state.sessions import revocation, sessions
 from cluster.state.settings.records import SETTINGS, Rules, Settings
 from cluster.state.sign_in import continuations, tallies
 from cluster.state.sign_in.commands import WithPin
 from cluster.state.site import machines
+from cluster.state.site.records import NEEDS
 from cluster.state.staff import console as staff_console
 from cluster.state.users import former_users
 
@@ -116,6 +120,7 @@ class State:
     """The replicated state. All calls must come from one thread."""
 
     __slots__ = (
+        "_applications",
         "_counted",
         "_identity",
         "_keys",
@@ -125,9 +130,11 @@ class State:
         "_prefix",
         "_requests",
         "_roles",
+        "_rule_list",
         "_rules",
         "_settings",
         "_store",
+        "access_rules",
         "pseudonyms",
         "signed_in_ms",
         "vocabulary",
@@ -145,6 +152,8 @@ class State:
         self.signed_in_ms = 0  # the time of the last sign-in; it is not stored, and no command depends on it
         self._requests = requests
         self.pseudonyms = Pseudonyms(store.single(REQUEST_KEY).key)
+        self._rule_list: RuleList | None = None
+        self.access_rules = NO_RULES  # the rules in effect
         self._refresh()
 
     @classmethod
@@ -376,6 +385,9 @@ class State:
             envelope.generated,
             self.roles_of(client),
             self._identity.command_version,
+            envelope.access,
+            self.access_rules,
+            self._applications,
         )
         try:
             if context.is_api_key:
@@ -401,6 +413,13 @@ class State:
         self._persons = self._prefix + PERSON
         self._keys = self._prefix + KEY
         self._roles: dict[str, frozenset[Role]] = {}
+        needs = ((key.decode(), self.read(NEEDS, key)) for key in self.keys(NEEDS))
+        self._applications = {service: frozenset(need.applications) for service, need in needs if need}
+        if (rule_list := self.read(RULE_LISTS, ACTIVE)) != self._rule_list:
+            try:
+                self._rule_list, self.access_rules = rule_list, rule_revisions.index_of(self, rule_list)
+            except Refused:
+                raise DamagedState(RULE_LISTS.name, "the rules can't be read") from None
 
 
 def _unpacked(index: int, payloads: Sequence[bytes], known: int) -> list[tuple[int, list[Envelope | None]]]:

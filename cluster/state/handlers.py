@@ -41,6 +41,7 @@ FEATURES: Final = (
     "clients",
     "mail",
     "members",
+    "rules",
     "sessions",
     "settings",
     "sign_in",

@@ -56,4 +56,6 @@ REASONS: Final[Mapping[int, str]] = {
     authentication.REASON_PIN_MISSING: said("PIN missing"),
     authentication.REASON_CONTESTED: said("two calls at once"),
     authentication.REASON_NUMBER_NEEDED: said("application can’t show a number"),
+    authentication.REASON_RULE_DENIED: said("denied by a rule"),
+    authentication.REASON_RULE_METHOD: said("method not allowed by a rule"),
 }

@@ -87,6 +87,8 @@ def _check_applications(tables: Tables) -> None:
     taken: dict[object, str] = {}
     for name, each in tables["applications"].items():
         place = f"applications.{name}"
+        if name in {"portal", "console"}:
+            raise SiteError(f"{place}: access rules use this name for Watchword's own {name}", advice="choose another")
         claims: dict[object, str] = {"entra": "kind: there can be only one Entra ID"} if each["kind"] == "entra" else {}
         if each["kind"] == "oidc":
             claims["id", each.get("id", name)] = "id: this client ID is taken"
@@ -144,14 +146,15 @@ def services_in(tables: Tables) -> list[str]:
 
 
 def needs_of(tables: Tables) -> dict[str, dict[str, list[str]]]:
-    """What the cluster must know of a site: the roles and secrets of each service, and the uses of each secret."""
+    """What the cluster must know of a site: each service's roles, secrets and applications, and the secrets' uses."""
     roles, secrets, options = {}, {}, []
     for service in services_in(tables):
         own = [each.options for each in programs_of(tables, [service], MachineOptions(), PurePath())]
         roles[service] = roles_of(service, tables)
         secrets[service] = sorted(uses_in(own))
         options += own
-    return {"roles": roles, "secrets": secrets, "uses": uses_in(options)}
+    applications = {service: sorted(dict(_applications(tables, kind))) for kind, service in SERVICE_OF.items()}
+    return {"roles": roles, "secrets": secrets, "uses": uses_in(options), "application_keys": applications}
 
 
 def roles_of(service: str, tables: Tables) -> list[str]:

@@ -73,6 +73,7 @@ async def make_server() -> Callable[[], aio.Server]:
             console=services.console,
             site=services.site,
             api_keys=services.api_keys,
+            rules=services.rules,
             health_servicer=health_servicer,
         )
 

@@ -24,6 +24,7 @@ from cluster.services.core.ports import Unavailable
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
+from cluster.services.rules.rules import RulesService
 from cluster.services.server import PhoneServicers
 from cluster.services.sessions.self_service import SelfService
 from cluster.services.sign_in.authentication import AuthenticationService
@@ -225,6 +226,7 @@ class DirectNode:
             people=PeopleService(proposals, self.hashes, Random(0).randbytes),
             phones=self.phones(proposals),
             api_keys=ApiKeysService(proposals, lambda: self.now_ms),
+            rules=RulesService(proposals, self.hashes, lambda: self.now_ms),
             site=SiteService(proposals, IssuingAuthority(), lambda: self.now_ms),
             console=ConsoleService(proposals, sign_ins, self.passkeys(proposals), status, self, lambda: self.now_ms),
             self_service=SelfService(

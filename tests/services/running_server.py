@@ -34,6 +34,7 @@ from watchword.v1 import (
     events_pb2_grpc,
     people_pb2_grpc,
     phones_pb2_grpc,
+    rules_pb2_grpc,
     self_service_pb2_grpc,
     site_pb2_grpc,
     store_app_pb2_grpc,
@@ -78,6 +79,7 @@ class Services:
         default_factory=self_service_pb2_grpc.SelfServiceServicer
     )
     console: console_pb2_grpc.ConsoleServicer = field(default_factory=console_pb2_grpc.ConsoleServicer)
+    rules: rules_pb2_grpc.RulesServicer = field(default_factory=rules_pb2_grpc.RulesServicer)
     site: site_pb2_grpc.SiteServicer = field(default_factory=site_pb2_grpc.SiteServicer)
     api_keys: api_keys_pb2_grpc.ApiKeysServicer = field(default_factory=api_keys_pb2_grpc.ApiKeysServicer)
 
@@ -146,6 +148,7 @@ async def run_server(
         console=made.console,
         site=made.site,
         api_keys=made.api_keys,
+        rules=made.rules,
         health_servicer=Health(HEALTH_NAMES),
     )
     port = grpc_server.add_secure_port("127.0.0.1:0", server_credentials(authority.server_identity()))

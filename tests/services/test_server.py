@@ -39,6 +39,7 @@ async def node_server(node: DirectNode, connections_max: int = limits.CONNECTION
         console=services.console,
         site=services.site,
         api_keys=services.api_keys,
+        rules=services.rules,
         health_servicer=health_servicer,
         connections_max=connections_max,
     )

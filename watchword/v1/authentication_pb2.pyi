@@ -114,6 +114,13 @@ class _ReasonEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Reason.ValueTy
     """Another session began a call for the same user at the same time."""
     REASON_NUMBER_NEEDED: _Reason.ValueType  # 34
     """The only available method requires number matching, and the front end can't display a number."""
+    REASON_RULE_DENIED: _Reason.ValueType  # 40
+    """The following reasons come from access rules. They are not counted as failures, and use up no code.
+
+    A rule denies the sign-in.
+    """
+    REASON_RULE_METHOD: _Reason.ValueType  # 41
+    """A rule does not allow this method, or this passkey until an operator has approved it."""
 
 class Reason(_Reason, metaclass=_ReasonEnumTypeWrapper):
     """The reason for a decision. Only operators, the helpdesk and auditors see it; others get REASON_UNSPECIFIED."""
@@ -174,6 +181,13 @@ REASON_CONTESTED: Reason.ValueType  # 33
 """Another session began a call for the same user at the same time."""
 REASON_NUMBER_NEEDED: Reason.ValueType  # 34
 """The only available method requires number matching, and the front end can't display a number."""
+REASON_RULE_DENIED: Reason.ValueType  # 40
+"""The following reasons come from access rules. They are not counted as failures, and use up no code.
+
+A rule denies the sign-in.
+"""
+REASON_RULE_METHOD: Reason.ValueType  # 41
+"""A rule does not allow this method, or this passkey until an operator has approved it."""
 Global___Reason: _TypeAlias = Reason  # noqa: Y015
 
 class _Advice:
@@ -248,25 +262,43 @@ Global___Proof: _TypeAlias = Proof  # noqa: Y015
 
 @_typing.final
 class ClientInfo(_message.Message):
-    """Information about the application and the user's address. It goes into the audit trail and affects no decision."""
+    """Information about the application and the user's address. The first two fields go into the audit trail.
+    Access rules match `application_key` and `user_address`, or if there is no key, the first two fields.
+    """
 
     DESCRIPTOR: _descriptor.Descriptor
 
     APPLICATION_FIELD_NUMBER: _builtins.int
     ADDRESS_FIELD_NUMBER: _builtins.int
+    APPLICATION_KEY_FIELD_NUMBER: _builtins.int
+    USER_ADDRESS_FIELD_NUMBER: _builtins.int
+    PASSWORD_CHECKED_FIELD_NUMBER: _builtins.int
     application: _builtins.str
     """The application that the user signs in to: up to 128 bytes of UTF-8."""
     address: _builtins.str
     """The user's network address, as the application sees it: up to 64 bytes."""
+    application_key: _builtins.str
+    """The name by which access rules know the application: up to 128 bytes. A service that the site manages may name only
+    its own applications (PERMISSION_DENIED). Other clients than the portal and the console can't claim these two names.
+    """
+    user_address: _builtins.str
+    """The user's own IP address, if the front end can trust it. It is never that of a proxy or an application server."""
+    password_checked: _builtins.bool
+    """The user's password was checked, by this front end or by an application that it trusts. Only then does a rule exempt
+    the user, and only then does Challenges.Assess reveal anything about the user.
+    """
     def __init__(
         self,
         *,
         application: _builtins.str = ...,
         address: _builtins.str = ...,
+        application_key: _builtins.str = ...,
+        user_address: _builtins.str = ...,
+        password_checked: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "application_key", b"application_key", "password_checked", b"password_checked", "user_address", b"user_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -34,6 +34,52 @@ else:
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class _RequirementKind:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _RequirementKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_RequirementKind.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    REQUIREMENT_KIND_UNSPECIFIED: _RequirementKind.ValueType  # 0
+    REQUIREMENT_KIND_SECOND_FACTOR: _RequirementKind.ValueType  # 1
+    """Ask for one of `methods`. This is also the answer without a checked password, and for a disabled or blocked user."""
+    REQUIREMENT_KIND_ACCEPT: _RequirementKind.ValueType  # 2
+    """Grant access. A rule admits the user without a second factor."""
+    REQUIREMENT_KIND_DENY: _RequirementKind.ValueType  # 3
+    """A rule denies the sign-in."""
+    REQUIREMENT_KIND_LOCKED: _RequirementKind.ValueType  # 4
+    """The user is locked out until `locked_until_ms`."""
+    REQUIREMENT_KIND_NO_FACTOR: _RequirementKind.ValueType  # 5
+    """The user has no method that is allowed here, and must ask the helpdesk."""
+    REQUIREMENT_KIND_EMAIL_LINK: _RequirementKind.ValueType  # 6
+    """The user has never had a factor, and may ask for a setup link by email."""
+    REQUIREMENT_KIND_ENROLL: _RequirementKind.ValueType  # 7
+    """The user has never had a factor, and may set one up now."""
+    REQUIREMENT_KIND_FORWARD: _RequirementKind.ValueType  # 8
+    """Relay the whole sign-in to the other RADIUS server."""
+
+class RequirementKind(_RequirementKind, metaclass=_RequirementKindEnumTypeWrapper):
+    """Clients must treat every unknown value as REQUIREMENT_KIND_DENY."""
+
+REQUIREMENT_KIND_UNSPECIFIED: RequirementKind.ValueType  # 0
+REQUIREMENT_KIND_SECOND_FACTOR: RequirementKind.ValueType  # 1
+"""Ask for one of `methods`. This is also the answer without a checked password, and for a disabled or blocked user."""
+REQUIREMENT_KIND_ACCEPT: RequirementKind.ValueType  # 2
+"""Grant access. A rule admits the user without a second factor."""
+REQUIREMENT_KIND_DENY: RequirementKind.ValueType  # 3
+"""A rule denies the sign-in."""
+REQUIREMENT_KIND_LOCKED: RequirementKind.ValueType  # 4
+"""The user is locked out until `locked_until_ms`."""
+REQUIREMENT_KIND_NO_FACTOR: RequirementKind.ValueType  # 5
+"""The user has no method that is allowed here, and must ask the helpdesk."""
+REQUIREMENT_KIND_EMAIL_LINK: RequirementKind.ValueType  # 6
+"""The user has never had a factor, and may ask for a setup link by email."""
+REQUIREMENT_KIND_ENROLL: RequirementKind.ValueType  # 7
+"""The user has never had a factor, and may set one up now."""
+REQUIREMENT_KIND_FORWARD: RequirementKind.ValueType  # 8
+"""Relay the whole sign-in to the other RADIUS server."""
+Global___RequirementKind: _TypeAlias = RequirementKind  # noqa: Y015
+
 class _Enrollment:
     ValueType = _typing.NewType("ValueType", _builtins.int)
     V: _TypeAlias = ValueType  # noqa: Y015
@@ -126,6 +172,109 @@ OUTCOME_APPROVED: Outcome.ValueType  # 13
 OUTCOME_DENIED: Outcome.ValueType  # 14
 """The user denied the request in the app."""
 Global___Outcome: _TypeAlias = Outcome  # noqa: Y015
+
+@_typing.final
+class AssessRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    OTHER_NAMES_FIELD_NUMBER: _builtins.int
+    NEEDS_FACTOR_FIELD_NUMBER: _builtins.int
+    CAN_FORWARD_FIELD_NUMBER: _builtins.int
+    IN_DIRECTORY_FIELD_NUMBER: _builtins.int
+    FORWARD_UNKNOWN_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    """As in VerifyRequest."""
+    user_id: _builtins.str
+    needs_factor: _builtins.bool
+    """The application takes every acceptance as proof of a second factor, as Entra ID does. No rule exempts its users."""
+    can_forward: _builtins.bool
+    """The front end can relay the sign-in to another RADIUS server. This needs no password."""
+    in_directory: _builtins.bool
+    """With `can_forward`: the directory has an account of this name, so it may be forwarded even if it is no user here."""
+    forward_unknown: _builtins.bool
+    """With `can_forward`: names that neither the cluster nor the directory knows may be forwarded, too."""
+    @_builtins.property
+    def client(self) -> _authentication_pb2.ClientInfo: ...
+    @_builtins.property
+    def other_names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Up to 64 other spellings and names of the account whose password was checked. If one of them belongs to a user who
+        needs a second factor, the user does not count as unenrolled.
+        """
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        client: _authentication_pb2.ClientInfo | None = ...,
+        other_names: _abc.Iterable[_builtins.str] | None = ...,
+        needs_factor: _builtins.bool = ...,
+        can_forward: _builtins.bool = ...,
+        in_directory: _builtins.bool = ...,
+        forward_unknown: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["can_forward", b"can_forward", "client", b"client", "forward_unknown", b"forward_unknown", "in_directory", b"in_directory", "needs_factor", b"needs_factor", "other_names", b"other_names", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___AssessRequest: _TypeAlias = AssessRequest  # noqa: Y015
+
+@_typing.final
+class Requirement(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    KIND_FIELD_NUMBER: _builtins.int
+    METHODS_FIELD_NUMBER: _builtins.int
+    REMEMBER_MS_FIELD_NUMBER: _builtins.int
+    LOCKED_UNTIL_MS_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
+    TOKEN_ID_FIELD_NUMBER: _builtins.int
+    GROUP_FIELD_NUMBER: _builtins.int
+    FURTHER_GROUPS_FIELD_NUMBER: _builtins.int
+    kind: Global___RequirementKind.ValueType
+    remember_ms: _builtins.int
+    """For how long a browser may be remembered after the second factor; 0 if not at all."""
+    locked_until_ms: _builtins.int
+    """Unix time in milliseconds. With SECOND_FACTOR, it is set if the user is locked out of all methods but passkeys."""
+    rule: _builtins.str
+    """After a checked password: the name of the rule that matched, if any, and the revision of the list."""
+    revision: _builtins.int
+    token_id: _builtins.str
+    """With ACCEPT: "rule-skip" or "rule-unenrolled", and the user's groups as in VerifyResponse."""
+    group: _builtins.str
+    further_groups: _builtins.str
+    @_builtins.property
+    def methods(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
+        """With SECOND_FACTOR: the methods that the user has and the rule allows. A phone is listed even while its connector is
+        offline; `Challenge.others` has those that work now.
+        """
+
+    def __init__(
+        self,
+        *,
+        kind: Global___RequirementKind.ValueType = ...,
+        methods: _abc.Iterable[_authentication_pb2.Proof.ValueType] | None = ...,
+        remember_ms: _builtins.int = ...,
+        locked_until_ms: _builtins.int = ...,
+        rule: _builtins.str = ...,
+        revision: _builtins.int = ...,
+        token_id: _builtins.str = ...,
+        group: _builtins.str = ...,
+        further_groups: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["further_groups", b"further_groups", "group", b"group", "kind", b"kind", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Requirement: _TypeAlias = Requirement  # noqa: Y015
 
 @_typing.final
 class BeginRequest(_message.Message):

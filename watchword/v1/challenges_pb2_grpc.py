@@ -34,6 +34,11 @@ class ChallengesStub:
         Args:
             channel: A grpc.Channel.
         """
+        self.Assess = channel.unary_unary(
+                '/watchword.v1.Challenges/Assess',
+                request_serializer=watchword_dot_v1_dot_challenges__pb2.AssessRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_challenges__pb2.Requirement.FromString,
+                _registered_method=True)
         self.Begin = channel.unary_unary(
                 '/watchword.v1.Challenges/Begin',
                 request_serializer=watchword_dot_v1_dot_challenges__pb2.BeginRequest.SerializeToString,
@@ -63,6 +68,15 @@ class ChallengesStub:
 
 class ChallengesServicer:
     """Missing associated documentation comment in .proto file."""
+
+    def Assess(self, request, context):
+        """Returns what a user must do to sign in, according to the access rules. Call it once, after the first factor. The
+        other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
+        outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
 
     def Begin(self, request, context):
         """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
@@ -111,6 +125,11 @@ class ChallengesServicer:
 
 def add_ChallengesServicer_to_server(servicer, server):
     rpc_method_handlers = {
+            'Assess': grpc.unary_unary_rpc_method_handler(
+                    servicer.Assess,
+                    request_deserializer=watchword_dot_v1_dot_challenges__pb2.AssessRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_challenges__pb2.Requirement.SerializeToString,
+            ),
             'Begin': grpc.unary_unary_rpc_method_handler(
                     servicer.Begin,
                     request_deserializer=watchword_dot_v1_dot_challenges__pb2.BeginRequest.FromString,
@@ -146,6 +165,33 @@ def add_ChallengesServicer_to_server(servicer, server):
  # This class is part of an EXPERIMENTAL API.
 class Challenges:
     """Missing associated documentation comment in .proto file."""
+
+    @staticmethod
+    def Assess(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/Assess',
+            watchword_dot_v1_dot_challenges__pb2.AssessRequest.SerializeToString,
+            watchword_dot_v1_dot_challenges__pb2.Requirement.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
 
     @staticmethod
     def Begin(request,

@@ -44,6 +44,11 @@ class ChallengesStub:
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> ChallengesAsyncStub: ...
+    Assess: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.AssessRequest, _challenges_pb2.Requirement]
+    """Returns what a user must do to sign in, according to the access rules. Call it once, after the first factor. The
+    other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
+    outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
+    """
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -72,6 +77,11 @@ class ChallengesStub:
 @_typing.type_check_only
 class ChallengesAsyncStub(ChallengesStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
+    Assess: _aio.UnaryUnaryMultiCallable[_challenges_pb2.AssessRequest, _challenges_pb2.Requirement]  # type: ignore[assignment]
+    """Returns what a user must do to sign in, according to the access rules. Call it once, after the first factor. The
+    other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
+    outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
+    """
     Begin: _aio.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -98,6 +108,17 @@ class ChallengesAsyncStub(ChallengesStub):
     """
 
 class ChallengesServicer(metaclass=_abc_1.ABCMeta):
+    @_abc_1.abstractmethod
+    def Assess(
+        self,
+        request: _challenges_pb2.AssessRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_challenges_pb2.Requirement, _abc.Awaitable[_challenges_pb2.Requirement]]:
+        """Returns what a user must do to sign in, according to the access rules. Call it once, after the first factor. The
+        other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
+        outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
+        """
+
     @_abc_1.abstractmethod
     def Begin(
         self,

@@ -126,6 +126,8 @@ class AuditEvent(_message.Message):
     CHANGED_FIELD_NUMBER: _builtins.int
     NODE_FIELD_NUMBER: _builtins.int
     CHAIN_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """The index of the log entry. It is the same on all nodes."""
     at_ms: _builtins.int
@@ -156,6 +158,9 @@ class AuditEvent(_message.Message):
     The value depends on all lines up to this one, so a copy of it reveals a later change of any of them.
     """
     chain: _builtins.str
+    rule: _builtins.str
+    """For sign-ins: the name of the access rule that matched, and the revision of its list."""
+    revision: _builtins.int
     @_builtins.property
     def changed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For "user_changed": the names of the changed fields, such as "phone" and "mail". From command version 7 on."""
@@ -181,10 +186,12 @@ class AuditEvent(_message.Message):
         changed: _abc.Iterable[_builtins.str] | None = ...,
         node: _builtins.str = ...,
         chain: _builtins.str = ...,
+        rule: _builtins.str = ...,
+        revision: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "chain", b"chain", "changed", b"changed", "client", b"client", "decision", b"decision", "index", b"index", "kind", b"kind", "node", b"node", "number", b"number", "of", b"of", "pseudonym", b"pseudonym", "reason", b"reason", "request_id", b"request_id", "subject", b"subject", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "chain", b"chain", "changed", b"changed", "client", b"client", "decision", b"decision", "index", b"index", "kind", b"kind", "node", b"node", "number", b"number", "of", b"of", "pseudonym", b"pseudonym", "reason", b"reason", "request_id", b"request_id", "revision", b"revision", "rule", b"rule", "subject", b"subject", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

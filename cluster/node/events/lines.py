@@ -195,6 +195,8 @@ def lines_of(
             number=number,
             of=len(events),
             changed=getattr(event, "changed", ()),
+            rule=_without_name(getattr(event, "rule", ""), event.user_id),
+            revision=getattr(event, "revision", 0),
             sealed_address=key.seal(event.address, index, number, time) if key and event.address else b"",
         )
         for number, event in enumerate(events, 1)

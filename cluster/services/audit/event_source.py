@@ -32,6 +32,8 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     number: int = 0
     of: int = 0
     changed: tuple[str, ...] = ()
+    rule: str = ""
+    revision: int = 0
     address: str = ""
     chain: str = ""
 

@@ -161,6 +161,8 @@ def event_message(event: EventRecord, names: dict[str, str], node: str) -> event
         of=event.of,
         address=event.address,
         changed=event.changed,
+        rule=event.rule,
+        revision=event.revision,
         node=node,
         chain=event.chain,
     )

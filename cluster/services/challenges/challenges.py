@@ -19,16 +19,21 @@ from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
+from cluster.services.rules.assessing import assessed
 from cluster.services.sign_in import hashing
-from cluster.services.sign_in.authentication import origin_of
+from cluster.services.sign_in.authentication import access_of, origin_of
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.sign_ins import Origin
 from cluster.services.views import user_message, with_block
 from cluster.state.challenges import reads as challenges
-from cluster.state.challenges.challenges import ID_BYTES, is_portal
+from cluster.state.challenges.challenges import ID_BYTES, allowed_instead, is_portal
 from cluster.state.challenges.commands import Asked, BeginChallenge, BeginFacts, CancelChallenge
-from cluster.state.challenges.records import RANDOM_BYTES, SESSION_BYTES, Challenge, Expected
+from cluster.state.challenges.records import PROOF_OF, RANDOM_BYTES, SESSION_BYTES, Challenge, Expected
+from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Code, Decision, Reason, Result
+from cluster.state.rules import enforcement
+from cluster.state.rules.enforcement import place_of
+from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import TryOwnPhone
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in import working_factors
@@ -59,6 +64,7 @@ _ADVICE: Final = {
     Reason.PAUSED: authentication.ADVICE_OTHER_METHOD,
     Reason.NUMBER_NEEDED: authentication.ADVICE_OTHER_METHOD,
     Reason.NOT_REACHED: authentication.ADVICE_OTHER_METHOD,
+    Reason.RULE_METHOD: authentication.ADVICE_OTHER_METHOD,
     Reason.PIN_MISSING: authentication.ADVICE_ASK_PIN,
     Reason.CONTESTED: authentication.ADVICE_BEGIN_AGAIN,
     Reason.CONNECTOR_LOST: authentication.ADVICE_BEGIN_AGAIN,
@@ -96,7 +102,9 @@ class Beginner:
                 is_right = await self.is_pin(pin, current, origin)
                 facts = BeginFacts(random, countries, current.salt if current else b"", is_right)
             left_s = origin.deadline - loop.time()
-            result = await self._gateway.answer(command, origin.request_id, origin.client, left_s, _encode(facts))
+            result = await self._gateway.answer(
+                command, origin.request_id, origin.client, left_s, _encode(facts), origin.access
+            )
             if result.code is not Code.STALE:
                 break
         check(result)
@@ -124,6 +132,9 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
         self._room = room
         self._wall_ms = wall_ms
 
+    async def Assess(self, request: messages.AssessRequest, context: Context) -> messages.Requirement:
+        return await assessed(self._gateway, request, context)
+
     async def Begin(self, request: messages.BeginRequest, context: Context) -> messages.Challenge:
         command = begin_command(request)
         state = self._gateway.state
@@ -131,14 +142,28 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
             return await self._begin_at_portal(command, request, context)
         person = get_person(state, command.user_id)
         preferred = working_factors.asked_first if request.passkeys else working_factors.preferred
-        method = command.method or preferred(state, command.user_id.encode(), person) or Method.OATH_TOKEN
+        key, rule = command.user_id.encode(), self._rule(command.user_id, place_of(command, access_of(request.client)))
+        method = (
+            command.method
+            or allowed_instead(
+                state, key, preferred(state, key, person), rule, state.position.stamp_ms, passkeys=request.passkeys
+            )
+            or Method.OATH_TOKEN
+        )
         if method in {Method.OATH_TOKEN, Method.PASSKEY}:
             return messages.Challenge(
                 decision=authentication.DECISION_CHALLENGE,
                 method=people_pb2.Method.ValueType(method),
-                others=self._others(command.user_id, method),
+                others=self._others(command.user_id, method, rule),
             )
-        return self.begun(await self._begin(command, request, context), command.user_id, method)
+        return self.begun(await self._begin(command, request, context), command.user_id, method, rule)
+
+    def _rule(self, user_id: str, place: AccessContext) -> Rule | None:
+        """The access rule that matches, to list only the methods that it allows."""
+        state = self._gateway.state
+        if not state.access_rules.rules:
+            return None
+        return enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
 
     async def _begin_at_portal(
         self, command: BeginChallenge, request: messages.BeginRequest, context: Context
@@ -154,7 +179,7 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
         return self._rejection(reason, "", command.method)
 
     async def _begin(self, command: BeginChallenge, request: messages.BeginRequest, context: Context) -> Result:
-        pin, origin = normalise(request.pin), origin_of(request.request_id, context)
+        pin, origin = normalise(request.pin), origin_of(request.request_id, context, access_of(request.client))
         numbers = partial(self.numbers_of, command.user_id)
         return await self._beginner.begin(command, origin, numbers, command.user_id, pin)
 
@@ -163,11 +188,11 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
         own = get_person(self._gateway.state, user_id)
         return tuple(dict.fromkeys((*own.phones, *own.phones_before)))
 
-    def begun(self, result: Result, user_id: str, method: Method) -> messages.Challenge:
+    def begun(self, result: Result, user_id: str, method: Method, rule: Rule | None = None) -> messages.Challenge:
         """Build the response from the result of a command that begins a challenge."""
         if result.token_id:
             return self._message(bytes.fromhex(result.token_id))
-        return self._rejection(result.reason, user_id, method)
+        return self._rejection(result.reason, user_id, method, rule)
 
     async def Await(self, request: messages.AwaitRequest, context: Context) -> messages.Challenge:
         key = challenge_id(request.challenge_id)
@@ -199,15 +224,16 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
         )
 
     async def Exempt(self, request: messages.ExemptRequest, context: Context) -> messages.Challenge:
-        command = exempt_command(request)
+        command, access = exempt_command(request), access_of(request.client)
         state = self._gateway.state
-        result = self._gateway.trial(command)
+        result = self._gateway.trial(command, access=access)
         check(result)
         # Without an exemption the log needs no entry, unless this may be the retry of a request that was accepted.
         if result.token_id or was_exempted(state, command.user_id):
-            result = await self._gateway.change(command, request.request_id, context)
+            result = await self._gateway.change(command, request.request_id, context, access=access)
         if not result.token_id:
-            return self._rejection(result.reason, command.user_id, Method.UNSPECIFIED)
+            rule = self._rule(command.user_id, place_of(command, access))
+            return self._rejection(result.reason, command.user_id, Method.UNSPECIFIED, rule)
         person = get_person(state, command.user_id)
         return messages.Challenge(
             decision=authentication.DECISION_ACCEPT,
@@ -239,13 +265,14 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
         if challenge is None:
             return self._rejection(Reason.EXPIRED, "", Method.UNSPECIFIED)
         standing = challenges.standing(state, challenge, state.position.stamp_ms)
+        rule = self._rule(challenge.user_id, challenge.place)
         if standing.decision is Decision.REJECT:
-            answer = self._rejection(standing.reason, challenge.user_id, challenge.method)
+            answer = self._rejection(standing.reason, challenge.user_id, challenge.method, rule)
         else:
             answer = messages.Challenge(
                 decision=authentication.Decision.ValueType(standing.decision),
                 method=people_pb2.Method.ValueType(challenge.method),
-                others=self._others(challenge.user_id, challenge.method),
+                others=self._others(challenge.user_id, challenge.method, rule),
             )
         answer.challenge_id = key.hex()
         answer.where = self._where(challenge)
@@ -271,7 +298,7 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
         names = [each.name for each in tokens if each.app and challenge.device in {"", each.token_id}]
         return names[0] if len(names) == 1 else ""
 
-    def _rejection(self, reason: Reason, user_id: str, method: Method) -> messages.Challenge:
+    def _rejection(self, reason: Reason, user_id: str, method: Method, rule: Rule | None = None) -> messages.Challenge:
         state = self._gateway.state
         knows = may_know_reasons(state.roles_of(current_caller().identity))
         return messages.Challenge(
@@ -279,16 +306,17 @@ class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
             method=people_pb2.Method.ValueType(method),
             reason=authentication.Reason.ValueType(reason) if knows else authentication.REASON_UNSPECIFIED,
             advice=_ADVICE.get(reason, authentication.ADVICE_TRY_AGAIN),
-            others=self._others(user_id, method),
+            others=self._others(user_id, method, rule),
         )
 
-    def _others(self, user_id: str, but: Method) -> list[people_pb2.Method.ValueType]:
+    def _others(self, user_id: str, but: Method, rule: Rule | None) -> list[people_pb2.Method.ValueType]:
         if not user_id:
             return []
         state, key = self._gateway.state, user_id.encode()
         first = working_factors.asked_first(state, key, get_person(state, user_id))
         found = working_factors.choices(state, key, state.position.stamp_ms)
-        sorted_ = sorted(found, key=lambda method: method is not first)
+        allowed = (method for method in found if rule is None or rule.allows(PROOF_OF[method]))
+        sorted_ = sorted(allowed, key=lambda method: method is not first)
         return [people_pb2.Method.ValueType(method) for method in sorted_ if method is not but]
 
 

@@ -16,8 +16,10 @@ from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
 from cluster.state.core import codec
 from cluster.state.core.commands import Barrier, Command
+from cluster.state.core.records import NO_ACCESS, AccessContext
 from cluster.state.core.results import Result
 from cluster.state.members.versions import needed_version
+from cluster.state.rules.records import SINCE as RULES_SINCE
 
 TRIAL: Final = "trial"  # the request id of a trial, which the state does not remember
 
@@ -34,29 +36,42 @@ class StateGateway:
         return self._replicated.state
 
     async def change(
-        self, command: Command, request_id: str, context: aio.ServicerContext[Any, Any], generated: bytes = b""
+        self,
+        command: Command,
+        request_id: str,
+        context: aio.ServicerContext[Any, Any],
+        generated: bytes = b"",
+        access: AccessContext = NO_ACCESS,
     ) -> Result:
         """Apply a command on behalf of the caller. A retry with the same request id gets the first result."""
         client = current_caller().identity
-        result = await self.answer(command, request_id, client, budget_s(context.time_remaining), generated)
+        result = await self.answer(command, request_id, client, budget_s(context.time_remaining), generated, access)
         check(result, subject_of(command))
         return result
 
     async def answer(
-        self, command: Command, request_id: str, client: str, timeout_s: float, generated: bytes = b""
+        self,
+        command: Command,
+        request_id: str,
+        client: str,
+        timeout_s: float,
+        generated: bytes = b"",
+        access: AccessContext = NO_ACCESS,
     ) -> Result:
         """Apply a command on behalf of `client`. Unlike `change`, this returns a refusal instead of raising it."""
-        packed = self._packed(command, request_id, client, generated)
+        packed = self._packed(command, request_id, client, generated, access)
         return await self._propose(packed, timeout_s)
 
-    def trial(self, command: Command, generated: bytes = b"", client: str = "") -> Result:
+    def trial(
+        self, command: Command, generated: bytes = b"", client: str = "", access: AccessContext = NO_ACCESS
+    ) -> Result:
         """Return the result that the command would have now, without changing anything. See `State.trial`.
 
         `client` defaults to the caller.
         """
-        return self.state.trial(self._packed(command, TRIAL, client or current_caller().identity, generated))
+        return self.state.trial(self._packed(command, TRIAL, client or current_caller().identity, generated, access))
 
-    def _packed(self, command: Command, request_id: str, client: str, generated: bytes = b"") -> bytes:
+    def _packed(self, command: Command, request_id: str, client: str, generated: bytes, access: AccessContext) -> bytes:
         refuse_newer(self.state, needed_version(command))
         return codec.pack(
             command,
@@ -64,6 +79,7 @@ class StateGateway:
             client=client,
             generated=generated,
             version=needed_version(command),
+            access=access if self.state.identity.command_version >= RULES_SINCE else NO_ACCESS,
         )
 
     def begin(
@@ -73,6 +89,7 @@ class StateGateway:
         client: str,
         timeout_s: float,
         answer: Callable[[Result | CallError], None],
+        access: AccessContext = NO_ACCESS,
     ) -> None:
         """As `change`, without a task: calls `answer` once, after this method has returned.
 
@@ -85,7 +102,7 @@ class StateGateway:
             else:
                 answer(refusal(outcome) or outcome)
 
-        packed = self._packed(command, request_id, client)
+        packed = self._packed(command, request_id, client, b"", access)
         try:
             self._replicated.submit(packed, timeout_s, answered)
         except QueueFull:

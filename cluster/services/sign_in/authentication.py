@@ -18,6 +18,7 @@ from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, withou
 from cluster.services.sign_in.streams import StreamLimits, VerifyStreams
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
+from cluster.state.core.records import NO_ACCESS, AccessContext
 from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.sign_in import commands
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation, Verify, VerifyApart, VerifyPasskey
@@ -48,7 +49,7 @@ class AuthenticationService(IdentityAuthentication):
         self.streams = VerifyStreams(self._begin, self._respond_to, stream_limits)
 
     async def Verify(self, request: messages.VerifyRequest, context: Context) -> messages.VerifyResponse:
-        origin = origin_of(request.request_id, context)
+        origin = origin_of(request.request_id, context, access_of(request.client))
         if request.passkey:
             result = await self._verify_passkey(request, origin, context)
         else:
@@ -62,7 +63,7 @@ class AuthenticationService(IdentityAuthentication):
         application, address = client_info(request.client)
         answer = await self._passkeys.check(request.passkey, origin)
         command = VerifyPasskey(user_id, answer.token_id, answer.challenge, application, address)
-        return await self._gateway.change(command, request.request_id, context, answer.facts)
+        return await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
 
     async def VerifyMsChap(
         self, request: messages.VerifyMsChapRequest, context: Context
@@ -74,7 +75,7 @@ class AuthenticationService(IdentityAuthentication):
         as_typed = messages.VerifyRequest(user_id=request.user_id, passcode=no_code(exchange), client=request.client)
         command = verify_command(as_typed)
         await self._gateway.fresh(context)  # so that this node knows the log time and the latest used codes
-        origin = origin_of(request.request_id, context)
+        origin = origin_of(request.request_id, context, access_of(request.client))
         result, typed = await self._sign_ins.verify_ms_chap(command, exchange, origin)
         answer = messages.VerifyMsChapResponse(
             decision=self._respond_to(current_caller().identity)(result, command.user_id)
@@ -86,7 +87,9 @@ class AuthenticationService(IdentityAuthentication):
 
     async def ChangePin(self, request: messages.ChangePinRequest, context: Context) -> messages.ChangePinResponse:
         change = pin_change(request)
-        result = await self._sign_ins.change_pin(change, origin_of(request.request_id, context))
+        result = await self._sign_ins.change_pin(
+            change, origin_of(request.request_id, context, access_of(request.client))
+        )
         answer = self._respond_to(current_caller().identity)(result, change.user_id)
         return messages.ChangePinResponse(decision=answer.decision, reason=answer.reason, advice=answer.advice)
 
@@ -137,12 +140,12 @@ class AuthenticationService(IdentityAuthentication):
         answer: Callable[[Result | CallError], None],
     ) -> None:
         """Start one request of a stream. `answer` gets its outcome."""
-        command = verify_command(request)
+        command, access = verify_command(request), access_of(request.client)
         if not self._sign_ins.pin_required and without_pin(command) is command:
-            self._gateway.begin(command, request.request_id, identity, timeout_s, answer)
+            self._gateway.begin(command, request.request_id, identity, timeout_s, answer, access)
             return
         loop = asyncio.get_running_loop()
-        origin = Origin(fields.request_id(request.request_id), identity, loop.time() + timeout_s)
+        origin = Origin(fields.request_id(request.request_id), identity, loop.time() + timeout_s, access)
         task = loop.create_task(self._verify_with_pin(command, origin, answer))
         self._hashing.add(task)
         task.add_done_callback(self._hashing.discard)
@@ -183,10 +186,22 @@ def client_info(client: messages.ClientInfo) -> tuple[str, str]:
     )
 
 
-def origin_of(request_id: str, context: Context) -> Origin:
+def access_of(client: messages.ClientInfo) -> AccessContext:
+    """Validate and return what access rules match. Raises CallError (INVALID_ARGUMENT)."""
+    key, address, password = client.application_key, client.user_address, client.password_checked
+    if not (key or address or password):
+        return NO_ACCESS
+    return AccessContext(
+        fields.bounded("client.application_key", key, limits.APPLICATION_BYTES_MAX),
+        fields.bounded("client.user_address", address, limits.ADDRESS_BYTES_MAX),
+        password,
+    )
+
+
+def origin_of(request_id: str, context: Context, access: AccessContext = NO_ACCESS) -> Origin:
     """The origin of the current call."""
     deadline = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
-    return Origin(fields.request_id(request_id), current_caller().identity, deadline)
+    return Origin(fields.request_id(request_id), current_caller().identity, deadline, access)
 
 
 def pin_change(request: messages.ChangePinRequest) -> PinChange:

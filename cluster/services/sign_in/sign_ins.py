@@ -37,6 +37,7 @@ from cluster.services.sign_in.hashing import Checked, HashPool
 from cluster.services.sign_in.pin_memory import KEY_BYTES, PinMemory, first_pin
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
+from cluster.state.core.records import NO_ACCESS, AccessContext
 from cluster.state.core.results import Code, Decision, Result
 from cluster.state.sessions.commands import (
     ConfirmByPin,
@@ -93,11 +94,12 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """The request id, the identity of the client, and the deadline in the event loop's time."""
+    """The request id, the identity of the client, the deadline in the event loop's time, and what rules match."""
 
     request_id: str
     client: str
     deadline: float
+    access: AccessContext = NO_ACCESS
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -200,8 +202,8 @@ class SignIns:
         whole = hashing.whole_of(current.hash, pin_splits[place].code)
         checked = Checked(tuple(each == place for each in range(len(pin_splits))), whole)
         made, generated = self._with_pin(command, pin_splits, checked, current)
-        would_accept = self._gateway.trial(made, _encode(generated), origin.client).decision is Decision.ACCEPT
-        return checked if is_right and would_accept else None
+        tried = self._gateway.trial(made, _encode(generated), origin.client, origin.access)
+        return checked if is_right and tried.decision is Decision.ACCEPT else None
 
     async def _decide(
         self, command: Verify, pin_splits: Sequence[Split], checked: Checked, current: PinHash | None, origin: Origin
@@ -396,7 +398,7 @@ class SignIns:
     async def _answer(self, command: Command, origin: Origin, generated: PinGenerated | bytes = b"") -> Result:
         left_s = origin.deadline - asyncio.get_running_loop().time()
         packed = generated if isinstance(generated, bytes) else _encode(generated)
-        return await self._gateway.answer(command, origin.request_id, origin.client, left_s, packed)
+        return await self._gateway.answer(command, origin.request_id, origin.client, left_s, packed, origin.access)
 
 
 def typed_generated(state: State, generated: PinGenerated, whole: bytes) -> PinGenerated:

@@ -72,7 +72,7 @@ def take(transaction: Transaction, given: Given, token: Token, context: Context)
     if given.copied:
         return refused(Answered.NOT_SIGNED, token, given, Reason.REPLAYED, context)
     if given.answer is Answer.APPROVE:
-        barred = challenges.barred(transaction, token.user_id.encode(), context)
+        barred = challenges.objection(transaction, challenge, context)
         if barred is not Reason.NONE:  # the user's state has changed since the challenge began
             ended = challenge_ends.end(transaction, given.challenge_id, challenge, barred, context)
             return _told(Answered.OVER, ended)
@@ -104,7 +104,7 @@ def _decided(transaction: Transaction, given: Given, challenge: Challenge, token
         own = transaction.read(USER_CHALLENGES, key) or UserChallenges()
         transaction.write(USER_CHALLENGES, key, rate_limits.without_miss(own, challenge.began_ms))
         transaction.write(TOKENS, given.token_id.encode(), replace(token, last_used_ms=context.now_ms))
-    events.append(challenge_ends.event_of(after, "challenge_ended", context, given.challenge_id))
+    events.append(challenge_ends.decision_event(transaction, after, context, given.challenge_id))
     answered = _answered(after, given)
     assert answered is not None, "it was answered just now"
     return _told(answered, *events)

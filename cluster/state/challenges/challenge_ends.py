@@ -5,12 +5,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.challenges.records import HELPDESK_APPLICATION
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.records import CHALLENGES, KEPT_MS, LEASE_OF, USER_CHALLENGES, Challenge
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Event, Reason
 from cluster.state.core.store import Store, Transaction
+from cluster.state.rules import enforcement
+from cluster.state.rules.deciding import NO_VERDICT, Verdict
 from cluster.state.users.records import Method
 from factors.challenge import Event as ChallengeEvent
 from factors.challenge import Outcome, State, step
@@ -30,7 +33,24 @@ def end(transaction: Transaction, challenge_id: bytes, challenge: Challenge, rea
         reason=reason,
     )
     transaction.write(CHALLENGES, challenge_id, ended)
-    return event_of(ended, "challenge_ended", context, challenge_id)
+    return decision_event(transaction, ended, context, challenge_id)
+
+
+def verdict_of(reads: Reads, challenge: Challenge, context: Context) -> Verdict:
+    """Decide a challenge by the access rules that are in effect now. The helpdesk's challenges sign no one in."""
+    is_of_helpdesk = challenge.application == HELPDESK_APPLICATION and challenge.apart
+    if not context.access_rules.rules or not challenge.user_id or is_of_helpdesk:
+        return NO_VERDICT
+    return enforcement.verdict_at(reads, context.access_rules, challenge.place, challenge.user_id, context.now_ms)
+
+
+def decision_event(reads: Reads, challenge: Challenge, context: Context, challenge_id: bytes) -> Event:
+    """The event for the end of a challenge, with the name of the access rule that matches it."""
+    event, verdict = (
+        event_of(challenge, "challenge_ended", context, challenge_id),
+        verdict_of(reads, challenge, context),
+    )
+    return event if verdict.rule is None else enforcement.with_rule(event, verdict.rule, verdict.revision)
 
 
 # Codes that are typed while a challenge is open

@@ -18,7 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.challenges import rate_limits
-from cluster.state.challenges.challenge_ends import CALLS, MINUTE_BYTES, MINUTE_MS, end, end_of, ended_ms, event_of
+from cluster.state.challenges.challenge_ends import CALLS, MINUTE_BYTES, MINUTE_MS, end, end_of, ended_ms, event_of, verdict_of
 from cluster.state.challenges.commands import (
     BeginByLink,
     BeginChallenge,
@@ -36,6 +36,7 @@ from cluster.state.challenges.records import (
     HELPDESK_APPLICATION,
     LEASE_OF,
     PORTAL_APPLICATION,
+    PROOF_OF,
     RANDOM_BYTES,
     RESEND_MS,
     SESSION_BYTES,
@@ -49,11 +50,15 @@ from cluster.state.challenges.records import (
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
-from cluster.state.core.records import Role
+from cluster.state.core.records import NO_ACCESS, AccessContext, Role
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import enforcement
+from cluster.state.rules.deciding import Verdict
+from cluster.state.rules.records import Rule
 from cluster.state.sessions import links, sessions
+from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import PhoneRules, Rules
 from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, FAILED_CONFIRMATIONS, PINS, Attempt
@@ -96,6 +101,7 @@ class _Wanted(NamedTuple):
     reply: bool = False
     for_pin: bool = False
     apart: bool = False
+    place: AccessContext = NO_ACCESS
 
 
 @handles(BeginChallenge, BeginByLink)
@@ -108,13 +114,20 @@ def begin_challenge(transaction: Transaction, command: BeginChallenge, context: 
     _check_fields(command)
     if _is_of_portal(command, context):
         command = replace(command, application=PORTAL_APPLICATION)
+    at_portal = _is_of_portal(command, context)
+    verdict = enforcement.verdict_for(transaction, command, command.user_id, context, at_portal=at_portal)
     try:
-        return _begun(transaction, command, _facts_of(context), context)
+        return _begun(transaction, command, _facts_of(context), verdict, context)
     except Rejected as rejected:
+        if rejected.reason in enforcement.REFUSALS:
+            who = (context.client_short, command.application, command.address)
+            latest = Attempt(context.now_ms, rejected.reason, "", *who, enforcement.note_of(verdict))
+            attempts.remember(transaction, command.user_id.encode(), latest)
         refused = _event("challenge_refused", context, command, rejected.reason, TOKEN_IDS.get(command.method, ""))
-        is_guess = command.pin_given and _is_of_portal(command, context)
+        is_guess = command.pin_given and at_portal
         spent = failure_budget.count(transaction, command.application, context) if is_guess else ()
-        return Result(Code.OK, rejected.reason, events=(*rejected.events, refused, *spent))
+        events = enforcement.events_of(refused, verdict, PROOF_OF.get(command.method, Proof.NONE))
+        return Result(Code.OK, rejected.reason, events=(*rejected.events, *events, *spent))
 
 
 def is_portal(roles: frozenset[Role], application: str) -> bool:
@@ -187,13 +200,20 @@ def _check_approval(transaction: Transaction, key: bytes, context: Context) -> N
         end(transaction, own.latest, latest, Reason.CANCELLED, context)
 
 
-def _begun(transaction: Transaction, command: BeginChallenge, facts: BeginFacts, context: Context) -> Result:
+def _begun(
+    transaction: Transaction, command: BeginChallenge, facts: BeginFacts, verdict: Verdict, context: Context
+) -> Result:
     key = command.user_id.encode()
-    if (reason := barred(transaction, key, context)) is not Reason.NONE:
+    if reason := barred(transaction, key, context) or enforcement.refusal(verdict.rule):
         raise Rejected(reason)
     person = transaction.read(PEOPLE, key) or NOBODY
     method = command.method or working_factors.preferred(transaction, key, person)
+    if not command.method:
+        method = allowed_instead(transaction, key, method, verdict.rule, context.now_ms)
     pin_on_phone = _check_pin(transaction, command, person, method, facts, context)
+    # After the PIN, because the advice to use another method reveals that the user exists.
+    if method in LEASE_OF and (reason := enforcement.refusal(verdict.rule, PROOF_OF[method])):
+        raise Rejected(reason)
     if method is Method.APP:
         if not working_factors.has_app(transaction, key):
             raise Rejected(Reason.NO_PHONE)
@@ -224,12 +244,36 @@ def _begun(transaction: Transaction, command: BeginChallenge, facts: BeginFacts,
         reply=context.rules.phones.text_replies and context.now_ms >= own.contested_until_ms and not (by_link or apart),
         for_pin=by_link,
         apart=apart,
+        place=_place_of(command, context),
     )
     code = latest if latest is not None and is_open and _stays(latest, method, context) else None
     challenge_id, events = _started(transaction, wanted, facts, context, code)
     if latest is not None and is_open:
         events = (end(transaction, own.latest, latest, Reason.CANCELLED, context), *events)
+    events = (*events[:-1], *enforcement.events_of(events[-1], verdict, PROOF_OF[method]))
     return Result(Code.OK, token_id=challenge_id.hex(), events=events)
+
+
+def _place_of(command: BeginChallenge, context: Context) -> AccessContext:
+    at_portal = _is_of_portal(command, context)
+    return enforcement.place_of(command, context.access, at_portal=at_portal) if context.is_strict else NO_ACCESS
+
+
+def allowed_instead(
+    reads: Reads, key: bytes, preferred: Method, rule: Rule | None, now_ms: int, *, passkeys: bool = False
+) -> Method:
+    """The preferred method, or if the access rule does not allow it, another that the user has and the rule allows."""
+    if rule is None or rule.allows(PROOF_OF[preferred or Method.OATH_TOKEN]):
+        return preferred
+    others = (working_factors.choices if passkeys else working_factors.methods)(reads, key, now_ms)
+    return next((each for each in others if rule.allows(PROOF_OF[each])), preferred)
+
+
+def objection(reads: Reads, challenge: Challenge, context: Context) -> Reason:
+    """Why a confirmation no longer signs the user in, since the account or the access rules have changed; or NONE."""
+    return barred(reads, challenge.user_id.encode(), context) or enforcement.refusal(
+        verdict_of(reads, challenge, context).rule, PROOF_OF[challenge.method]
+    )
 
 
 def _contest(
@@ -450,6 +494,7 @@ def _started(
         reply=is_text and wanted.reply and (code is None or code.reply),
         for_pin=wanted.for_pin,
         apart=wanted.apart,
+        place=wanted.place,
     )
     if code is not None:
         challenge = replace(challenge, until_ms=code.until_ms)

@@ -102,7 +102,7 @@ def _objection(transaction: Transaction, challenge: Challenge, context: Context)
     person = transaction.read(PEOPLE, key) or NOBODY
     if challenge.phone.number not in person.phones_at(context.now_ms):
         return Reason.NO_PHONE
-    return challenges.barred(transaction, key, context)
+    return challenges.objection(transaction, challenge, context)
 
 
 def _stepped(
@@ -129,10 +129,10 @@ def _stepped(
         after = replace(after, ended_ms=context.now_ms, reason=REASONS[after.state])
         events.extend(ended(transaction, before, after, effect, context))
     transaction.write(CHALLENGES, command.challenge_id, after)
-    kind = "phone_tried" if after.state.is_open else "challenge_ended"
-    events.append(challenge_ends.event_of(after, kind, context, command.challenge_id))
     if after.state.is_open:
+        events.append(challenge_ends.event_of(after, "phone_tried", context, command.challenge_id))
         return _next(Next.ELSEWHERE if Effect.JOB in effect else Next.AGAIN, *events)
+    events.append(challenge_ends.decision_event(transaction, after, context, command.challenge_id))
     return _next(Next.VERIFIED if after.state is State.ACCEPTED else Next.REFUSED, *events)
 
 

@@ -4,9 +4,10 @@ from enum import IntEnum
 from hashlib import blake2b
 from typing import Final
 
-from cluster.state.core.records import Record
+from cluster.state.core.records import NO_ACCESS, AccessContext, Record
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE
 from cluster.state.core.store import Table
+from cluster.state.sessions.records import Proof
 from cluster.state.users.records import Method
 from factors.challenge import State
 
@@ -27,6 +28,14 @@ HELPDESK_APPLICATION: Final = "helpdesk"  # and that of a challenge with which s
 LEASE_OF: Final = {Method.PHONE_CALL: "voice", Method.TEXT_MESSAGE: "texts", Method.APP: "push"}
 # The values that replace the token id after an acceptance.
 TOKEN_IDS: Final = {Method.PHONE_CALL: PHONE_CALL, Method.TEXT_MESSAGE: TEXT_MESSAGE}
+# The names of methods in access rules.
+PROOF_OF: Final = {
+    Method.OATH_TOKEN: Proof.CODE,
+    Method.PASSKEY: Proof.PASSKEY,
+    Method.PHONE_CALL: Proof.PHONE_CALL,
+    Method.TEXT_MESSAGE: Proof.TEXT_MESSAGE,
+    Method.APP: Proof.APP,
+}
 
 
 class Expected(IntEnum):
@@ -84,6 +93,7 @@ class Challenge(Record, frozen=True):
     device: str = ""  # the token id of the app device that answered
     for_pin: bool = False  # it began with a link instead of a PIN, so it can only be used to set a PIN
     apart: bool = False  # a portal began it without a PIN that the cluster checked, so it has limits of its own
+    place: AccessContext = NO_ACCESS  # what access rules match; they are checked again when the user confirms
 
     @property
     def phone(self) -> Phone:
@@ -140,7 +150,7 @@ class Country(Record, frozen=True):
     closed_ms: int = 0  # when it was closed automatically
 
 
-CHALLENGES: Final = Table("challenges", Challenge, later_fields=1)  # by id
+CHALLENGES: Final = Table("challenges", Challenge, later_fields=2)  # by id
 USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, of_user=True)  # by user id
 REACHED: Final = Table("reached", Reached)  # by hour and user, number or country
 COUNTRIES: Final = Table("countries", Country)  # the countries that were opened, by code

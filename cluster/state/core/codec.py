@@ -4,6 +4,9 @@ An envelope is an array of version, kind, request id, client identity, packed co
 kind are integers up to 127 and always come first, so that every release can tell a newer command from a corrupt one. A
 command with a higher kind has EXTENDED_KIND there, and its real kind in the first two bytes of its contents.
 
+From command version 7 on, the envelope of a sign-in may end with an `AccessContext`. It is there and not in the
+commands, because a released command never gets another field.
+
 A group is an array of a head and packed envelopes. The head begins like an envelope, with version and HEAD_KIND, and
 holds the log time at which the group was created.
 """
@@ -15,7 +18,14 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.core.commands import VERSION, Command
-from cluster.state.core.records import COMMAND_VERSION_FIRST, COMMAND_VERSION_MAX, REQUEST_IDS_KEPT_MS_MIN, Record
+from cluster.state.core.records import (
+    COMMAND_VERSION_FIRST,
+    COMMAND_VERSION_MAX,
+    NO_ACCESS,
+    REQUEST_IDS_KEPT_MS_MIN,
+    AccessContext,
+    Record,
+)
 
 EXTENDED_KIND: Final = 126
 EXTENDED_SINCE: Final = 7  # the command version
@@ -36,6 +46,7 @@ class Envelope(Record, frozen=True):
     client: str  # the identity (URI) in the client's certificate
     contents: bytes
     generated: bytes = b""  # made by the service for this attempt, so not part of the request's digest
+    access: AccessContext = NO_ACCESS  # left out if it is empty, so that earlier releases can read the envelope
 
 
 class Head(Record, frozen=True):
@@ -61,14 +72,22 @@ _group_head: Final = msgspec.msgpack.Decoder(Head)
 
 
 def pack(
-    command: Command, *, request_id: str = "", client: str = "", generated: bytes = b"", version: int | None = None
+    command: Command,
+    *,
+    request_id: str = "",
+    client: str = "",
+    generated: bytes = b"",
+    version: int | None = None,
+    access: AccessContext = NO_ACCESS,
 ) -> bytes:
     """Pack one command. Only a Barrier needs neither request id nor client."""
     since = command.SINCE if version is None else version
     kind, contents = int(command.KIND), _encoder.encode(command)
     if kind > HEAD_KIND:
         kind, contents = EXTENDED_KIND, kind.to_bytes(_KIND_BYTES, "big") + contents
-    return _encoder.encode(Envelope(since, kind, request_id, client, contents, generated))
+    if access == NO_ACCESS:
+        return _encoder.encode((since, kind, request_id, client, contents, generated))
+    return _encoder.encode((max(since, EXTENDED_SINCE), kind, request_id, client, contents, generated, access))
 
 
 def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
@@ -80,6 +99,8 @@ def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
         envelope = _envelope.decode(packed)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None
+    if envelope.version < EXTENDED_SINCE and envelope.access is not NO_ACCESS:
+        return None  # as in earlier releases
     if envelope.kind < EXTENDED_KIND:
         return envelope
     kind = int.from_bytes(envelope.contents[:_KIND_BYTES], "big")

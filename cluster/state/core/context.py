@@ -1,12 +1,14 @@
 """What a handler gets besides its command and the transaction."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
 from typing import Any, Protocol, TypeVar
 
 from cluster.state.core.names import KEY, PERSON
-from cluster.state.core.records import STRICT_SINCE, Record, Role
+from cluster.state.core.records import NO_ACCESS, STRICT_SINCE, AccessContext, Record, Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Result
 from cluster.state.core.store import Table
+from cluster.state.rules.deciding import NO_RULES, RuleIndex
 from cluster.state.settings.records import Rules
 
 R = TypeVar("R")
@@ -23,6 +25,9 @@ class Context(Record, frozen=True):
     generated: bytes
     roles: frozenset[Role]  # of the client
     command_version: int  # the cluster's version; a new rule applies from the version that introduced it
+    access: AccessContext = NO_ACCESS  # what the front end says about a sign-in; see `rules.enforcement.place_of`
+    access_rules: RuleIndex = NO_RULES
+    applications: Mapping[str, frozenset[str]] = MappingProxyType({})  # of the site, by their service
 
     @property
     def person(self) -> str | None:

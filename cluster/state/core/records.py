@@ -53,3 +53,14 @@ class RequestKey(Record, frozen=True):
     """The key of the digests by which requests are remembered. REQUEST_KEY_BYTES random bytes."""
 
     key: bytes
+
+
+class AccessContext(Record, frozen=True):
+    """What a front end says about a sign-in, for the access rules. ClientInfo in the gRPC API describes the fields."""
+
+    key: str = ""  # of the application
+    user_address: str = ""
+    password: bool = False  # whether the front end says that a password was checked
+
+
+NO_ACCESS: Final = AccessContext()

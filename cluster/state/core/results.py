@@ -65,6 +65,9 @@ class Reason(IntEnum):
     PIN_MISSING = 32
     CONTESTED = 33
     NUMBER_NEEDED = 34
+    # An access rule refuses the sign-in, or its method.
+    RULE_DENIED = 40
+    RULE_METHOD = 41
 
 
 # The reasons for which the decision is ACCEPT.
@@ -107,6 +110,13 @@ class ChangeEvent(Event, frozen=True):
     """
 
     subject: str = ""
+
+
+class RuleEvent(ChangeEvent, frozen=True):
+    """An event of a sign-in that an access rule has matched, with the rule's name and the revision of its list."""
+
+    rule: str = ""
+    revision: int = 0
 
 
 class FieldsEvent(Event, frozen=True):
@@ -198,6 +208,10 @@ EVENT_KINDS: Final = (
     "site_check_requested",
     "kit_created",
     "kit_verified",
+    "rules_changed",
+    "rules_waiting",
+    "rule_reported",
+    "forwarded",
     "site_changed",
     "application_changed",
     "application_removed",

@@ -24,6 +24,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import enforcement
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.commands import (
     CloseSession,
@@ -69,7 +70,12 @@ def open_by_passkey(transaction: Transaction, command: OpenByPasskey, context: C
         return replace(result, token_id="")
     confirmed = device_trust.counts_as_two(token)
     is_earlier = context.is_strict and confirmed and not device_trust.is_trusted(token)
-    return _opened(transaction, token.user_id, result, context, confirmed=confirmed, by_earlier_passkey=is_earlier)
+    result = _opened(transaction, token.user_id, result, context, confirmed=confirmed, by_earlier_passkey=is_earlier)
+    if token.unvouched and not token.approved:
+        key = bytes.fromhex(result.token_id)
+        session = sessions.session_of(transaction, key, context.now_ms)
+        transaction.write(SESSIONS, key, replace(session, by_unvouched_passkey=True))
+    return result
 
 
 @handles(OpenByCall)
@@ -86,7 +92,7 @@ def open_by_call(transaction: Transaction, command: OpenByCall, context: Context
     until_ms = challenge.ended_ms + ACCEPTANCE_TOLD_MS
     if Reason(challenge.reason) is not Reason.ACCEPTED or context.now_ms >= until_ms:
         return _REFUSED
-    if challenges.barred(transaction, challenge.user_id.encode(), context) is not Reason.NONE:
+    if challenges.objection(transaction, challenge, context) is not Reason.NONE:
         return _REFUSED
     link = links.usable_for_pin(transaction, command.link, command.browser, challenge.user_id, context)
     if challenge.for_pin != (link is not None):
@@ -132,6 +138,10 @@ def open_by_link(transaction: Transaction, command: OpenByLink, context: Context
     link = links.usable(transaction, command.link, command.browser, context.now_ms)
     if link is None or link.for_pin or not context.rules.own.enrolment:
         return _REFUSED
+    verdict = enforcement.verdict_for(transaction, command, link.user_id, context)
+    if reason := enforcement.refusal(verdict.rule):  # a link is for users without a method, so `methods` don't apply
+        event = replace(context.event("verify", link.user_id), reason=reason, application=PORTAL_APPLICATION)
+        return Result(Code.OK, reason, events=enforcement.events_of(replace(event, address=command.address), verdict))
     used = () if link.holder else (context.event("link_used", link.user_id),)
     links.hold(transaction, command.link, link, command.browser)
     accepted = Result(Code.OK, Reason.ACCEPTED, events=used)

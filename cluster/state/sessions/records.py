@@ -54,6 +54,7 @@ class Session(Record, frozen=True):
     for_pin: bool = False  # it sets the first PIN, and does nothing else
     by_earlier_passkey: bool = False  # it is confirmed only by a passkey of unknown origin
     mailed: bytes = b""  # the digest of the code that was emailed for this session
+    by_unvouched_passkey: bool = False  # it was opened with a passkey that rules for passkeys refuse
 
 
 class Link(Record, frozen=True):
@@ -82,7 +83,7 @@ class OwnAccess(Record, frozen=True):
 
 
 SESSIONS: Final = Table(
-    "sessions", Session, later_fields=2, in_order=True
+    "sessions", Session, later_fields=3, in_order=True
 )  # in portals and the console, by `expiring.key_of`
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`

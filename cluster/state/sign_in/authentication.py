@@ -12,10 +12,24 @@ from cluster.state.challenges import challenge_ends
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Record
-from cluster.state.core.results import ACCEPTANCES, TEXT_MESSAGE, Code, Event, Reason, Refused, Result
+from cluster.state.core.results import (
+    ACCEPTANCES,
+    BYPASS,
+    RECOVERY_CODE,
+    TEXT_MESSAGE,
+    Code,
+    Event,
+    Reason,
+    Refused,
+    Result,
+)
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import enforcement
+from cluster.state.rules.deciding import Verdict as RuleVerdict
+from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import OpenForPin
+from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import failure_budget, faultless, one_time_codes, working_factors
 from cluster.state.sign_in.commands import Verify, VerifyApart, VerifyHidden, VerifyPinApart, WithPin
 from cluster.state.sign_in.records import (
@@ -54,6 +68,7 @@ NO_TOKEN: Final = Token(
 )
 REPEATED_SINCE: Final = 6  # the command version from which a repeated passcode counts as one failure
 _FAILURES: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD})
+_METHODS: Final = {TEXT_MESSAGE: Proof.TEXT_MESSAGE, RECOVERY_CODE: Proof.RECOVERY_CODE, BYPASS: Proof.BYPASS}
 _FINGERPRINT_BYTES: Final = 8
 _PURPOSE: Final = b"failed passcode"  # separates these digests from others made with the same key
 _encode: Final = msgspec.msgpack.Encoder().encode
@@ -119,11 +134,12 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
     """Decide a sign-in attempt, count a failure, and record the attempt.
 
     Only WRONG, REPLAYED and TOO_OLD count as failures. In all other cases nothing can be guessed: either no passcode
-    could have been correct (the user is locked out, disabled or unknown, or has no token or PIN), or it was correct
-    (`faultless`). A failed passcode counts once, and stays refused while its failure counts.
+    could have been correct (the user is locked out, disabled, unknown or refused by a rule, or has no token or PIN), or
+    it was correct (`faultless`). A failed passcode counts once, and stays refused while its failure counts.
     """
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
+    verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
     is_apart = isinstance(command, VerifyApart | VerifyPinApart)
     is_over_budget = is_apart and _is_over_budget(transaction, command, context)
     if user is None or is_over_budget:
@@ -131,10 +147,17 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
         if user is not None:
             _record(transaction, key, command, context, _Found(Reason.LIMITED))
         spent = failure_budget.count(transaction, command.application, context) if is_apart else ()
-        return _result(command, context, Reason.UNKNOWN_USER if user is None else Reason.LIMITED, "", spent)
+        return _result(
+            command, context, _Found(Reason.UNKNOWN_USER if user is None else Reason.LIMITED), verdict, spent
+        )
     counted = FAILURES_APART if is_apart else FAILURES
     lockout = _lockout_of(transaction, counted, key)
-    found = _decide(transaction, user, lockout, command, typed, context)
+    if verdict.rule is None:
+        found = _decide(transaction, user, lockout, command, typed, context)
+    else:
+        found = _decide_by_rule(transaction, user, lockout, command, typed, context, verdict.rule)
+        if found.reason in enforcement.REFUSALS:
+            found = replace(found, note=enforcement.note_of(verdict))
     passcode, repeated = b"", False
     if lockout.passcodes or found.reason is not Reason.ACCEPTED:
         passcode = _fingerprint(transaction, user, command, typed, context)
@@ -161,7 +184,7 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
             working_factors.mark_enrolled(transaction, key)
     elif is_apart:  # every rejection counts, so that the budget does not reveal which users exist
         more += failure_budget.count(transaction, command.application, context)
-    return _result(command, context, found.reason, found.token_id, more)
+    return _result(command, context, found, verdict, more)
 
 
 def _is_over_budget(reads: Reads, command: Verify | WithPin, context: Context) -> bool:
@@ -233,6 +256,26 @@ def _fingerprint(
     assert key is not None, "every state has one"
     asked = _encode((command.user_id, command.token_id, user.token_ids, typed.whole))
     return blake2b(asked, key=key.key, person=_PURPOSE, digest_size=_FINGERPRINT_BYTES).digest()
+
+
+def _decide_by_rule(
+    transaction: Transaction,
+    user: User,
+    lockout: Lockout,
+    command: Verify | WithPin,
+    typed: TypedPasscode,
+    context: Context,
+    rule: Rule,
+) -> _Found:
+    """Decide a passcode under an access rule. It is not checked if the rule would refuse even a correct one."""
+    possible = (Proof.CODE, Proof.TEXT_MESSAGE) if typed.lettered is None else (Proof.RECOVERY_CODE, Proof.BYPASS)
+    if refused := enforcement.refusal(rule, *possible):
+        _spend_equal_time(context)
+        return _Found(refused)
+    found = _decide(transaction, user, lockout, command, typed, context)
+    if found.reason is Reason.ACCEPTED and not rule.allows(_METHODS.get(found.token_id, Proof.CODE)):
+        return _Found(Reason.RULE_METHOD, found.token_id)
+    return found
 
 
 def _decide(
@@ -346,8 +389,9 @@ def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, con
 
 
 def _result(
-    command: Verify | WithPin, context: Context, reason: Reason, token_id: str, more: tuple[Event, ...] = ()
+    command: Verify | WithPin, context: Context, found: _Found, verdict: RuleVerdict, more: tuple[Event, ...]
 ) -> Result:
+    reason, token_id = found.reason, found.token_id
     event = Event(
         "verify",
         context.client,
@@ -358,4 +402,7 @@ def _result(
         command.application,
         command.address,
     )
-    return Result(Code.OK, reason, token_id, events=(event, *more))
+    if not verdict.revision:
+        return Result(Code.OK, reason, token_id, events=(event, *more))
+    method = _METHODS.get(token_id, Proof.CODE) if token_id else Proof.NONE
+    return Result(Code.OK, reason, token_id, events=(*enforcement.events_of(event, verdict, method), *more))

@@ -1,7 +1,9 @@
 """Decides exemptions: sign-ins without a second factor that the configuration or an operator allows after the password.
 
 Three things can exempt a user: the network; a call that the user has just accepted, at the same gateway and from the
-same IP address; and a bypass that needs no code. The state decides, so all front ends agree.
+same IP address; and a bypass that needs no code. The state decides, so all front ends agree. The first two
+are options of a front end, and apply only if no access rule matches. The exemptions of rules are in
+`rules.requirements`.
 """
 
 from typing import Final
@@ -13,6 +15,9 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import BYPASS, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import enforcement
+from cluster.state.rules.records import Rule
+from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts
 from cluster.state.sign_in.commands import Exempt
@@ -37,8 +42,9 @@ def exempt(transaction: Transaction, command: Exempt, context: Context) -> Resul
     if command.network and not _may_exempt_networks(transaction, context):
         raise Refused(Code.PERMISSION_DENIED, "network")
     key = command.user_id.encode()
-    reason = barred(transaction, key, context)
-    because = _exemption(transaction, command, context) if reason is Reason.NONE else ""
+    verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
+    reason = barred(transaction, key, context) or enforcement.refusal(verdict.rule)
+    because = _exemption(transaction, command, verdict.rule, context) if reason is Reason.NONE else ""
     if not because:
         return Result(Code.OK, reason)
     note = ""
@@ -57,7 +63,7 @@ def exempt(transaction: Transaction, command: Exempt, context: Context) -> Resul
         command.application,
         command.address,
     )
-    return Result(Code.OK, Reason.ACCEPTED, because, events=(event,))
+    return Result(Code.OK, Reason.ACCEPTED, because, events=enforcement.events_of(event, verdict))
 
 
 def was_exempted(reads: Reads, user_id: str) -> bool:
@@ -76,18 +82,19 @@ def _may_exempt_networks(reads: Reads, context: Context) -> bool:
     return bool(settings.frontends_exempt) or Role.EXEMPTIONS in context.roles
 
 
-def _exemption(reads: Reads, command: Exempt, context: Context) -> str:
+def _exemption(reads: Reads, command: Exempt, rule: Rule | None, context: Context) -> str:
     """Return the exemption that applies to the user, or an empty string. Changes nothing."""
-    if command.network:
+    if command.network and rule is None:
         return NETWORK
     key, now_ms = command.user_id.encode(), context.now_ms
     own = reads.read(USER_CHALLENGES, key)
     if (
         own is not None
+        and rule is None
         and (is_real_address(command.address) if context.command_version >= 7 else command.address)
         and own.accepted_at == place_of(context.client_short, command.application, command.address)
         and now_ms < own.accepted_ms + command.remembered_ms
     ):
         return REMEMBERED
-    bypass = reads.read(BYPASSES, key) if command.bypass else None
+    bypass = reads.read(BYPASSES, key) if command.bypass and not enforcement.refusal(rule, Proof.BYPASS) else None
     return BYPASS if bypass is not None and bypass.without_code and now_ms < bypass.expires_ms else ""

@@ -75,7 +75,7 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
         if before is None or command.new_secret:
             version = _generate(transaction, name, (f"applications.{name}.secret",), context)
     file, index = _edited(contents.content_of(transaction, present.parts), index, name, command.application)
-    _write_need(transaction, wanted.kind, index, context)
+    _write_need(transaction, wanted.kind, name, index, context)
     revision = revisions.add_revision(transaction, contents.store(transaction, file), index, context)
     contents.tidy(transaction, (), context)
     kind = "application_changed" if command.application else "application_removed"
@@ -175,7 +175,7 @@ def _edited(
     return file[:start] + table + file[end:], replace(index, editable=dict(sorted(editable.items())))
 
 
-def _write_need(transaction: Transaction, kind: str, index: ApplicationIndex, context: Context) -> None:
+def _write_need(transaction: Transaction, kind: str, changed: str, index: ApplicationIndex, context: Context) -> None:
     """Give the kind's service the secrets of its applications, and what the operator's offer has for them."""
     offer, service = index.offers[kind], EDITABLE_KINDS[kind][0]
     own = {name: each.application for name, each in index.editable.items() if each.application.kind == kind}
@@ -187,7 +187,9 @@ def _write_need(transaction: Transaction, kind: str, index: ApplicationIndex, co
         shared.update(offer.directory or ())
     _provide(transaction, {name: index.uses.get(name, ()) for name in sorted(shared)}, context)
     roles = tuple(sorted(SERVICE_ROLES[service].intersection(offer.need.roles)))
-    transaction.write(NEEDS, service.encode(), Need(roles, tuple(sorted({*shared, *own}))))
+    before = transaction.read(NEEDS, service.encode())
+    keys = set(before.applications if before else ()) - {changed} | own.keys()
+    transaction.write(NEEDS, service.encode(), Need(roles, tuple(sorted({*shared, *own})), tuple(sorted(keys))))
 
 
 def _provide(transaction: Transaction, uses: Mapping[str, tuple[str, ...]], context: Context) -> None:

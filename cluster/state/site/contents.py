@@ -6,6 +6,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules.records import RULE_LISTS
 from cluster.state.site.commands import PutPart
 from cluster.state.site.records import (
     CONTENT_BYTES_MAX,
@@ -66,7 +67,7 @@ def content_of(reads: Reads, parts: Parts) -> bytes:
 
 
 def in_use(reads: Reads) -> set[bytes]:
-    """The digests of all parts of revisions and secrets."""
+    """The digests of all parts of revisions, secrets and rule lists."""
     used: set[bytes] = set()
     for key in reads.keys(REVISIONS):
         if revision := reads.read(REVISIONS, key):
@@ -74,6 +75,9 @@ def in_use(reads: Reads) -> set[bytes]:
     for key in reads.keys(SECRETS):
         if secret := reads.read(SECRETS, key):
             used.update(secret.parts, secret.previous)
+    for key in reads.keys(RULE_LISTS):
+        if rules := reads.read(RULE_LISTS, key):
+            used.update(rules.file, rules.rules)
     return used
 
 

@@ -83,6 +83,7 @@ class Need(Record, frozen=True):
 
     roles: tuple[Role, ...]
     secrets: tuple[str, ...]
+    applications: tuple[str, ...] = ()  # the keys that it may name in sign-ins
 
 
 class Secret(Record, frozen=True):

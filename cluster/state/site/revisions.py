@@ -41,12 +41,13 @@ from cluster.state.site.records import (
 
 
 class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What a site file needs: the roles and the secrets of each service, and the uses of each secret."""
+    """What a site file needs: the roles, secrets and applications of each service, and the uses of each secret."""
 
     roles: dict[str, tuple[Role, ...]]
     secrets: dict[str, tuple[str, ...]]
     uses: dict[str, tuple[str, ...]]
     applications: ApplicationIndex = ApplicationIndex()
+    application_keys: dict[str, tuple[str, ...]] = {}  # by service
 
 
 _wanted: Final = msgspec.json.Decoder(Wanted)
@@ -127,7 +128,8 @@ def _write_needs(transaction: Transaction, wanted: Wanted) -> None:
         roles, secrets = set(wanted.roles[service]), set(wanted.secrets.get(service, ()))
         if not roles <= most or not secrets <= wanted.uses.keys():
             raise Refused(Code.INVALID_ARGUMENT, "needs")
-        transaction.write(NEEDS, service.encode(), Need(tuple(sorted(roles)), tuple(sorted(secrets))))
+        applications = tuple(sorted(wanted.application_keys.get(service, ())))
+        transaction.write(NEEDS, service.encode(), Need(tuple(sorted(roles)), tuple(sorted(secrets)), applications))
 
 
 def bind_secrets(transaction: Transaction, uses: Mapping[str, tuple[str, ...]], context: Context) -> None:

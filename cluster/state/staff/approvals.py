@@ -19,9 +19,9 @@ from cluster.state.users.records import USERS
 
 
 def unapproved(reads: Reads, key: bytes) -> list[str]:
-    """The ids of a staff member's devices that need approval. The app is left out: it never opens the console."""
+    """The ids of a user's devices that need approval: for the console, which the app never opens, or for a rule."""
     staff, user = reads.read(STAFF, key), reads.read(USERS, key)
-    if staff is None or user is None:
+    if user is None:
         return []
     return [
         token_id
@@ -29,7 +29,8 @@ def unapproved(reads: Reads, key: bytes) -> list[str]:
         if (token := reads.read(TOKENS, token_id.encode())) is not None
         and token.status is not TokenStatus.PENDING
         and reads.packed(APP_DEVICES, token_id.encode()) is None
-        and not device_trust.opens_console(token, staff)
+        and not token.approved
+        and (token.unvouched or (staff is not None and not device_trust.opens_console(token, staff)))
     ]
 
 

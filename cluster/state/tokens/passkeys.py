@@ -22,9 +22,10 @@ from cluster.state.core.names import is_user_id
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import enforcement
 from cluster.state.sessions import own_rights, sessions
 from cluster.state.sessions.commands import AddPasskey
-from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES
+from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES, Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
@@ -78,14 +79,19 @@ def verify_passkey(transaction: Transaction, command: VerifyPasskey, context: Co
     user_id = command.user_id or ("" if token is None else token.user_id)
     if context.is_strict and transaction.packed(APP_DEVICES, command.token_id.encode()) is not None:
         token = None  # an activation code is enough to make this passkey, so it works only in the app
-    reason = decide(transaction, token, user_id, command.challenge, facts, context)
+    verdict = enforcement.verdict_for(transaction, command, user_id, context)
+    refused = enforcement.refusal(verdict.rule, Proof.PASSKEY)
+    if not refused and token is not None and not enforcement.counts_for(verdict.rule, token):
+        refused = Reason.RULE_METHOD
+    reason = decide(transaction, token, user_id, command.challenge, facts, context, refused)
     if reason is Reason.ACCEPTED and token is not None:
         failure_budget.note_address(transaction, user_id.encode(), command.address, context)
         transaction.write(TOKENS, command.token_id.encode(), replace(token, last_used_ms=context.now_ms))
     accepted_by = command.token_id if reason is Reason.ACCEPTED else ""
     if transaction.packed(USERS, user_id.encode()) is not None:
+        note = enforcement.note_of(verdict) if reason in enforcement.REFUSALS else ""
         latest = Attempt(
-            context.now_ms, reason, accepted_by, context.client_short, command.application, command.address
+            context.now_ms, reason, accepted_by, context.client_short, command.application, command.address, note
         )
         attempts.remember(transaction, user_id.encode(), latest)
     event = Event(
@@ -98,7 +104,7 @@ def verify_passkey(transaction: Transaction, command: VerifyPasskey, context: Co
         command.application,
         command.address,
     )
-    return Result(Code.OK, reason, accepted_by, events=(event,))
+    return Result(Code.OK, reason, accepted_by, events=enforcement.events_of(event, verdict, Proof.PASSKEY))
 
 
 def decide(
@@ -108,8 +114,12 @@ def decide(
     challenge: bytes,
     facts: PasskeyFacts,
     context: Context,
+    refused: Reason = Reason.NONE,
 ) -> Reason:
-    """Decide whether a passkey assertion is accepted. If it is, its challenge is marked as spent."""
+    """Decide whether a passkey assertion is accepted. If it is, its challenge is marked as spent.
+
+    `refused` is the reason for which an access rule refuses it, if it is otherwise valid.
+    """
     user = transaction.read(USERS, user_id.encode())
     if user is None:
         return Reason.UNKNOWN_USER
@@ -121,8 +131,8 @@ def decide(
         return Reason.DISABLED
     if blocks.is_blocked(transaction, user_id.encode(), context.now_ms):
         return Reason.BLOCKED
-    if expiring.is_over(challenge, context.now_ms):
-        return Reason.TOO_OLD
+    if refused or expiring.is_over(challenge, context.now_ms):
+        return refused or Reason.TOO_OLD
     return Reason.ACCEPTED if sessions.spend(transaction, challenge) else Reason.REPLAYED
 
 
@@ -141,7 +151,12 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     is_over = expiring.is_over(command.challenge, context.now_ms)
     if is_over or command.domain != settings.passkey_domain or not sessions.spend(transaction, command.challenge):
         return Result(Code.OK, Reason.WRONG)
-    token_id = add(transaction, session.user_id, made, device_trust.added_by(context, session), context)
+    added_by = device_trust.added_by(context, session)
+    is_vouched = added_by is AddedBy.LINK or (session.proof is Proof.PASSKEY and not session.by_unvouched_passkey)
+    made = made._replace(
+        unvouched=not is_vouched and enforcement.limits_to_passkeys(transaction, session.user_id, context)
+    )
+    token_id = add(transaction, session.user_id, made, added_by, context)
     user = transaction.read(USERS, session.user_id.encode())
     assert user is not None, "the passkey was given to this user"
     handle = handle_of(transaction, session.user_id, user)
@@ -156,6 +171,7 @@ class Made(NamedTuple):
     domain: str
     synced: bool
     name: str
+    unvouched: bool = False
 
 
 def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, context: Context) -> str:
@@ -177,6 +193,7 @@ def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, c
         name=made.name,
         domain=made.domain,
         synced=made.synced,
+        unvouched=made.unvouched,
     )
     give(transaction, user_id, token_id, token, context, added_by)
     transaction.write(PASSKEYS, token_id.encode(), True)

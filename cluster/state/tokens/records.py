@@ -72,14 +72,16 @@ class Token(Record, frozen=True):
     synced: bool = False  # the user's other devices have it, too
     hidden: tuple[int, ...] = ()  # of a token with codes: its last positions used by MS-CHAPv2, oldest first
     added_by: AddedBy = AddedBy.UNKNOWN
-    approved: bool = False  # by an operator's certificate, for the console
+    approved: bool = False  # by an operator's certificate, for the console and for access rules
+    # A passkey that was added with weaker proofs while a rule limited its user to passkeys. Such rules refuse it.
+    unvouched: bool = False
 
     @property
     def otp(self) -> Otp:
         return Otp(self.secret, self.algorithm, self.digits)
 
 
-TOKENS: Final = Table("tokens", Token, later_fields=8)  # by token id
+TOKENS: Final = Table("tokens", Token, later_fields=9)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 DELETED_TOKENS: Final = Table("deleted_tokens", bool)  # by a hash of the secret: see `deleted_tokens`
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys

@@ -13,6 +13,7 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import OF_A_USER, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
+from cluster.state.rules.records import FORWARDED
 from cluster.state.sessions import sessions
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, FAILURES, FAILURES_APART
@@ -97,7 +98,7 @@ def remove_user(transaction: Transaction, user_id: str, user: User, context: Con
         else:
             deleted_tokens.remember(transaction, token, context)
             forget_token(transaction, token_id)
-    for table in OF_A_USER:
+    for table in (*OF_A_USER, FORWARDED):
         transaction.delete(table, user_id.encode())
     return withheld
 

@@ -59,6 +59,7 @@ from watchword.v1 import (
     people_pb2_grpc,
     phones_pb2,
     phones_pb2_grpc,
+    rules_pb2_grpc,
     self_service_pb2,
     self_service_pb2_grpc,
     settings_pb2,
@@ -227,6 +228,7 @@ def _opened(node: DirectNode, backups: OnDemandBackups, failed: list[dict[str, A
     app_pb2_grpc.add_AppServicer_to_server(services.phones.app, handlers)
     store_app_pb2_grpc.add_StoreAppServicer_to_server(services.phones.store_app, handlers)
     console_pb2_grpc.add_ConsoleServicer_to_server(services.console, handlers)
+    rules_pb2_grpc.add_RulesServicer_to_server(services.rules, handlers)
     site_pb2_grpc.add_SiteServicer_to_server(services.site, handlers)
     return gate, handlers.by_method
 

@@ -1,0 +1,71 @@
+"""Answers the question "what must this user do here?", for `Challenges.Assess` and `Rules.ExplainRules`."""
+
+from typing import Any
+
+from grpc import aio
+
+from cluster.services.core import fields
+from cluster.services.core.gate import current_caller
+from cluster.services.core.refusals import check
+from cluster.services.core.state_gateway import StateGateway
+from cluster.services.errors import invalid
+from cluster.services.sign_in.authentication import access_of, client_info
+from cluster.state.apply import State, client_prefix
+from cluster.state.rules import enforcement, requirements
+from cluster.state.rules.commands import Assess
+from cluster.state.rules.deciding import NO_VERDICT, Verdict
+from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
+from cluster.state.users.reads import get_person
+from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1 import challenges_pb2 as messages
+
+
+async def assessed(
+    gateway: StateGateway, request: messages.AssessRequest, context: aio.ServicerContext[Any, Any]
+) -> messages.Requirement:
+    """Answer from this node's state if a second factor is needed. Any other outcome is decided in the log."""
+    if len(request.other_names) > requirements.OTHER_NAMES_MAX:
+        raise invalid("other_names", f"must be at most {requirements.OTHER_NAMES_MAX} names")
+    access = access_of(request.client)
+    command = Assess(
+        fields.user_id(request.user_id),
+        *client_info(request.client),
+        tuple(fields.name_part("other_names", each) for each in request.other_names),
+        request.needs_factor,
+        request.can_forward,
+        request.in_directory,
+        request.forward_unknown,
+    )
+    if gateway.state.identity.command_version < Assess.SINCE:
+        return requirement_message(gateway.state, ANY_FACTOR, NO_VERDICT, command.user_id)
+    result = gateway.trial(command, access=access)
+    check(result)
+    if result.token_id:
+        result = await gateway.change(command, request.request_id, context, access=access)
+    state, client = gateway.state, current_caller().identity
+    place, now_ms = enforcement.place_of(command, access), state.position.stamp_ms
+    verdict = enforcement.verdict_at(state, state.access_rules, place, command.user_id, now_ms)
+    short = client.removeprefix(client_prefix(state.identity.cluster_id))
+    asks = requirements.front_end_of(state, command, place, short, state.roles_of(client))
+    required = requirements.requirement_of(state, verdict.rule, command.user_id, asks, now_ms)
+    number, _, token_id = result.token_id.partition(" ")
+    decided = Outcome(int(number or Outcome.SECOND_FACTOR))
+    if required.outcome is not decided:  # a later entry has changed something, and the log's decision counts
+        required = ANY_FACTOR if decided is Outcome.SECOND_FACTOR else Requirement(decided, token_id=token_id)
+    return requirement_message(state, required, verdict if access.password else NO_VERDICT, command.user_id)
+
+
+def requirement_message(state: State, required: Requirement, verdict: Verdict, user_id: str) -> messages.Requirement:
+    message = messages.Requirement(
+        kind=messages.RequirementKind.ValueType(required.outcome),
+        methods=map(authentication.Proof.ValueType, sorted(required.methods)),
+        remember_ms=required.remember_ms,
+        locked_until_ms=required.locked_until_ms,
+        rule=verdict.rule.name if verdict.rule else "",
+        revision=verdict.revision,
+        token_id=required.token_id,
+    )
+    if required.outcome is Outcome.ACCEPT:
+        person = get_person(state, user_id)
+        message.group, message.further_groups = person.group, person.further_groups
+    return message

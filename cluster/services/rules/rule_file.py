@@ -1,0 +1,198 @@
+"""Reads a rule file. docs/rules.md describes the format.
+
+Nodes do this, so that the command line and the console get the same checks. An error names the rule and the cause. It
+never quotes a user's name.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from datetime import date
+from difflib import get_close_matches
+from ipaddress import IPv6Network, ip_network
+from typing import Any, Final, TypeVar
+
+from cluster.services.core import fields
+from cluster.services.errors import CallError, ErrorKind
+from cluster.state.rules.deciding import folded
+from cluster.state.rules.records import (
+    ENTRIES_MAX,
+    GROUPS_MAX,
+    NAME_BYTES_MAX,
+    REMEMBER_MS_MAX,
+    RULES_MAX,
+    Action,
+    Network,
+    Rule,
+    Unenrolled,
+)
+from cluster.state.rules.revisions import groups_in
+from cluster.state.sessions.records import Proof
+from watchword.names import is_visible
+from watchword.text_files import UnusableFile
+from watchword.toml_files import toml_of
+
+T = TypeVar("T")
+
+DAY_MS: Final = 24 * 3600 * 1000
+ACTIONS: Final = {each.name.lower(): each for each in Action}
+UNENROLLED: Final = {each.name.lower().replace("_", "-"): each for each in Unenrolled}
+METHODS: Final = {
+    "passkey": Proof.PASSKEY,
+    "app": Proof.APP,
+    "code": Proof.CODE,
+    "call": Proof.PHONE_CALL,
+    "text": Proof.TEXT_MESSAGE,
+    "recovery-code": Proof.RECOVERY_CODE,
+    "bypass": Proof.BYPASS,
+}
+_RELEASED: Final = {
+    "oath-token": "code",
+    "phone-call": "call",
+    "text-message": "text",
+    "recovery_code": "recovery-code",
+}
+_CONDITIONS: Final = ("applications", "groups", "users", "networks")
+_RESULTS: Final = ("methods", "remember", "unenrolled")
+_OPTIONS: Final = ("name", *_CONDITIONS, "until", "action", *_RESULTS, "report_only")
+_DURATION: Final = re.compile(r"([0-9]{1,9}) ?(m|min|minutes?|h|hours?|d|days?|w|weeks?)")
+_UNIT_MS: Final = {"m": 60_000, "h": 3_600_000, "d": DAY_MS, "w": 7 * DAY_MS}
+_EPOCH: Final = date(1970, 1, 1)
+
+
+class _Wrong(Exception):
+    """An option of a rule is wrong. The arguments are the option with its problem, and advice."""
+
+
+def rules_in(data: bytes) -> tuple[Rule, ...]:
+    """The rules of a file, which may be empty. Raises CallError (INVALID_ARGUMENT)."""
+    try:
+        tables = toml_of(data)
+    except UnusableFile as error:
+        raise _refused("the rule file", str(error), error.advice or "correct it") from None
+    if others := sorted(tables.keys() - {"rules"}):
+        raise _refused("the rule file", f"{_shown(others[0])} is outside of a rule", "begin each rule with [[rules]]")
+    listed = tables.get("rules", [])
+    if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
+        raise _refused("the rule file", "`rules` is not a list of tables", "begin each rule with [[rules]]")
+    if len(listed) > RULES_MAX:
+        raise _refused("the rule file", f"it has {len(listed):,} rules, and the limit is {RULES_MAX}", "combine some")
+    rules: dict[str, Rule] = {}
+    for number, table in enumerate(listed, 1):
+        where = f"rule {number}"
+        try:
+            name = _name(table.get("name"), "name")
+            where = f'rule "{name}"'
+            rule = _rule(name, table)
+        except _Wrong as wrong:
+            raise _refused(where, *wrong.args) from None
+        if rules.setdefault(name, rule) is not rule:
+            raise _refused(where, "an earlier rule has the same name", "rename one")
+    if (groups := len(groups_in(tuple(rules.values())))) > GROUPS_MAX:
+        raise _refused("the rule file", f"it names {groups:,} groups, and the limit is {GROUPS_MAX:,}", "nest some")
+    return tuple(rules.values())
+
+
+def last_day(until_ms: int) -> date:
+    """The `until` of a rule, as it is written in the file."""
+    return date.fromordinal(_EPOCH.toordinal() + until_ms // DAY_MS - 1)
+
+
+def _refused(where: str, problem: str, advice: str) -> CallError:
+    return CallError(ErrorKind.INVALID_RULES, where, problem, advice=advice)
+
+
+def _rule(name: str, table: Mapping[str, Any]) -> Rule:
+    for option in table.keys() - set(_OPTIONS):
+        like = get_close_matches(option[:64], _OPTIONS, 1)
+        raise _Wrong(f"{_shown(option)} is not an option", f"write {like[0]}" if like else "see docs/rules.md")
+    entries = sum(len(each) for option in _CONDITIONS if isinstance(each := table.get(option), list))
+    if entries > ENTRIES_MAX:
+        raise _Wrong(f"it lists {entries:,} entries, and the limit is {ENTRIES_MAX:,}", "use a group")
+    action = _word(table.get("action", "require"), "action", ACTIONS)
+    if action is Action.DENY and (unused := [each for each in _RESULTS if each in table]):
+        raise _Wrong(f'{unused[0]}: this has no effect with action = "deny"', "remove one of the two")
+    if not isinstance(report_only := table.get("report_only", False), bool):
+        raise _Wrong("report_only: this is neither true nor false", "write one of them, without quotes")
+    return Rule(
+        name,
+        _list(table, "applications", lambda each: folded(_name(each, "applications"))),
+        _list(table, "groups", lambda each: folded(_name(each, "groups"))),
+        _list(table, "users", _user),
+        _list(table, "networks", _network),
+        _until_ms(table["until"]) if "until" in table else 0,
+        action,
+        _list(table, "methods", lambda each: _word(_RELEASED.get(each, each), "methods", METHODS)),
+        _remember_ms(table["remember"]) if "remember" in table else 0,
+        _word(table.get("unenrolled", "email-link"), "unenrolled", UNENROLLED),
+        report_only,
+    )
+
+
+def _list(table: Mapping[str, Any], option: str, read: Callable[[str], T]) -> tuple[T, ...]:
+    """An empty list is refused, since it could mean either none or all."""
+    if option not in table:
+        return ()
+    values = table[option]
+    if not isinstance(values, list) or not all(isinstance(each, str) for each in values):
+        raise _Wrong(f"{option}: this is not a list of texts", f'write it like {option} = ["one", "two"]')
+    if not values:
+        raise _Wrong(f"{option}: the list is empty", "add an entry, or remove the line so that the rule covers all")
+    return tuple(dict.fromkeys(map(read, values)))
+
+
+def _name(value: object, option: str) -> str:
+    if not isinstance(value, str) or not value.strip():
+        raise _Wrong(f"{option}: a name is missing", "write one, in quotes")
+    if len(value.encode()) > NAME_BYTES_MAX or not is_visible(value):
+        raise _Wrong(f"{option}: a name has invisible characters or more than {NAME_BYTES_MAX} bytes", "change it")
+    return value.strip()
+
+
+def _user(name: str) -> str:
+    try:
+        return fields.user_id(name)
+    except CallError:
+        raise _Wrong("users: a name is empty, too long, or has invisible characters", "correct it") from None
+
+
+def _word(value: object, option: str, words: Mapping[str, T]) -> T:
+    if not isinstance(value, str) or value not in words:
+        raise _Wrong(f"{option}: {_shown(value)} is not possible", f"write one of: {', '.join(words)}")
+    return words[value]
+
+
+def _network(text: str) -> Network:
+    try:
+        network = ip_network(text.strip(), strict=False)
+    except ValueError:
+        raise _Wrong(f"networks: {_shown(text)} is not a network", 'write it like "192.0.2.0/24"') from None
+    try:
+        ip_network(text.strip())
+    except ValueError:
+        raise _Wrong(
+            f"networks: {_shown(text)} has bits after its prefix", f"write {network}, or one address"
+        ) from None
+    if isinstance(network, IPv6Network) and (mapped := network.network_address.ipv4_mapped):
+        return mapped.packed, network.prefixlen - 96
+    return network.network_address.packed, network.prefixlen
+
+
+def _until_ms(value: object) -> int:
+    if type(value) is not date or value < _EPOCH:
+        raise _Wrong(f"until: {_shown(value)} is not a day", "write it like until = 2027-03-31, without quotes")
+    return ((value - _EPOCH).days + 1) * DAY_MS
+
+
+def _remember_ms(value: object) -> int:
+    found = _DURATION.fullmatch(value) if isinstance(value, str) else None
+    if found is None:
+        raise _Wrong(f"remember: {_shown(value)} is not a duration", 'write it like "30m", "12h" or "7d"')
+    milliseconds = int(found[1]) * _UNIT_MS[found[2][0]]
+    if not 0 < milliseconds <= REMEMBER_MS_MAX:
+        limit = f"1 minute to {REMEMBER_MS_MAX // DAY_MS} days"
+        raise _Wrong(f"remember: {_shown(value)} is outside the range of {limit}", "change it")
+    return milliseconds
+
+
+def _shown(value: object) -> str:
+    return ascii(str(value)[:64]).replace("'", '"')

@@ -1,0 +1,270 @@
+"""The Rules service: operators read, replace and explain the access rules, and connectors store directory groups."""
+
+from collections.abc import Callable
+from hashlib import sha256
+from itertools import islice
+from typing import Any, Final, TypeAlias
+
+import msgspec
+from grpc import aio
+
+from cluster.services import limits
+from cluster.services.core import fields
+from cluster.services.core.refusals import check
+from cluster.services.core.slices import in_slices
+from cluster.services.core.state_gateway import StateGateway
+from cluster.services.core.versions import refuse_newer
+from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.rules import review, rule_file
+from cluster.services.rules.assessing import requirement_message
+from cluster.services.sign_in.hashing import HashPool
+from cluster.state.apply import State
+from cluster.state.core.records import AccessContext
+from cluster.state.core.results import Refused
+from cluster.state.rules import enforcement, memberships, requirements, revisions
+from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
+from cluster.state.rules.deciding import RuleIndex, folded, packed_address
+from cluster.state.rules.records import (
+    DIRECTORY_REPORTS,
+    FORWARDED,
+    MEMBERSHIPS,
+    OWN_APPLICATIONS,
+    RULE_LISTS,
+    SINCE,
+    WAITING,
+    Action,
+    GroupReport,
+)
+from cluster.state.site import revisions as site_revisions
+from cluster.state.site.contents import content_of
+from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, REVISIONS, Parts
+from cluster.state.users import blocks
+from cluster.state.users.records import USERS
+from watchword.text_files import UnusableFile
+from watchword.toml_files import toml_of
+from watchword.v1 import rules_pb2 as messages
+from watchword.v1 import rules_pb2_grpc
+
+# ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
+
+Context: TypeAlias = aio.ServicerContext[Any, Any]
+PAGE: Final = 200  # records that one call examines
+PAGE_BYTES: Final = 256 * 1024
+_REVISION_MAX: Final = 1 << 53
+
+
+class RulesService(rules_pb2_grpc.RulesServicer):
+    """Implements Rules. Files are parsed in a thread of `pool`, because a large one takes a second."""
+
+    def __init__(self, gateway: StateGateway, pool: HashPool, wall_ms: Callable[[], int]) -> None:
+        self._gateway = gateway
+        self._pool = pool
+        self._wall_ms = wall_ms
+
+    async def GetRules(self, request: messages.GetRulesRequest, context: Context) -> messages.GetRulesResponse:
+        state = await self._gateway.fresh(context)
+        latest, now_ms = revisions.latest(state), state.position.stamp_ms
+        reports = revisions.directories(state, now_ms)
+        return messages.GetRulesResponse(
+            revision=latest.revision,
+            file=content_of(state, latest.file),
+            at_ms=latest.at_ms,
+            by=latest.by,
+            active_revision=state.access_rules.revision,
+            groups=[_group(each, lease) for lease, report in reports.items() for each in report.groups],
+            warnings=islice(review.problems(state, now_ms), review.WARNINGS_MAX),
+        )
+
+    async def PutRulesPart(
+        self, request: messages.PutRulesPartRequest, context: Context
+    ) -> messages.PutRulesPartResponse:
+        if not 0 < len(request.data) <= PART_BYTES_MAX:
+            raise invalid("data", f"must be 1 to {PART_BYTES_MAX:,} bytes")
+        await self._gateway.change(PutRulesPart(request.data), request.request_id, context)
+        return messages.PutRulesPartResponse()
+
+    async def ReplaceRules(
+        self, request: messages.ReplaceRulesRequest, context: Context
+    ) -> messages.ReplaceRulesResponse:
+        request_id = fields.visible_ascii("request_id", request.request_id, limits.BATCH_REQUEST_ID_CHARACTERS_MAX)
+        replaces = fields.within("replaces", request.replaces, 0, _REVISION_MAX)
+        state = await self._gateway.fresh(context)
+        refuse_newer(state, SINCE)
+        file = _content(state, tuple(request.parts)) + request.file
+        if len(file) > CONTENT_BYTES_MAX:
+            raise invalid("file", "must be at most 1 MiB")
+        index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file)), 1)
+        packed = msgspec.msgpack.encode(index.rules)
+        if len(packed) > CONTENT_BYTES_MAX:
+            raise invalid("file", "must have fewer entries")
+        state = self._gateway.state
+        awaited = [] if request.at_once else revisions.awaited_groups(state, index, state.position.stamp_ms)
+        answer = messages.ReplaceRulesResponse(rules=len(index.rules), awaited_groups=awaited)
+        if request.dry_run:
+            if not awaited and revisions.shuts_out_operators(state, index, state.position.stamp_ms):
+                raise CallError(ErrorKind.RULES_SHUT_OUT)
+            site = _site_file(state)
+            applications = await self._pool.run(lambda: _applications_in(site), 1)
+            now_ms = state.position.stamp_ms
+            answer.warnings.extend(await in_slices(review.reviewed(self._gateway.state, index, applications, now_ms)))
+            return answer
+        stored = (
+            await self._stored(file, f"{request_id}/f", context),
+            await self._stored(packed, f"{request_id}/r", context),
+        )
+        result = await self._gateway.change(ReplaceRules(replaces, *stored, request.at_once), request_id, context)
+        answer.revision = int(result.token_id)
+        return answer
+
+    async def _stored(self, content: bytes, request_id: str, context: Context) -> Parts:
+        parts = [content[start : start + PART_BYTES_MAX] for start in range(0, len(content), PART_BYTES_MAX)]
+        for number, part in enumerate(parts):
+            await self._gateway.change(PutRulesPart(part), f"{request_id}{number}", context)
+        return tuple(sha256(part).digest() for part in parts)
+
+    async def ExplainRules(
+        self, request: messages.ExplainRulesRequest, context: Context
+    ) -> messages.ExplainRulesResponse:
+        user_id = fields.user_id(request.user_id)
+        application = folded(fields.shown_text("application", request.application, limits.APPLICATION_BYTES_MAX))
+        if request.address and not packed_address(fields.bounded("address", request.address, limits.ADDRESS_BYTES_MAX)):
+            raise invalid("address", "must be an IP address, or empty if it is unknown")
+        return explained(await self._gateway.fresh(context), user_id, AccessContext(application, request.address, True))
+
+    async def ListForwarded(
+        self, request: messages.ListForwardedRequest, context: Context
+    ) -> messages.ListForwardedResponse:
+        state = await self._gateway.fresh(context)
+        keys = list(islice(state.keys_from(FORWARDED, _after(request.after)), PAGE))
+        return messages.ListForwardedResponse(
+            users=[
+                messages.ForwardedUser(
+                    user_id=key.decode(),
+                    at_ms=last.at_ms,
+                    application=last.application,
+                    exists=state.packed(USERS, key) is not None,
+                )
+                for key in keys
+                if (last := state.read(FORWARDED, key)) and requirements.is_unenrolled(state, key, self._wall_ms())
+            ],
+            next_after=keys[-1].decode() if len(keys) == PAGE else "",
+        )
+
+    async def GetWantedGroups(
+        self, request: messages.GetWantedGroupsRequest, context: Context
+    ) -> messages.GetWantedGroupsResponse:
+        """Connectors ask every few seconds, so this needs no log entry."""
+        state, lease = self._gateway.state, fields.lease_name(request.lease)
+        refuse_newer(state, SINCE)
+        waiting = revisions.index_of(state, state.read(RULE_LISTS, WAITING))
+        report = state.read(DIRECTORY_REPORTS, lease.encode())
+        return messages.GetWantedGroupsResponse(
+            names=sorted({*state.access_rules.groups.named, *waiting.groups.named}),
+            reported=[_group(each, lease) for each in (report.groups if report else ())],
+        )
+
+    async def ListMemberships(
+        self, request: messages.ListMembershipsRequest, context: Context
+    ) -> messages.ListMembershipsResponse:
+        lease, state = fields.lease_name(request.lease), await self._gateway.fresh(context)
+        answer, size = messages.ListMembershipsResponse(), 0
+        for number, key in enumerate(state.keys_from(MEMBERSHIPS, _after(request.after)), 1):
+            if groups := dict(state.read(MEMBERSHIPS, key) or ()).get(lease):
+                size += answer.accounts.add(user_id=key.decode(), groups=groups).ByteSize()
+            if number == 5 * PAGE or size > PAGE_BYTES:
+                answer.next_after = key.decode()
+                break
+        return answer
+
+    async def PutMemberships(
+        self, request: messages.PutMembershipsRequest, context: Context
+    ) -> messages.PutMembershipsResponse:
+        accounts = tuple((fields.user_id(each.user_id), tuple(each.groups)) for each in request.accounts)
+        await self._gateway.change(PutMemberships(*_lease(request), accounts), request.request_id, context)
+        return messages.PutMembershipsResponse()
+
+    async def ReportGroups(
+        self, request: messages.ReportGroupsRequest, context: Context
+    ) -> messages.ReportGroupsResponse:
+        groups = tuple(
+            GroupReport(
+                each.name, each.known, each.exists, each.members, fields.shown_text("problem", each.problem, 200)
+            )
+            for each in request.groups
+        )
+        await self._gateway.change(ReportGroups(*_lease(request), groups), request.request_id, context)
+        return messages.ReportGroupsResponse()
+
+
+def explained(state: State, user_id: str, place: AccessContext) -> messages.ExplainRulesResponse:
+    """Explain a sign-in. An application that is not in the site file is assumed to support whatever the rule says."""
+    index, now_ms, key = state.access_rules, state.position.stamp_ms, user_id.encode()
+    verdict = enforcement.verdict_at(state, index, place, user_id, now_ms)
+    service, is_own = enforcement.service_of(state, place.key), place.key in OWN_APPLICATIONS
+    asks = requirements.FrontEnd(
+        place.key,
+        password=True,
+        needs_factor=service == "entra",
+        can_enroll=service in {"", "entra", "oidc"},
+        can_forward=service in {"", "radius"} and not is_own,
+    )
+    required = requirements.requirement_of(state, verdict.rule, user_id, asks, now_ms)
+    action = verdict.rule.action if verdict.rule else Action.REQUIRE
+    user = state.read(USERS, key)
+    return messages.ExplainRulesResponse(
+        revision=index.revision,
+        rule=verdict.rule.name if verdict.rule else "",
+        action=messages.RuleAction.ValueType(
+            Action.REQUIRE if action is Action.SKIP and (is_own or asks.needs_factor) else action
+        ),
+        requirement=requirement_message(state, required, verdict, user_id),
+        matches=[
+            messages.RuleMatch(rule=rule.name, missed=verdict.missed(number), report_only=rule.report_only)
+            for number, rule in enumerate(index.rules)
+        ],
+        groups=sorted(set(memberships.groups_of(state, key))),
+        user_exists=user is not None,
+        user_barred=user is not None and (not user.enabled or blocks.is_blocked(state, key, now_ms)),
+    )
+
+
+def _content(state: State, parts: Parts) -> bytes:
+    try:
+        return content_of(state, parts)
+    except Refused as refused:
+        check(refused.result)
+        raise
+
+
+def _site_file(state: State) -> bytes:
+    revision = state.read(REVISIONS, site_revisions.key_of(site_revisions.head_of(state).revision))
+    return content_of(state, revision.parts) if revision else b""
+
+
+def _applications_in(site: bytes) -> dict[str, dict[str, Any]]:
+    """The options of the site's applications. The cluster does not validate a site file, so it may be anything."""
+    try:
+        found = toml_of(site).get("applications")
+    except UnusableFile:
+        return {}
+    return {name: each for name, each in found.items() if isinstance(each, dict)} if isinstance(found, dict) else {}
+
+
+def _group(group: GroupReport, lease: str) -> messages.RuleGroup:
+    return messages.RuleGroup(
+        name=group.name,
+        known=group.is_known,
+        exists=group.exists,
+        members=group.members,
+        problem=group.problem,
+        directory=lease,
+    )
+
+
+def _lease(request: messages.PutMembershipsRequest | messages.ReportGroupsRequest) -> tuple[str, int]:
+    return fields.lease_name(request.lease), fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
+
+
+def _after(name: str) -> bytes:
+    """The first possible key after this name."""
+    return fields.bounded("after", name, limits.USER_ID_BYTES_MAX).encode() + b"\0" if name else b""

@@ -1,0 +1,1 @@
+"""Access rules: who needs which factor, in which application and from which network."""

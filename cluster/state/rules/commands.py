@@ -1,0 +1,71 @@
+"""The commands of access rules, with the roles that may propose them."""
+
+from cluster.state.clients.commands import UnderLease
+from cluster.state.core.commands import Command, allow
+from cluster.state.core.records import Role
+from cluster.state.rules.records import GroupReport
+from cluster.state.site.commands import PutPart
+from cluster.state.site.records import Parts
+
+
+class PutRulesPart(PutPart, frozen=True):
+    """Stores a part of a rule list, for ReplaceRules."""
+
+    KIND = 330
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=True)
+
+
+class ReplaceRules(Command, frozen=True):
+    """Makes these rules the next revision after `replaces`. The fields are as in RuleList.
+
+    `at_once`: the rules take effect even if their directory groups are not synchronized yet.
+    """
+
+    KIND = 331
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=True)
+    COST = 200
+    replaces: int
+    file: Parts
+    rules: Parts
+    at_once: bool = False
+
+
+class Assess(Command, frozen=True):
+    """Asks what a user must do to sign in, and records the answer unless it is to give a second factor.
+
+    challenges.proto describes the fields, in AssessRequest.
+    """
+
+    KIND = 332
+    SINCE = 7
+    ACCESS = allow(Role.FRONTEND)
+    COST = 3
+    user_id: str
+    application: str = ""
+    address: str = ""
+    other_names: tuple[str, ...] = ()
+    needs_factor: bool = False
+    can_forward: bool = False
+    in_directory: bool = False
+    forward_unknown: bool = False
+
+
+class PutMemberships(UnderLease, frozen=True):
+    """Replaces the groups that some accounts have in this connector's directory: pairs of a name and its groups."""
+
+    KIND = 333
+    SINCE = 7
+    ACCESS = allow(Role.CONNECTOR)
+    COST = 100
+    accounts: tuple[tuple[str, tuple[str, ...]], ...]
+
+
+class ReportGroups(UnderLease, frozen=True):
+    """Reports the groups whose members a connector has stored. Rules that were waiting for them take effect."""
+
+    KIND = 334
+    SINCE = 7
+    ACCESS = allow(Role.CONNECTOR)
+    COST = 100
+    groups: tuple[GroupReport, ...]

@@ -1,0 +1,135 @@
+"""What handlers call to follow the access rules: which rule decides a command, whether it refuses, and the events.
+
+A handler calls `verdict_for` before it looks at a code, so that a refusal is no failed guess and uses up nothing.
+"""
+
+from typing import Final
+
+from cluster.state.core.commands import Command
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.names import SERVICE
+from cluster.state.core.records import AccessContext, Role
+from cluster.state.core.results import Code, Event, Reason, Refused, RuleEvent
+from cluster.state.rules import memberships
+from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, Verdict, decide, folded, packed_address
+from cluster.state.rules.records import CONSOLE, OWN_APPLICATIONS, PORTAL, Action, Rule
+from cluster.state.sessions.records import Proof
+from cluster.state.site.records import NEEDS
+from cluster.state.tokens.records import Token
+
+REFUSALS: Final = frozenset({Reason.RULE_DENIED, Reason.RULE_METHOD})
+REPORTED_MAX: Final = 5  # events of report-only rules for one command
+_BY_ROLE: Final = {frozenset({Role.PORTAL}): PORTAL, frozenset({Role.CONSOLE}): CONSOLE}
+
+
+def place_of(command: Command, access: AccessContext, *, at_portal: bool = False) -> AccessContext:
+    """The application and the address that rules match, for a command that has `application` and `address`.
+
+    Only the commands of the portal and the console have their names. A front end that claims one has no name, so that
+    it can't escape the rules for all applications.
+    """
+    application, address = access.key, access.user_address
+    if not application:  # a program that was written before keys existed
+        application, address = getattr(command, "application", ""), address or getattr(command, "address", "")
+    application = folded(application)
+    own = PORTAL if at_portal else _BY_ROLE.get(command.ACCESS.roles)
+    return AccessContext(own or ("" if application in OWN_APPLICATIONS else application), address, access.password)
+
+
+def service_of(reads: Reads, application: str) -> str:
+    """The service of the site that has this application, or an empty string."""
+    needs = ((key, reads.read(NEEDS, key)) for key in reads.keys(NEEDS))
+    return next((key.decode() for key, need in needs if need and application in need.applications), "")
+
+
+def verdict_for(reads: Reads, command: Command, user_id: str, context: Context, *, at_portal: bool = False) -> Verdict:
+    """Decide a command by the rules.
+
+    Raises Refused (PERMISSION_DENIED: `application`) if a managed service names an application that is not its own.
+    """
+    index = context.access_rules
+    if not index.rules:
+        return NO_VERDICT
+    place = place_of(command, context.access, at_portal=at_portal)
+    if context.client_short.startswith(SERVICE) and place.key not in OWN_APPLICATIONS:
+        services = context.client_short.removeprefix(SERVICE).split("+")
+        if not any(place.key in context.applications.get(each, ()) for each in services):
+            raise Refused(Code.PERMISSION_DENIED, "application")
+    return verdict_at(reads, index, place, user_id, context.now_ms)
+
+
+def verdict_at(reads: Reads, index: RuleIndex, place: AccessContext, user_id: str, now_ms: int) -> Verdict:
+    """Decide a sign-in at a place that `place_of` has returned."""
+    groups = memberships.groups_of(reads, user_id.encode()) if index.groups.named else ()
+    address = packed_address(place.user_address) if place.user_address else b""
+    return decide(index, place.key, user_id, groups, address, now_ms)
+
+
+def refusal(rule: Rule | None, *methods: Proof) -> Reason:
+    """Why the rule refuses a sign-in with all of these methods, or NONE. Without methods, only a denial counts."""
+    if rule is None:
+        return Reason.NONE
+    if rule.action is Action.DENY:
+        return Reason.RULE_DENIED
+    return Reason.RULE_METHOD if rule.methods and methods and not any(map(rule.allows, methods)) else Reason.NONE
+
+
+def counts_for(rule: Rule | None, passkey: Token) -> bool:
+    """Whether the rule accepts this passkey: see `limits_to_passkeys`."""
+    return rule is None or not rule.is_passkeys_only or not passkey.unvouched or passkey.approved
+
+
+def limits_to_passkeys(reads: Reads, user_id: str, context: Context) -> bool:
+    """Whether a rule limits the user to passkeys anywhere.
+
+    An attacker who has phished a password and a code must not be able to add a passkey that satisfies such a rule.
+    """
+    index = context.access_rules
+    if not index.rules:
+        return False
+    groups = memberships.groups_of(reads, user_id.encode())
+    own = index.for_user(user_id) & index.for_groups(groups) & index.for_time(context.now_ms) & ~index.reporting
+    return any(rule.is_passkeys_only for rule in index.rules_of(own))
+
+
+def note_of(verdict: Verdict) -> str:
+    """The text by which a user's recent attempts name the rule."""
+    return "" if verdict.rule is None else f"{verdict.rule.name} (revision {verdict.revision})"
+
+
+def events_of(event: Event, verdict: Verdict, method: Proof = Proof.NONE) -> tuple[Event, ...]:
+    """A sign-in's event with the name of the deciding rule, and an event for each report-only rule that matched.
+
+    `method` is the one that the user has used or chosen, if it is known.
+    """
+    first = event if verdict.rule is None else with_rule(event, verdict.rule, verdict.revision)
+    if not verdict.reported:
+        return (first,)
+    return (first, *(reported(event, verdict, rule, _would(rule, method)) for rule in verdict.reported[:REPORTED_MAX]))
+
+
+def with_rule(event: Event, rule: Rule, revision: int) -> Event:
+    return RuleEvent(
+        event.kind,
+        event.client,
+        event.request_id,
+        event.user_id,
+        event.token_id,
+        event.reason,
+        event.application,
+        event.address,
+        getattr(event, "subject", ""),
+        rule.name,
+        revision,
+    )
+
+
+def reported(event: Event, verdict: Verdict, rule: Rule, would: str) -> Event:
+    """The event that says what a report-only rule would have decided."""
+    who = (event.client, event.request_id, event.user_id, "", Reason.NONE, event.application, event.address)
+    return RuleEvent("rule_reported", *who, would, rule.name, verdict.revision)
+
+
+def _would(rule: Rule, method: Proof) -> str:
+    is_refused = method is not Proof.NONE and refusal(rule, method) is Reason.RULE_METHOD
+    return "refuse-method" if is_refused else rule.action.name.lower()

@@ -1,0 +1,124 @@
+"""The records and tables of access rules. The rules in `core.records` apply."""
+
+from enum import IntEnum
+from typing import Final
+
+from cluster.state.core.records import Record
+from cluster.state.core.store import Table
+from cluster.state.sessions.records import Proof
+from cluster.state.site.records import Parts
+
+SINCE: Final = 7  # the command version
+RULES_MAX: Final = 500
+ENTRIES_MAX: Final = 1_000  # applications, groups, users and networks of one rule together
+NAME_BYTES_MAX: Final = 128  # of a rule, an application or a group
+GROUPS_MAX: Final = 1_000  # that one list names
+REMEMBER_MS_MAX: Final = 90 * 24 * 3600 * 1000
+MEMBERSHIPS_MAX: Final = 1_000_000  # directory accounts that are in a group which a rule names
+MEMBERSHIPS_PUT_MAX: Final = 200  # accounts in one command
+FORWARDED_MAX: Final = 200_000
+PROBLEM_BYTES_MAX: Final = 200
+# A directory connector that has not reported for this long is considered removed, so new rules don't wait for it.
+SILENT_MS: Final = 7 * 24 * 3600 * 1000
+PORTAL: Final = "portal"
+CONSOLE: Final = "console"
+OWN_APPLICATIONS: Final = frozenset({PORTAL, CONSOLE})
+METHODS: Final = frozenset(Proof) - {Proof.NONE, Proof.LINK}
+ACTIVE: Final = b"active"
+WAITING: Final = b"waiting"
+
+Network = tuple[bytes, int]  # the first address, of 4 or 16 bytes, and the length of the prefix
+
+
+class Action(IntEnum):
+    """The numbers match the gRPC API."""
+
+    REQUIRE = 1
+    DENY = 2
+    SKIP = 3
+
+
+class Unenrolled(IntEnum):
+    """What happens to a user who has never had a factor. The numbers match the gRPC API."""
+
+    EMAIL_LINK = 1
+    ENROLL = 2
+    ALLOW = 3
+    DENY = 4
+    FORWARD = 5
+
+
+class Rule(Record, frozen=True):
+    """One access rule. An empty condition holds for every sign-in, and empty `methods` allow all.
+
+    Applications and groups are in the form that `deciding.folded` returns, and users are user ids.
+    """
+
+    name: str
+    applications: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()
+    users: tuple[str, ...] = ()
+    networks: tuple[Network, ...] = ()
+    until_ms: int = 0  # the first moment at which the rule no longer applies
+    action: Action = Action.REQUIRE
+    methods: tuple[Proof, ...] = ()
+    remember_ms: int = 0
+    unenrolled: Unenrolled = Unenrolled.EMAIL_LINK
+    report_only: bool = False
+
+    def allows(self, method: Proof) -> bool:
+        return self.action is not Action.DENY and (not self.methods or method in self.methods)
+
+    @property
+    def is_passkeys_only(self) -> bool:
+        """Whether passkeys are the only devices that the rule allows. Recovery codes and bypasses are no devices."""
+        return set(self.methods) - {Proof.RECOVERY_CODE, Proof.BYPASS} == {Proof.PASSKEY}
+
+
+class RuleList(Record, frozen=True):
+    """A revision of the list. `file` is the text that the operator wrote, and `rules` are its packed Rules.
+
+    The table's key is ACTIVE, or WAITING for a later revision whose directory groups are not synchronized yet.
+    """
+
+    revision: int
+    file: Parts
+    rules: Parts
+    at_ms: int
+    by: str  # an identity, stored as in Attempt
+
+
+class GroupReport(Record, frozen=True):
+    """What a directory connector knows about a group that a rule names.
+
+    `is_known`: the connector has stored its members, or has found that its directory has no such group. After a
+    `problem`, the members are those of the last successful read.
+    """
+
+    name: str
+    is_known: bool = True
+    exists: bool = False
+    members: int = 0
+    problem: str = ""
+
+
+class DirectoryReport(Record, frozen=True):
+    """A directory connector's latest report. The table's key is the name of its lease."""
+
+    at_ms: int
+    groups: tuple[GroupReport, ...]
+
+
+class Forwarded(Record, frozen=True):
+    """A user's latest sign-in that was forwarded to another RADIUS server. The table's key is the user's name."""
+
+    at_ms: int
+    application: str
+
+
+RULE_LISTS: Final = Table("rule_lists", RuleList, unpacked=True)
+DIRECTORY_REPORTS: Final = Table("directory_reports", DirectoryReport)
+# These two are keyed by name, and also hold directory accounts that are no users of the cluster. A membership
+# is a pair of a connector's lease and the account's groups in that directory.
+MEMBERSHIPS: Final = Table("memberships", tuple[tuple[str, tuple[str, ...]], ...], in_order=True)
+FORWARDED: Final = Table("forwarded", Forwarded, in_order=True)

@@ -1,0 +1,263 @@
+"""Answers a front end's question after the first factor: what must this user do here?
+
+`requirement_of` is the only function that grants an exemption by a rule. `Assess` and `rules explain` both use it.
+"""
+
+from collections.abc import Sequence
+from enum import IntEnum
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.state.challenges.records import LEASE_OF, PROOF_OF
+from cluster.state.clients.records import LEASES
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.names import SERVICE, is_user_id
+from cluster.state.core.records import AccessContext, Role
+from cluster.state.core.results import RESULT_OK, Code, Event, Reason, Refused, Result
+from cluster.state.core.store import Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.rules import enforcement
+from cluster.state.rules.commands import Assess
+from cluster.state.rules.records import (
+    FORWARDED,
+    FORWARDED_MAX,
+    METHODS,
+    OWN_APPLICATIONS,
+    Action,
+    Forwarded,
+    Rule,
+    Unenrolled,
+)
+from cluster.state.sessions.records import Proof
+from cluster.state.sign_in import attempts, working_factors
+from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, BYPASSES, RECOVERY_CODES, Attempt
+from cluster.state.staff import protection as staff_protection
+from cluster.state.users import blocks
+from cluster.state.users.group_methods import methods_of
+from cluster.state.users.records import FORMER_USERS, NOBODY, PEOPLE, USERS, Method
+
+OTHER_NAMES_MAX: Final = 64
+# These values replace the token id if a rule admits a user without a second factor.
+SKIPPED: Final = "rule-skip"
+ALLOWED: Final = "rule-unenrolled"
+
+
+class Outcome(IntEnum):
+    """challenges.proto describes the outcomes, and has the same numbers."""
+
+    SECOND_FACTOR = 1
+    ACCEPT = 2
+    DENY = 3
+    LOCKED = 4
+    NO_FACTOR = 5
+    EMAIL_LINK = 6
+    ENROLL = 7
+    FORWARD = 8
+
+
+WITHOUT_METHOD: Final = frozenset({Outcome.NO_FACTOR, Outcome.EMAIL_LINK, Outcome.ENROLL})
+
+
+class Requirement(NamedTuple):
+    """What a user must do. `methods`: those that the user has and the rule allows. `token_id`: why ACCEPT applies."""
+
+    outcome: Outcome
+    methods: frozenset[Proof] = frozenset()
+    remember_ms: int = 0
+    locked_until_ms: int = 0
+    token_id: str = ""
+
+
+ANY_FACTOR: Final = Requirement(Outcome.SECOND_FACTOR, METHODS)  # it reveals nothing about the user
+
+
+class FrontEnd(NamedTuple):
+    """What the front end that asks has checked, and what it can do. AssessRequest describes most fields."""
+
+    application: str
+    password: bool = False
+    needs_factor: bool = False
+    can_enroll: bool = False
+    can_forward: bool = False
+    in_directory: bool = False
+    forward_unknown: bool = False
+    other_names: Sequence[str] = ()
+
+
+def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: str, roles: frozenset[Role]) -> FrontEnd:
+    """Limit what a client says about itself to what its kind of service may do. `client` is as in Attempt.
+
+    A program that the site does not manage may enroll users only if it is also a portal.
+    """
+    service, is_managed = enforcement.service_of(reads, place.key), client.startswith(SERVICE)
+    return FrontEnd(
+        place.key,
+        place.password,
+        needs_factor=command.needs_factor or service == "entra",
+        can_enroll=service in {"entra", "oidc"} if is_managed else Role.PORTAL in roles,
+        can_forward=command.can_forward and (service == "radius" or not is_managed),
+        in_directory=command.in_directory,
+        forward_unknown=command.forward_unknown,
+        other_names=command.other_names,
+    )
+
+
+def requirement_of(reads: Reads, rule: Rule | None, user_id: str, asks: FrontEnd, now_ms: int) -> Requirement:
+    """What the user must do under this rule, which is None if no rule matches."""
+    key = user_id.encode()
+    if rule is not None and _is_forwarded(reads, rule, user_id, asks, now_ms):
+        return Requirement(Outcome.FORWARD)
+    if not asks.password or _is_barred(reads, key, now_ms):
+        # Such a user is rejected after the second factor, whatever it is.
+        is_denied = asks.password and rule is not None and rule.action is Action.DENY
+        return Requirement(Outcome.DENY) if is_denied else ANY_FACTOR
+    if rule is not None and rule.action is Action.DENY:
+        return Requirement(Outcome.DENY)
+    if reads.packed(USERS, key) is None:
+        return Requirement(Outcome.NO_FACTOR)
+    methods = usable_methods(reads, rule, key, now_ms)
+    locked_until_ms = attempts.lockout_of(reads, key).locked_until_ms
+    if now_ms < locked_until_ms:  # a lockout does not apply to passkeys
+        outcome = Outcome.SECOND_FACTOR if Proof.PASSKEY in methods else Outcome.LOCKED
+        return Requirement(outcome, methods & {Proof.PASSKEY}, locked_until_ms=locked_until_ms)
+    return _of_admitted_user(reads, rule or Rule(""), user_id, methods, asks, now_ms)
+
+
+def _of_admitted_user(
+    reads: Reads, rule: Rule, user_id: str, methods: frozenset[Proof], asks: FrontEnd, now_ms: int
+) -> Requirement:
+    """The requirement for a user who may sign in, and whose password was checked."""
+    is_own = asks.application in OWN_APPLICATIONS
+    may_exempt = not is_own and not asks.needs_factor
+    if rule.action is Action.SKIP and may_exempt:
+        return Requirement(Outcome.ACCEPT, token_id=SKIPPED)
+    if methods:
+        # Entra ID may take a remembered sign-in for a fresh one, so only a rule that names it covers it.
+        remembers = not is_own and (bool(rule.applications) or not asks.needs_factor)
+        return Requirement(Outcome.SECOND_FACTOR, methods, rule.remember_ms if remembers else 0)
+    if rule.unenrolled is Unenrolled.DENY or not _are_unenrolled(reads, (user_id, *asks.other_names), now_ms):
+        return Requirement(Outcome.NO_FACTOR)
+    if rule.unenrolled is Unenrolled.ALLOW and may_exempt:
+        return Requirement(Outcome.ACCEPT, token_id=ALLOWED)
+    return Requirement(Outcome.NO_FACTOR if is_own else _offer(reads, rule, user_id, asks))
+
+
+def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
+    """How a user may get a first factor. A passkey that the user adds alone would not satisfy a rule for passkeys."""
+    if rule.is_passkeys_only or staff_protection.is_protected(reads, user_id):
+        return Outcome.NO_FACTOR
+    if rule.unenrolled is Unenrolled.ENROLL and asks.can_enroll:
+        return Outcome.ENROLL
+    return Outcome.EMAIL_LINK if (reads.read(PEOPLE, user_id.encode()) or NOBODY).mail else Outcome.NO_FACTOR
+
+
+def _is_forwarded(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd, now_ms: int) -> bool:
+    if rule.unenrolled is not Unenrolled.FORWARD or rule.action is Action.DENY or not asks.can_forward:
+        return False
+    names = (user_id, *asks.other_names)
+    if reads.packed(USERS, user_id.encode()) is None:
+        is_deleted = any(reads.packed(FORMER_USERS, each.encode()) is not None for each in names)
+        if is_deleted or not (asks.in_directory or asks.forward_unknown):
+            return False
+    return _are_unenrolled(reads, names, now_ms)
+
+
+def _are_unenrolled(reads: Reads, names: Sequence[str], now_ms: int) -> bool:
+    """Whether each name that belongs to a user belongs to one who has never had a factor, and may sign in.
+
+    A directory accepts many spellings of a name. Another spelling must not avoid the second factor.
+    """
+    return not any(
+        not is_unenrolled(reads, key, now_ms)
+        or _is_barred(reads, key, now_ms)
+        or now_ms < attempts.lockout_of(reads, key).locked_until_ms
+        for key in (each.encode() for each in names)
+    )
+
+
+def is_unenrolled(reads: Reads, key: bytes, now_ms: int) -> bool:
+    """Whether the user has never had a factor, and has neither recovery codes nor a bypass."""
+    return not working_factors.has_enrolled(reads, key) and not usable_methods(reads, None, key, now_ms)
+
+
+def _is_barred(reads: Reads, key: bytes, now_ms: int) -> bool:
+    user = reads.read(USERS, key)
+    return user is not None and (not user.enabled or blocks.is_blocked(reads, key, now_ms))
+
+
+def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> frozenset[Proof]:
+    """The methods that the user has and the rule allows. A phone counts even while its connector is offline."""
+    person, bypass = reads.read(PEOPLE, key) or NOBODY, reads.read(BYPASSES, key)
+    has = {
+        Proof.CODE: working_factors.has_device(reads, key, with_codes=True),
+        Proof.PASSKEY: any(enforcement.counts_for(rule, each) for each in working_factors.passkeys(reads, key)),
+        Proof.APP: working_factors.has_app(reads, key),
+        Proof.RECOVERY_CODE: reads.packed(RECOVERY_CODES, key) is not None,
+        Proof.BYPASS: bypass is not None and now_ms < bypass.expires_ms,
+    }
+    if person.phones_at(now_ms):
+        for method in methods_of(reads, person) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}:
+            has[PROOF_OF[method]] = reads.packed(LEASES, LEASE_OF[method].encode()) is not None
+    return frozenset(method for method, is_had in has.items() if is_had and (rule is None or rule.allows(method)))
+
+
+@handles(Assess)
+def assess(transaction: Transaction, command: Assess, context: Context) -> Result:
+    """Record the requirement, unless it is a second factor.
+
+    The result's `token_id` is the outcome's number, a space, and the requirement's `token_id`.
+    """
+    if not is_user_id(command.user_id.encode()) or len(command.other_names) > OTHER_NAMES_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "user_id")
+    if len(command.application.encode()) > APPLICATION_BYTES_MAX or len(command.address.encode()) > ADDRESS_BYTES_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "client")
+    key, verdict = command.user_id.encode(), enforcement.verdict_for(transaction, command, command.user_id, context)
+    place = enforcement.place_of(command, context.access)
+    asks = front_end_of(transaction, command, place, context.client_short, context.roles)
+    required = requirement_of(transaction, verdict.rule, command.user_id, asks, context.now_ms)
+    if required.outcome is Outcome.SECOND_FACTOR:
+        return RESULT_OK
+    exists = transaction.packed(USERS, key) is not None
+    kind, reason = _recorded_as(transaction, required.outcome, key, context.now_ms)
+    if required.outcome is Outcome.FORWARD:
+        # Other names may be anything that was typed, even a password.
+        if (exists or command.in_directory) and transaction.count(FORWARDED) < FORWARDED_MAX:
+            transaction.write(FORWARDED, key, Forwarded(context.now_ms, place.key))
+    elif exists:
+        who = (context.client_short, command.application, command.address)
+        attempt = Attempt(context.now_ms, reason, required.token_id, *who, enforcement.note_of(verdict))
+        attempts.remember(transaction, key, attempt)
+    event = replace(
+        context.event(kind, command.user_id, required.token_id),
+        reason=reason,
+        application=command.application,
+        address=command.address,
+    )
+    events: list[Event] = [*enforcement.events_of(event, verdict._replace(reported=()))]
+    for rule in verdict.reported[: enforcement.REPORTED_MAX]:
+        would = requirement_of(transaction, rule, command.user_id, asks, context.now_ms)
+        events.append(enforcement.reported(event, verdict, rule, _word_of(would)))
+    return Result(Code.OK, reason, f"{int(required.outcome)} {required.token_id}", events=tuple(events))
+
+
+def _recorded_as(reads: Reads, outcome: Outcome, key: bytes, now_ms: int) -> tuple[str, Reason]:
+    """The kind of event and the reason for an outcome."""
+    fixed = {
+        Outcome.ACCEPT: ("exempted", Reason.ACCEPTED),
+        Outcome.FORWARD: ("forwarded", Reason.NONE),
+        Outcome.DENY: ("verify", Reason.RULE_DENIED),
+        Outcome.LOCKED: ("verify", Reason.LOCKED),
+    }
+    if outcome in fixed:
+        return fixed[outcome]
+    if reads.packed(USERS, key) is None:
+        return "verify", Reason.UNKNOWN_USER
+    return "verify", Reason.RULE_METHOD if usable_methods(reads, None, key, now_ms) else Reason.NO_TOKEN
+
+
+def _word_of(required: Requirement) -> str:
+    """What a report-only rule would have decided, in the words of the rule file."""
+    if required.outcome is Outcome.ACCEPT:
+        return "skip" if required.token_id == SKIPPED else "allow"
+    return "require" if required.outcome is Outcome.SECOND_FACTOR else required.outcome.name.lower().replace("_", "-")

@@ -1,0 +1,194 @@
+"""Replaces the rule list, as a whole and only in the revision that the operator has seen.
+
+A list that names a directory group waits until the connectors have stored the group's members. Until then the previous
+list stays in effect; otherwise "VPN for one group" would at first admit no one.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from cluster.state.app.records import APP_DEVICES
+from cluster.state.clients.leases import check_lease
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.names import is_user_id
+from cluster.state.core.records import Role
+from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.store import Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.rules import enforcement, memberships
+from cluster.state.rules.commands import PutRulesPart, ReplaceRules, ReportGroups
+from cluster.state.rules.deciding import NO_RULES, RuleIndex, decide
+from cluster.state.rules.records import (
+    ACTIVE,
+    CONSOLE,
+    DIRECTORY_REPORTS,
+    ENTRIES_MAX,
+    GROUPS_MAX,
+    METHODS,
+    NAME_BYTES_MAX,
+    PROBLEM_BYTES_MAX,
+    REMEMBER_MS_MAX,
+    RULE_LISTS,
+    RULES_MAX,
+    SILENT_MS,
+    WAITING,
+    DirectoryReport,
+    Rule,
+    RuleList,
+)
+from cluster.state.sessions.records import Proof
+from cluster.state.site import contents
+from cluster.state.site.records import NEEDS
+from cluster.state.staff import console as staff_console
+from cluster.state.staff.records import STAFF
+from cluster.state.tokens import device_trust
+from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
+from cluster.state.users.records import USERS
+
+_rules: Final = msgspec.msgpack.Decoder(tuple[Rule, ...])
+
+handles(PutRulesPart)(contents.put_part)
+
+
+def latest(reads: Reads) -> RuleList:
+    """The revision that the next one replaces. It is 0 if there has never been a list."""
+    return reads.read(RULE_LISTS, WAITING) or reads.read(RULE_LISTS, ACTIVE) or RuleList(0, (), (), 0, "")
+
+
+def index_of(reads: Reads, stored: RuleList | None) -> RuleIndex:
+    """Unpack and check a list. Raises Refused (INVALID_ARGUMENT: `rules`), or the refusals of `content_of`."""
+    if stored is None:
+        return NO_RULES
+    try:
+        rules = _rules.decode(contents.content_of(reads, stored.rules))
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        raise Refused(Code.INVALID_ARGUMENT, "rules") from None
+    if len(rules) > RULES_MAX or not all(map(_is_valid, rules)) or len(groups_in(rules)) > GROUPS_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "rules")
+    return RuleIndex(rules, stored.revision)
+
+
+def _is_valid(rule: Rule) -> bool:
+    return (
+        0 < len(rule.name.encode()) <= NAME_BYTES_MAX
+        and len(rule.applications) + len(rule.groups) + len(rule.users) + len(rule.networks) <= ENTRIES_MAX
+        and all(map(memberships.is_name, (*rule.applications, *rule.groups)))
+        and all(is_user_id(each.encode()) for each in rule.users)
+        and all(len(first) in (4, 16) and 0 <= length <= 8 * len(first) for first, length in rule.networks)
+        and 0 <= rule.until_ms < 2**63
+        and 0 <= rule.remember_ms <= REMEMBER_MS_MAX
+        and METHODS.issuperset(rule.methods)
+    )
+
+
+def groups_in(rules: Sequence[Rule]) -> set[str]:
+    return {group for rule in rules for group in rule.groups}
+
+
+def directories(reads: Reads, now_ms: int) -> dict[str, DirectoryReport]:
+    """The latest report of each directory connector that is still in use, by its lease."""
+    reports = ((key.decode(), reads.read(DIRECTORY_REPORTS, key)) for key in reads.keys(DIRECTORY_REPORTS))
+    return {lease: report for lease, report in reports if report and now_ms < report.at_ms + SILENT_MS}
+
+
+def awaited_groups(reads: Reads, index: RuleIndex, now_ms: int) -> list[str]:
+    """The groups of a list that some directory connector has not looked up yet, in order."""
+    named, reports = set(index.groups.named), directories(reads, now_ms).values()
+    if not reports and reads.packed(NEEDS, b"directory") is not None:
+        return sorted(named)  # the site's connector has not run yet
+    known = ({group.name for group in report.groups if group.is_known} for report in reports)
+    return sorted(set[str]().union(*(named - each for each in known)))
+
+
+@handles(ReplaceRules)
+def replace_rules(transaction: Transaction, command: ReplaceRules, context: Context) -> Result:
+    """Returns the new revision. FAILED_PRECONDITION: `rules_changed`, `rules_shut_out`."""
+    if command.replaces != latest(transaction).revision:
+        raise Refused(Code.FAILED_PRECONDITION, "rules_changed")
+    contents.content_of(transaction, command.file)
+    stored = RuleList(command.replaces + 1, command.file, command.rules, context.now_ms, context.client_short)
+    index = index_of(transaction, stored)
+    waits = not command.at_once and bool(awaited_groups(transaction, index, context.now_ms))
+    if not waits and shuts_out_operators(transaction, index, context.now_ms):
+        raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
+    transaction.delete(RULE_LISTS, WAITING)
+    transaction.write(RULE_LISTS, WAITING if waits else ACTIVE, stored)
+    contents.tidy(transaction, command.file + command.rules, context)
+    return context.changed("rules_waiting" if waits else "rules_changed", str(stored.revision), str(stored.revision))
+
+
+@handles(ReportGroups)
+def report_groups(transaction: Transaction, command: ReportGroups, context: Context) -> Result:
+    """A waiting list that would shut the operators out keeps waiting, and `status` says so."""
+    check_lease(transaction, command.lease, command.epoch, context)
+    if len(command.groups) > 2 * GROUPS_MAX or not all(
+        memberships.is_name(each.name) and len(each.problem.encode()) <= PROBLEM_BYTES_MAX and 0 <= each.members < 2**32
+        for each in command.groups
+    ):
+        raise Refused(Code.INVALID_ARGUMENT, "groups")
+    transaction.write(DIRECTORY_REPORTS, command.lease.encode(), DirectoryReport(context.now_ms, command.groups))
+    waiting = transaction.read(RULE_LISTS, WAITING)
+    if waiting is None:
+        return Result(Code.OK)
+    index = index_of(transaction, waiting)
+    if awaited_groups(transaction, index, context.now_ms) or shuts_out_operators(transaction, index, context.now_ms):
+        return Result(Code.OK)
+    transaction.delete(RULE_LISTS, WAITING)
+    transaction.write(RULE_LISTS, ACTIVE, waiting)
+    contents.tidy(transaction, (), context)
+    return context.changed("rules_changed", str(waiting.revision))
+
+
+def shuts_out_operators(reads: Reads, index: RuleIndex, now_ms: int) -> bool:
+    """Whether operators have devices for the console, but none could use one from anywhere, now or after an `until`."""
+    own = index.for_application(CONSOLE)
+    operators = list(_operators(reads)) if own else []
+    if not operators:
+        return False
+    addresses = {index.for_address(each) & own: each for each in edges_of(list(index.rules_of(own)))}.values()
+    return not all(
+        any(
+            _opens(decide(index, CONSOLE, user_id, groups, address, at_ms).rule, devices)
+            for user_id, groups, devices in operators
+            for address in addresses
+        )
+        for at_ms in (now_ms, *index.ends_after(now_ms))
+    )
+
+
+def edges_of(rules: Sequence[Rule]) -> Iterator[bytes]:
+    """Yield an address from each range within which the rules' networks make no difference."""
+    yield from ((1).to_bytes(size, "big") for size in (4, 16))
+    for rule in rules:
+        for first, length in rule.networks:
+            after = int.from_bytes(first, "big") + (1 << 8 * len(first) - length)
+            yield from (first, (after % (1 << 8 * len(first))).to_bytes(len(first), "big"))
+
+
+def _operators(reads: Reads) -> Iterator[tuple[str, list[str], list[Token]]]:
+    """Yield each enabled operator who has devices for the console, with the groups and these devices."""
+    for key in reads.keys(STAFF):
+        staff, user = reads.read(STAFF, key), reads.read(USERS, key)
+        if staff is None or staff.role is not Role.OPERATOR or user is None or not user.enabled:
+            continue
+        devices = [
+            token
+            for each in user.token_ids
+            if (token := reads.read(TOKENS, each.encode())) is not None
+            and token.status is TokenStatus.ACTIVE
+            and reads.packed(APP_DEVICES, each.encode()) is None
+            and device_trust.opens_console(token, staff)
+        ]
+        if devices:
+            yield key.decode(), memberships.groups_of(reads, key), devices
+
+
+def _opens(rule: Rule | None, devices: Sequence[Token]) -> bool:
+    return rule is None or any(
+        rule.allows(Proof.PASSKEY) and enforcement.counts_for(rule, each)
+        if each.type is TokenType.PASSKEY
+        else rule.allows(Proof.CODE)
+        for each in devices
+    )

@@ -1,0 +1,52 @@
+"""What a front end tells the cluster about a sign-in, and what the access rules then require of the user."""
+
+from dataclasses import dataclass
+from typing import Final
+
+ALL_METHODS: Final = frozenset({"CODE", "PASSKEY", "PHONE_CALL", "TEXT_MESSAGE", "RECOVERY_CODE", "BYPASS", "APP"})
+
+
+@dataclass(frozen=True, slots=True)
+class AccessContext:
+    """What access rules match. Pass the same value as `access` to every call of one sign-in.
+
+    - `key`: the name by which rules know the application.
+    - `user_address`: the user's own IP address, if it can be trusted. Never that of a proxy or an application server.
+    - `password_checked`: the user's password was correct. Only then does a rule exempt the user.
+
+    Without it, rules match the arguments `application` and `address`, and exempt no one.
+    """
+
+    key: str = ""
+    user_address: str = ""
+    password_checked: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Requirement:
+    """What a user must do to sign in, as `Client.assess` returns it. The default is to give any second factor.
+
+    - `kind`: "SECOND_FACTOR" (ask for one of `methods`); "ACCEPT" (grant access); "DENY"; "LOCKED"; "NO_FACTOR" (the
+      user must ask the helpdesk); "EMAIL_LINK" or "ENROLL" (the user has never had a factor, and may get one in this
+      way); "FORWARD" (relay the sign-in to the other RADIUS server). A kind that this client does not know is "DENY".
+    - `methods`: those that the user has and the rule allows, named as in `Verification.method`.
+    - `remember_ms`: for how long a browser may be remembered; 0 if not at all.
+    - `locked_until_ms`: when the lockout ends. With "SECOND_FACTOR", the user can still use a passkey until then.
+    - `rule`, `revision`: the rule that matched, after a checked password. Empty if there is none.
+    - `token_id`, `group`, `further_groups`: after "ACCEPT", as in `Verification`.
+    """
+
+    kind: str = "SECOND_FACTOR"
+    methods: frozenset[str] = ALL_METHODS
+    remember_ms: int = 0
+    locked_until_ms: int = 0
+    rule: str = ""
+    revision: int = 0
+    token_id: str = ""
+    group: str = ""
+    further_groups: str = ""
+
+    @property
+    def accepted(self) -> bool:
+        """Grant access without a second factor only if this is true."""
+        return self.kind == "ACCEPT"

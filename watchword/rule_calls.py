@@ -1,0 +1,170 @@
+"""The client's calls for access rules."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from hashlib import sha256
+from typing import Final
+
+import grpc.aio
+
+from watchword import errors
+from watchword.access import AccessContext, Requirement
+from watchword.calls import Calls, newer_call
+from watchword.site_calls import CONTENT_BYTES_MAX, PART_BYTES
+from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1 import challenges_pb2 as challenges
+from watchword.v1 import rules_pb2 as rules
+from watchword.verification import describe_client, name_of, text
+
+MEMBERSHIPS_MAX: Final = 200  # in one request
+CHECK_S: Final = 20.0  # a dry run examines every user
+
+
+class RuleCalls(Calls):
+    """A part of `watchword.client.Client`.
+
+    access = AccessContext("wiki", user_address, password_checked=True)
+    required = await client.assess("alice", access=access)  # after the first factor
+    if required.kind == "SECOND_FACTOR":
+        accepted = (await client.verify("alice", passcode, access=access)).accepted
+    """
+
+    async def assess(
+        self,
+        user_id: str,
+        *,
+        access: AccessContext,
+        application: str = "",
+        address: str = "",
+        other_names: Iterable[str] = (),
+        needs_factor: bool = False,
+        can_forward: bool = False,
+        in_directory: bool = False,
+        forward_unknown: bool = False,
+        request_id: str | None = None,
+    ) -> Requirement:
+        """Ask what the user must do to sign in. challenges.proto describes the arguments, in AssessRequest.
+
+        A node that is too old for this call has no rules, so the result is then to give any second factor.
+        """
+        request = challenges.AssessRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            other_names=[text("other_names", each) for each in other_names],
+            needs_factor=needs_factor,
+            can_forward=can_forward,
+            in_directory=in_directory,
+            forward_unknown=forward_unknown,
+        )
+        describe_client(request.client, application or access.key, address or access.user_address, access)
+        try:
+            return requirement_of(await self._call(lambda stubs: stubs.challenges.Assess, request))
+        except errors.Unexpected as error:
+            cause = error.__cause__
+            if isinstance(cause, grpc.aio.AioRpcError) and cause.code() is grpc.StatusCode.UNIMPLEMENTED:
+                return Requirement()
+            raise
+
+    async def get_rules(self) -> rules.GetRulesResponse:
+        """The latest rule file, its revision, its directory groups, and warnings."""
+        with newer_call():
+            return await self._call(lambda stubs: stubs.rules.GetRules, rules.GetRulesRequest())
+
+    async def replace_rules(
+        self, file: bytes, replaces: int = 0, *, dry_run: bool = False, at_once: bool = False
+    ) -> rules.ReplaceRulesResponse:
+        """Replace all rules with those of a file. `replaces` is the revision that `get_rules` returned.
+
+        Raises:
+            InvalidArgument: the file is wrong. The message names the rule and the cause.
+            FailedPrecondition: with reason RULES_CHANGED, RULES_SHUT_OUT or PASSKEY_NEEDED.
+        """
+        if len(file) > CONTENT_BYTES_MAX:
+            raise errors.InvalidArgument(f"the rule file has {len(file):,} bytes, and the limit is 1 MiB", field="file")
+        *parts, last = [file[start : start + PART_BYTES] for start in range(0, len(file) or 1, PART_BYTES)]
+        request = rules.ReplaceRulesRequest(
+            request_id=self._request_id(None),
+            parts=[sha256(part).digest() for part in parts],
+            file=last,
+            replaces=replaces,
+            dry_run=dry_run,
+            at_once=at_once,
+        )
+        with newer_call():
+            for part in parts:
+                upload = rules.PutRulesPartRequest(request_id=self._request_id(None), data=part)
+                await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
+            return await self._call(lambda stubs: stubs.rules.ReplaceRules, request, attempt_s_max=CHECK_S)
+
+    async def explain_rules(self, user_id: str, application: str, address: str = "") -> rules.ExplainRulesResponse:
+        """Which rule decides this user's sign-in after a correct password, and why each other rule does not."""
+        request = rules.ExplainRulesRequest(
+            user_id=text("user_id", user_id),
+            application=text("application", application),
+            address=text("address", address),
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.rules.ExplainRules, request)
+
+    async def list_forwarded(self) -> list[rules.ForwardedUser]:
+        """All users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
+        found, request = list[rules.ForwardedUser](), rules.ListForwardedRequest()
+        while True:
+            with newer_call():
+                page = await self._call(lambda stubs: stubs.rules.ListForwarded, request)
+            found += page.users
+            if not page.next_after:
+                return found
+            request.after = page.next_after
+
+    # For directory connectors
+
+    async def get_wanted_groups(self, lease: str) -> rules.GetWantedGroupsResponse:
+        """The groups that the rules name, and the last report under this lease."""
+        request = rules.GetWantedGroupsRequest(lease=text("lease", lease))
+        with newer_call():
+            return await self._call(lambda stubs: stubs.rules.GetWantedGroups, request)
+
+    async def list_memberships(self, lease: str) -> dict[str, frozenset[str]]:
+        """The groups of each account, as they were stored under this lease."""
+        found, request = dict[str, frozenset[str]](), rules.ListMembershipsRequest(lease=text("lease", lease))
+        while True:
+            page = await self._call(lambda stubs: stubs.rules.ListMemberships, request)
+            found |= {each.user_id: frozenset(each.groups) for each in page.accounts}
+            if not page.next_after:
+                return found
+            request.after = page.next_after
+
+    async def put_memberships(self, lease: str, epoch: int, accounts: Mapping[str, Iterable[str]]) -> None:
+        """Replace the groups of these accounts. An account without groups is removed."""
+        left = [rules.Membership(user_id=name, groups=sorted(groups)) for name, groups in sorted(accounts.items())]
+        while left:
+            request = rules.PutMembershipsRequest(request_id=self._request_id(None), lease=lease, epoch=epoch)
+            size = 0
+            while (
+                left
+                and len(request.accounts) < MEMBERSHIPS_MAX
+                and (not size or size + left[-1].ByteSize() < PART_BYTES)
+            ):
+                size += left[-1].ByteSize()
+                request.accounts.append(left.pop())
+            await self._call(lambda stubs: stubs.rules.PutMemberships, request)
+
+    async def report_groups(self, lease: str, epoch: int, groups: Sequence[rules.RuleGroup]) -> None:
+        """Report the groups whose members are stored."""
+        request = rules.ReportGroupsRequest(request_id=self._request_id(None), lease=lease, epoch=epoch, groups=groups)
+        await self._call(lambda stubs: stubs.rules.ReportGroups, request)
+
+
+def requirement_of(message: challenges.Requirement) -> Requirement:
+    """Convert a message into a Requirement. An unknown kind becomes a denial."""
+    return Requirement(
+        kind=name_of(challenges.RequirementKind, message.kind, "REQUIREMENT_KIND_") or "DENY",
+        methods=frozenset(filter(None, (name_of(authentication.Proof, each, "PROOF_") for each in message.methods))),
+        remember_ms=message.remember_ms,
+        locked_until_ms=message.locked_until_ms,
+        rule=message.rule,
+        revision=message.revision,
+        token_id=message.token_id,
+        group=message.group,
+        further_groups=message.further_groups,
+    )
