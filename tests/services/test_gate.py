@@ -47,6 +47,7 @@ from watchword.v1 import (
     events_pb2,
     people_pb2,
     phones_pb2,
+    rules_pb2,
     self_service_pb2,
     site_pb2,
     store_app_pb2,
@@ -109,6 +110,7 @@ def every_rpc() -> list[tuple[str, type[Message]]]:
             self_service_pb2,
             console_pb2,
             site_pb2,
+            rules_pb2,
             api_keys_pb2,
             app_pb2,
             store_app_pb2,
@@ -145,6 +147,7 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
     assert {method for method, allowed in roles.ALLOWED.items() if Role.FRONTEND in allowed} == {
         "/watchword.v1.Authentication/Verify",
         "/watchword.v1.Authentication/VerifyMsChap",
+        "/watchword.v1.Challenges/Assess",
         "/watchword.v1.Authentication/VerifyStream",
         "/watchword.v1.Authentication/BeginPasskey",
         "/watchword.v1.Authentication/ChangePin",
