@@ -57,7 +57,7 @@ class Organization(Site):
         (result,) = await self.operator.put_people(
             [people.PersonChange(user_id=user_id, person=people.Person(**person))]
         )
-        assert not result.HasField("error"), result.error
+        assert result is None, result
         if token:
             await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=self._secret(user_id))
 
