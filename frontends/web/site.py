@@ -19,6 +19,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.web.forms import FormSealer
 from frontends.web.pages import Pages
+from watchword.access import AccessContext, Requirement
 from watchword.challenge import Challenge
 from watchword.errors import FailedPrecondition
 from watchword.identity_calls import CLUSTER_VERSION
@@ -31,6 +32,16 @@ SENT_ON: Final = "sent-on"
 class Cluster(Protocol):
     """The calls of `watchword.client.Client` that pages make. Tests have a substitute."""
 
+    async def assess(
+        self,
+        user_id: str,
+        *,
+        access: AccessContext,
+        application: str = "",
+        address: str = "",
+        needs_factor: bool = False,
+    ) -> Requirement: ...
+
     async def verify(
         self,
         user_id: str,
@@ -38,6 +49,7 @@ class Cluster(Protocol):
         *,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         without_password: bool = False,
         passkey: str = "",
         request_id: str | None = None,
@@ -54,6 +66,7 @@ class Cluster(Protocol):
         *,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Verification: ...
 
@@ -68,6 +81,7 @@ class Cluster(Protocol):
         pin: str = "",
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
     ) -> Challenge: ...
 
     async def await_(self, challenge_id: str, *, timeout_s: float, attempt: int = 0) -> Challenge: ...

@@ -108,7 +108,7 @@ class Organization(Site):
     async def manage(self, site: str = "", **applications: list[str]) -> None:
         """Store a site with these services, each with its applications."""
         roles = {service: sorted(SERVICE_ROLES[service]) for service in applications}
-        needs = json.dumps({"roles": roles, "secrets": {}, "uses": {}, "applications": applications})
+        needs = json.dumps({"roles": roles, "secrets": {}, "uses": {}, "application_keys": applications})
         await self.operator.activate_site(
             site.encode() or b"#", needs.encode(), (await self.operator.get_site()).revision
         )

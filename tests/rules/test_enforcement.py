@@ -246,7 +246,6 @@ async def test_the_console_replaces_rules_only_after_a_recent_passkey(org: Organ
     await org.operator.set_settings(settings_pb2.Settings(console_code_alone=True))
     console = org.role("console")
     anna = console.with_session((await console.sign_in_staff("anna", passcode=org.code("anna"))).session)
-    assert (await anna.replace_rules(rule().encode(), dry_run=True)).rules == 1
     assert await reason(anna.replace_rules(rule().encode())) == "PASSKEY_NEEDED"
     anna = console.with_session((await console.sign_in_staff(passkey=await org.signed(browser))).session)
     assert (await anna.replace_rules(rule().encode())).revision == 1

@@ -21,6 +21,7 @@ from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import load_configuration
 from frontends.web_server.running import pages_of
 from watchword import errors
+from watchword.access import AccessContext, Requirement
 from watchword.challenge import Challenge
 from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse
 from watchword.verification import Verification
@@ -60,11 +61,15 @@ class FakeCluster:
     permanent_ids: dict[str, str] = field(default_factory=dict)
     acr_any_method: bool = False
     command_version: int = 7
+    requirement: Requirement = field(default_factory=Requirement)
 
     @property
     def failures(self) -> int:
         """How many attempts the cluster would count."""
         return sum(not each.accepted for each in self.answers.values())
+
+    async def assess(self, user_id: str, *, access: AccessContext, **_details: object) -> Requirement:
+        return self.requirement if access.password_checked else Requirement()
 
     async def verify(
         self,
@@ -73,6 +78,7 @@ class FakeCluster:
         *,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         without_password: bool = False,
         passkey: str = "",
         request_id: str | None = None,
@@ -95,6 +101,7 @@ class FakeCluster:
         *,
         application: str = "",  # the client's signature
         address: str = "",  # the client's signature
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Verification:
         self.pins.append((user_id, old_pin, code, new_pin))
@@ -115,6 +122,7 @@ class FakeCluster:
         pin: str = "",
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
     ) -> Challenge:
         if self.fails is not None:
             raise self.fails

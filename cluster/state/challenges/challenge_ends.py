@@ -5,9 +5,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.state.challenges.records import HELPDESK_APPLICATION
 from cluster.state.challenges import rate_limits
-from cluster.state.challenges.records import CHALLENGES, KEPT_MS, LEASE_OF, USER_CHALLENGES, Challenge
+from cluster.state.challenges.records import (
+    CHALLENGES,
+    HELPDESK_APPLICATION,
+    KEPT_MS,
+    LEASE_OF,
+    USER_CHALLENGES,
+    Challenge,
+)
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Event, Reason

@@ -18,7 +18,16 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.challenges import rate_limits
-from cluster.state.challenges.challenge_ends import CALLS, MINUTE_BYTES, MINUTE_MS, end, end_of, ended_ms, event_of, verdict_of
+from cluster.state.challenges.challenge_ends import (
+    CALLS,
+    MINUTE_BYTES,
+    MINUTE_MS,
+    end,
+    end_of,
+    ended_ms,
+    event_of,
+    verdict_of,
+)
 from cluster.state.challenges.commands import (
     BeginByLink,
     BeginChallenge,

@@ -41,7 +41,6 @@ from cluster.state.rules.records import (
 from cluster.state.sessions.records import Proof
 from cluster.state.site import contents
 from cluster.state.site.records import NEEDS
-from cluster.state.staff import console as staff_console
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import device_trust
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
