@@ -36,7 +36,9 @@ class Authority:
         key = ec.generate_private_key(ec.SECP256R1())
         name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "test leaf")])
         names = [x509.UniformResourceIdentifier(uri) for uri in uris]
-        address = x509.IPAddress(ipaddress.ip_address(host))
+        address = (
+            x509.DNSName(host) if host[-1].isalpha() and ":" not in host else x509.IPAddress(ipaddress.ip_address(host))
+        )
         builder = self._builder(name, key.public_key(), valid_for)
         certificate = builder.add_extension(x509.SubjectAlternativeName([address, *names]), critical=False).sign(
             self._key, hashes.SHA256()

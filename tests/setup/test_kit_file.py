@@ -79,6 +79,7 @@ def test_a_sealed_key_opens_only_with_its_tpm(new_host, tmp_path, monkeypatch):
         use_new_tpm()
         assert host.run("setup", "tpm").code == 0
         assert sealing.stored(host) == b"the first key"
+        use_new_tpm()  # without the kernel's resource manager, it has room for few operations
         assert sealing.store(host, b"the second key")
         assert sealing.stored(host) == b"the second key"
         assert [each.name for each in host.etc.iterdir() if b" key" in each.read_bytes()] == []

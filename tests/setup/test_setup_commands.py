@@ -7,7 +7,7 @@ import pytest
 from pyrad.packet import AccessAccept
 
 from tests.end_to_end.running import wait_for
-from tests.radius.asking import Gateway, access_request
+from tests.radius.asking import Gateway, access_request, proven
 from tools.install import draft
 from tools.install.host import AGENT, NODE
 
@@ -16,9 +16,12 @@ CODES = {0: "755224", 1: "287082", 22: "184416"}  # of RFC 4226's secret, by cou
 
 
 def is_accepted(host, secret, code):
+    request = access_request("bob", code, secret=secret)
+
     async def ask():
         with Gateway() as gateway:
-            return await gateway.ask(access_request("bob", code, secret=secret), host.radius_port)
+            # It is sent again, since the services restart in turns when a node has joined.
+            return proven(request, await gateway.exchange(request.RequestPacket(), host.radius_port))
 
     return asyncio.run(ask()).code == AccessAccept
 

@@ -37,11 +37,12 @@ def store(host: Host, text: bytes) -> bool:
 def seal(host: Host, text: bytes) -> bool:
     """Seal the key and tell the units, if a TPM seals and opens it.
 
-    It is bound to no measurement of the boot, since a firmware update would then stop every node.
+    It is bound to no measurement of the boot, since a firmware update would then stop every node. Debian 12's systemd
+    can't open what is bound to no register at all, so it is bound to the debug register, which stays zero.
     """
     from tools.agent.directory import replace_file
 
-    sealed = _creds(text, "encrypt", "--with-key=tpm2", "--tpm2-pcrs=")
+    sealed = _creds(text, "encrypt", "--with-key=tpm2", "--tpm2-pcrs=16")
     if sealed is None or _creds(sealed, "decrypt") != text:
         return False
     replace_file(host.etc / SEALED, sealed)
