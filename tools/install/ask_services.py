@@ -150,7 +150,8 @@ async def ask_mail(dialog: Dialog, draft: Draft, host: Host) -> None:
             raise InvalidArgument(f"{port} is not a port", advice="enter it like mail.example.org:587")
         tls = "first" if port == "465" else "none" if is_this_machine(name) else "starttls"
         domain = draft.tables.get("web", {}).get("address", "").partition(".")[2].partition(":")[0]
-        table = {"sender": f"mfa@{domain or name}", "server": {"host": name, "port": int(port), "tls": tls}}
+        server = {"host": name, "port": int(port), "tls": tls}
+        table: dict[str, Any] = {"sender": f"mfa@{domain or name}", "server": server}
         try:
             await _connect(draft, host, table)
         except WatchwordError as error:
@@ -212,7 +213,8 @@ async def ask_backups(dialog: Dialog, draft: Draft, host: Host) -> None:
         if answer.lower() in {"", "none"}:
             return
         await prepare_folder(host, answer)
-        if not host.is_member and await asyncio.to_thread(list_backups, RealFiles(), Path(answer)):
+        found = await asyncio.to_thread(list_backups, RealFiles(), Path(answer))
+        if found and not host.is_member:
             advice = "choose an empty folder, or bring that cluster back with `watchword restore --kit`"
             raise AlreadyExists(f"{answer} has backups of another cluster", advice=advice)
         draft.tables["backups"] = present | {"directory": answer}

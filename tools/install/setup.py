@@ -24,7 +24,7 @@ from tools.session import Session
 from tools.site import changes
 from watchword.client import Client
 from watchword.errors import AlreadyExists, FailedPrecondition, NotFound, Unavailable, WatchwordError
-from watchword.v1.administration_pb2 import ROLE_OPERATOR
+from watchword.v1.administration_pb2 import ROLE_OPERATOR, ROLE_UNSPECIFIED
 
 COMMAND: Final = "setup"
 SYNC_S: Final = 60.0
@@ -166,7 +166,7 @@ async def _enroll(client: Client, draft: Draft) -> str | None:
     link = None
     if not found.tokens:
         if found.user.role:  # after an interruption; staff get no link on a screen
-            await client.set_user_role(user, 0)
+            await client.set_user_role(user, ROLE_UNSPECIFIED)
         link = f"{draft.tables['web']['address']}/enrol?t={(await client.show_link(user)).secret}"
     await client.set_user_role(user, ROLE_OPERATOR)
     return link
