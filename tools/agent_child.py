@@ -1,7 +1,7 @@
-"""What an agent starts: `python -m tools.agent_child run|check|probe COMMAND… FILE`.
+"""What an agent starts: `python -m tools.agent_child run|check|probe|acme COMMAND… FILE`.
 
 `check` loads the configuration with its secrets, as the program does at its start, and opens no port.
-`probe` tries its outside connections.
+`probe` tries its outside connections. `acme` orders a certificate for browsers.
 
 A systemd unit has no arguments: its standard input has an `Order` with the mode, the command and the files.
 """
@@ -44,6 +44,18 @@ def check(command: list[str], file: Path) -> int:
     return 0
 
 
+def start_haproxy(file: Path, *, only_check: bool) -> int:
+    from frontends.errors import ConfigurationError
+    from tools.agent import haproxy
+    from tools.output import Output
+
+    try:
+        haproxy.run(file, only_check=only_check)
+    except ConfigurationError as error:
+        return Output().wrong_use(*error.problem_and_advice())
+    return 0
+
+
 class _TellingCause:
     """Standard error, which also writes the line with a program's last error to standard output, for the agent."""
 
@@ -77,12 +89,18 @@ def main() -> None:
     if sys.argv[1:]:  # a child must not outlive a killed agent: the next agent would find its ports taken
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, int(signal.SIGTERM))
     mode, *command, file = sys.argv[1:] or _arguments_of_unit()
+    if command == ["haproxy"]:
+        sys.exit(0 if mode == "probe" else start_haproxy(Path(file), only_check=mode == "check"))
     if mode == "check":
         sys.exit(check(command, Path(file)))
     if mode == "probe":
         from tools.agent.probes import probe
 
         sys.exit(probe(command, Path(file)))
+    if mode == "acme":
+        from tools.agent.acme import order
+
+        sys.exit(order(Path(file)))
     from tools.main import main as run_command
 
     sys.argv = ["watchword", *command, "--config", file]

@@ -169,6 +169,11 @@ class SiteCalls(Calls):
         request = site.IssueCertificateRequest(request_id=self._request_id(None), services=services, csr=csr)
         return await self._call(lambda stubs: stubs.site.IssueCertificate, request)
 
+    async def store_certificate(self, name: str, value: bytes) -> None:
+        """Replace the secret `name` by a certificate for browsers."""
+        request = site.StoreCertificateRequest(request_id=self._request_id(None), name=name, value=value)
+        await self._call(lambda stubs: stubs.site.StoreCertificate, request)
+
     async def report_machine(self, report: site.MachineReport) -> None:
         request = site.ReportMachineRequest(request_id=self._request_id(None), report=report)
         await self._call(lambda stubs: stubs.site.ReportMachine, request)

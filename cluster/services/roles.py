@@ -103,6 +103,7 @@ from cluster.state.site.commands import (
     RequestCheck,
     SetMachine,
     SetSecret,
+    StoreCertificate,
 )
 from cluster.state.staff.commands import ApproveDevices, DecideChange, OpenConsoleByCode, SetUserRole
 from cluster.state.tokens.commands import (
@@ -327,6 +328,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "Follow": allow(Role.AGENT),
         "Deliver": DeliverSecrets.ACCESS,
         "IssueCertificate": IssueToMachine.ACCESS,
+        "StoreCertificate": StoreCertificate.ACCESS,
         "ReportMachine": ReportMachine.ACCESS,
     },
     "ApiKeys": {

@@ -1,6 +1,5 @@
 """The routes of `[api]`. It forwards each call with the script's key, and the cluster decides what that key may do."""
 
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Final, cast
 
@@ -24,8 +23,9 @@ HEADERS: Final = {401: {"www-authenticate": "Bearer"}, 429: {"retry-after": "1"}
 
 def api_service(options: ApiOptions, site: Site) -> Service:
     """Create the service for `[api]`. Raises ConfigurationError."""
-    route = Route(ROOT + "{path:path}", Api(options, site).api_call, methods=VERBS)
-    return Service("api", (route,), from_programs=(ROOT,), refusal=failure)
+    route = Route(ROOT + "{path:path}", Api(site).api_call, methods=VERBS)
+    networks = tuple(parse_network(each, "api.networks") for each in options.networks)
+    return Service("api", (route,), from_programs=(ROOT,), refusal=failure, networks=networks)
 
 
 def failure(status: int, reason: str, message: str, advice: str = "", field: str = "") -> Response:
@@ -34,8 +34,7 @@ def failure(status: int, reason: str, message: str, advice: str = "", field: str
 
 
 class Api:
-    def __init__(self, options: ApiOptions, site: Site) -> None:
-        self._networks = tuple(parse_network(each, "api.networks") for each in options.networks)
+    def __init__(self, site: Site) -> None:
         self._client = cast("Client", site.cluster)
         self._log = site.log
         self._document = DOCUMENT.read_bytes()
@@ -43,10 +42,6 @@ class Api:
 
     async def api_call(self, request: Request) -> Response:
         path, address = request.scope["path"], address_of(request)
-        if not address or not any(ip_address(address) in each for each in self._networks):
-            self._log.warning("api_refused", why="OTHER_NETWORK", address=address)
-            advice = "call from an allowed network, or add this one to `networks` in the table [api]"
-            return failure(403, "OTHER_NETWORK", f"the API does not answer calls from {address}", advice)
         is_document = path == messages.PREFIX + DOCUMENT.name
         if not is_document and path not in messages.METHODS:
             return failure(404, "NO_SUCH_METHOD", "the API has no such method", f"see {messages.PREFIX}{DOCUMENT.name}")

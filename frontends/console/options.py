@@ -1,11 +1,17 @@
 """The options of `[console]`. docs/console.md explains them."""
 
-from msgspec import Struct
+from typing import Annotated
+
+from msgspec import Meta, Struct
 
 from frontends.password.options import LdapTables
 
 
 class ConsoleOptions(Struct, frozen=True, forbid_unknown_fields=True):
-    """The `[console]` table. `ldap` is the directory that checks staff passwords after a code, as for RADIUS."""
+    """The `[console]` table. `ldap` is the directory that checks staff passwords after a code, as for RADIUS.
+
+    Without `networks`, the console answers everyone. The site file fills in the private ranges.
+    """
 
     ldap: LdapTables = None
+    networks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)] | None = None

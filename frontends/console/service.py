@@ -6,6 +6,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
+from frontends.addresses import parse_network
 from frontends.console.connectors import ConnectorPages
 from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
@@ -44,7 +45,8 @@ def console_service(options: ConsoleOptions, site: Site) -> Service:
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, client, site.log)
     console = Console(site, Visits(site.forms, Console.service, Visit, VISIT_S), client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())
-    return Service("console", (*pages, Route("/", console_start)))
+    networks = options.networks and tuple(parse_network(each, "console.networks") for each in options.networks)
+    return Service("console", (*pages, Route("/", console_start)), networks=networks)
 
 
 async def console_start(_: Request) -> Response:

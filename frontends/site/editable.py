@@ -2,14 +2,12 @@
 
 import re
 from collections.abc import Iterator
-from pathlib import PurePath
 from typing import Final
 
 from cluster.state.core.records import Role
 from cluster.state.site.records import EDITABLE_KINDS, Application, ApplicationIndex, Editable, Need, Offer
 from frontends.addresses import parse_network
 from frontends.site import services
-from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import PREFIX, SiteError, Tables, parsed, uses_in
 
 _NEW: Final = "+"  # stands for an application that the console may add; no real one has this name
@@ -90,7 +88,7 @@ def _offer(kind: str, tables: Tables) -> tuple[Offer, dict[str, tuple[str, ...]]
 
     def uses_with(**options: str) -> dict[str, list[str]]:
         site = tables | {"applications": tables["applications"] | {_NEW: {"kind": kind, **options}}}
-        return uses_in([each.options for each in services.programs_of(site, [service], MachineOptions(), PurePath())])
+        return uses_in(services.all_options_of(service, site))
 
     try:
         shared = uses_with()

@@ -13,6 +13,7 @@ class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """`host`: the name by which gateways reach this machine. `node`: the configuration file of its node, if any.
 
     Without `web_listen` and `app_listen`, those programs listen on all IPv4 addresses, at the port of their URL.
+    `haproxy`: whether it stands in front of them; by default under systemd. It answers ACME at `http_listen`.
     The site's `backups.directory` must be in one of the `backup_folders`.
     `mailbox` is for `watchword up`.
     """
@@ -22,6 +23,8 @@ class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     radius_listen: Listen = ("0.0.0.0:1812", "0.0.0.0:1813")
     web_listen: Listen = ()
     app_listen: Listen = ()
+    http_listen: Listen = ("0.0.0.0:80",)
+    haproxy: bool | None = None
     calls_address: str = ""
     backup_folders: tuple[Annotated[str, Meta(pattern=r"^/[^\x00]*\Z")], ...] = ("/mnt", "/srv", "/var/backups")
     runtime_directory: str = ""

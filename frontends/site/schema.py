@@ -15,12 +15,12 @@ from msgspec import NODEFAULT, Meta, Struct, field
 from cluster.node.configuration.options import BackupOptions
 from connectors.directory import options as directory
 from connectors.mail import options as mail
-from connectors.outgoing import Proxy
+from connectors.outgoing import Proxy, TimeoutS
 from connectors.push import options as push
 from connectors.sms import options as texts
 from connectors.syslog import options as syslog
 from connectors.voice import options as calls
-from frontends.api.options import ApiOptions
+from frontends.api.options import PRIVATE, ApiOptions
 from frontends.app.options import AppOptions
 from frontends.console.options import ConsoleOptions
 from frontends.entra.options import EntraOptions
@@ -33,6 +33,7 @@ from frontends.radius import options as radius
 from frontends.web_server.options import Text, WebOptions
 
 DIRECTORIES_MAX: Final = 16
+LETS_ENCRYPT: Final = "https://acme-v02.api.letsencrypt.org/directory"
 # Options that name a file or a folder in a hand-written configuration. The site file names a secret instead. Options
 # whose type allows `file:` are recognized by that. tests/site/test_schema.py fails for an option that may be missing.
 FILES: Final = frozenset(
@@ -59,6 +60,16 @@ Field = tuple[str, Any, Any]
 atexit.register(gc.freeze)
 
 
+class AcmeOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """The CA that issues the certificate for browsers. `ca_file` verifies its `directory`, not what it issues."""
+
+    directory: Annotated[str, Meta(pattern=r"^https://[!-~]+\Z", max_length=255)] = LETS_ENCRYPT
+    email: Annotated[str, Meta(pattern=r"^([A-Za-z0-9._+'-]+@[A-Za-z0-9.-]+)?\Z", max_length=254)] = ""
+    ca_file: str = ""
+    proxy: Proxy = ""
+    timeout_s: TimeoutS = 20.0
+
+
 def _of(
     options: type[Struct], *, only: Collection[str] = (), but: Collection[str] = (), optional: Collection[str] = ()
 ) -> list[Field]:
@@ -81,7 +92,8 @@ def _table(name: str, *fields: Field) -> type[Struct]:
 
 
 _ADDRESS: Final[Field] = ("address", *_of(WebOptions, only={"base"})[0][1:])
-_TLS: Final = _of(WebOptions, only={"certificate_file", "key"})
+_TLS: Final[list[Field]] = [*_of(WebOptions, only={"certificate_file", "key"}), ("acme", AcmeOptions | None, None)]
+_NETWORKS: Final[Field] = ("networks", Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)], PRIVATE)
 _ASKS_PASSWORD: Final[Field] = ("ask_password", bool, True)
 
 DIRECTORY: Final = _table(
@@ -99,7 +111,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "directory": DIRECTORY,
     "web": _table("web", _ADDRESS, *_TLS, *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level"})),
     "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD),
-    "console": _table("console", *_of(ConsoleOptions, but={"ldap"}), _ASKS_PASSWORD),
+    "console": _table("console", *_of(ConsoleOptions, but={"ldap", "networks"}), _NETWORKS, _ASKS_PASSWORD),
     "api": _table("api", *_of(ApiOptions, optional={"networks"})),
     "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),
     "radius": _table("radius", *_of(radius.Options, but={"listen", "state_key", "clients", "ldap"})),

@@ -1,10 +1,9 @@
 """Gives each service its options, from the tables of the site file. It is pure."""
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import PurePath
 from typing import Any, Final
-from urllib.parse import urlsplit
 
 import msgspec
 from msgspec import Struct
@@ -19,27 +18,31 @@ from connectors.sms import options as texts
 from connectors.syslog import options as syslog
 from connectors.voice import options as calls
 from frontends.addresses import parse_network
+from frontends.api.options import PRIVATE
 from frontends.errors import ConfigurationError
 from frontends.password.access import GLOBAL_CATALOG_PORTS
 from frontends.radius import options as radius
 from frontends.site import schema
+from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, entrances_of, haproxy_options
+from frontends.site.haproxy import ROUTES, HaproxyOptions, socket_of
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import Reference, SiteError, Tables, check_as, plain, tables_in, uses_in
-from frontends.web_server.options import WebOptions
+from frontends.web_server.options import UNIX, WebOptions
 
 PROFILE: Final = "client.toml"
 SERVICE_OF: Final = {"radius": "radius", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}  # by application kind
-PAGES: Final = ("api", "console", "entra", "oidc", "plugins", "portal")  # one program serves these
+PAGES: Final = tuple(sorted(ROUTES))  # they share the address of [web]
+HAPROXY: Final = "haproxy"  # a program's name and command; it is no client of the cluster
 RADIUS_STATE: Final = f"{GENERATED}radius-state"
 WEB_STATE: Final = f"{GENERATED}web-state"
 APP_STATE: Final = f"{GENERATED}app-state"
-# With it, an attacker could have a token signed for any user. So a machine with only a portal must not have it.
 SIGNING_STATE: Final = f"{GENERATED}signing-state"
 
 # By the words of each program's command.
 OPTIONS: Final[dict[str, type[Struct]]] = {
     "radius": radius.Options,
     "web": WebOptions,
+    HAPROXY: HaproxyOptions,
     "connector directory": directory.Options,
     "connector mail": mail.Options,
     "connector texts": texts.Options,
@@ -67,6 +70,7 @@ def validated(data: bytes) -> Tables:
     tables = tables_in(data)
     _check_applications(tables)
     _check_directories(tables)
+    _check_networks(tables)
     _check_look(tables)
     for program in programs_of(tables, SERVICE_ROLES, MachineOptions(), PurePath()):
         check_as(program.options, OPTIONS[program.command], program.name)
@@ -81,6 +85,16 @@ def _check_look(tables: Tables) -> None:
     except ConfigurationError as error:
         problem, advice = error.problem_and_advice()
         raise SiteError(f"organization.{problem}", advice=advice) from error
+
+
+def _check_networks(tables: Tables) -> None:
+    try:
+        for table, option in (("web", "proxies"), ("console", "networks"), ("api", "networks")):
+            for text in tables.get(table, {}).get(option) or ():
+                parse_network(text, f"{table}.{option}")
+    except ConfigurationError as error:
+        problem, advice = error.problem_and_advice()
+        raise SiteError(problem[:300], advice=advice) from error
 
 
 def _check_applications(tables: Tables) -> None:
@@ -149,12 +163,19 @@ def needs_of(tables: Tables) -> dict[str, dict[str, list[str]]]:
     """What the cluster must know of a site: each service's roles, secrets and applications, and the secrets' uses."""
     roles, secrets, options = {}, {}, []
     for service in services_in(tables):
-        own = [each.options for each in programs_of(tables, [service], MachineOptions(), PurePath())]
+        own = all_options_of(service, tables)
         roles[service] = roles_of(service, tables)
         secrets[service] = sorted(uses_in(own))
         options += own
     applications = {service: sorted(dict(_applications(tables, kind))) for kind, service in SERVICE_OF.items()}
     return {"roles": roles, "secrets": secrets, "uses": uses_in(options), "application_keys": applications}
+
+
+def all_options_of(service: str, tables: Tables) -> list[Tables]:
+    """The options of everything that a machine may run for this service."""
+    machine = MachineOptions(haproxy=True)  # such a machine needs all that another one does
+    orders = [order_of(each) for each in entrances_of(tables, [service], machine) if each.source == "acme"]
+    return [each.options for each in (*programs_of(tables, [service], machine, PurePath()), *orders)]
 
 
 def roles_of(service: str, tables: Tables) -> list[str]:
@@ -179,10 +200,6 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
     programs = []
     if "radius" in services:
         programs.append(Program("radius", "radius", ("radius",), _radius(tables, machine)))
-    if pages := tuple(each for each in PAGES if each in services):
-        programs.append(Program("web", "web", pages, _web(tables, pages, machine)))
-    if "app" in services:
-        programs.append(Program("app", "web", ("app",), _app(tables, machine)))
     if "directory" in services:
         programs += _synchronizations(tables)
     if "mail" in services:
@@ -194,7 +211,11 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
             programs.append(
                 Program(service, f"connector {command}", (service,), tables[service] | own.get(service, {}))
             )
-    return [Program(each.name, each.command, each.services, each.options | {"profile": PROFILE}) for each in programs]
+    programs += _web_programs(tables, services, machine)
+    return [
+        each if each.command == HAPROXY else replace(each, options=each.options | {"profile": PROFILE})
+        for each in programs
+    ]
 
 
 def _applications(tables: Tables, kind: str) -> Iterator[tuple[str, Tables]]:
@@ -223,35 +244,55 @@ def _radius(tables: Tables, machine: MachineOptions) -> Tables:
     }
 
 
-def _served(tables: Tables, table: Tables, listen: tuple[str, ...], state: str) -> Tables:
-    """The options at the top of a web program's file. `table` has its address."""
-    try:
-        port = urlsplit(table["address"]).port or 443
-    except ValueError:
-        raise SiteError(f"address: {table['address']} has no valid port", advice="use 1 to 65535") from None
-    shared = {option: value for option, value in tables.get("web", {}).items() if option != "address"}
-    return {
-        **shared,
-        **{option: table[option] for option in ("certificate_file", "key") if option in table},
-        **_organization(tables),
-        "base": table["address"],
-        "listen": list(listen or [f"0.0.0.0:{port}"]),
-        "state_keys": _keys(state),
-    }
+def _web_programs(tables: Tables, services: Collection[str], machine: MachineOptions) -> Iterator[Program]:
+    """Behind HAProxy each service has a process, with only its own role and keys. Otherwise one serves all pages."""
+    entrances = entrances_of(tables, services, machine)
+    for entrance in entrances:
+        if not machine.haproxy:
+            own = {"listen": [*entrance.listen], **entrance.tls_options()}
+            pages = tuple(sorted(entrance.services))
+            yield Program(entrance.table, "web", pages, _web(tables, pages, machine) | own)
+            continue
+        for each in entrance.services:
+            yield Program(each, "web", (each,), _web(tables, (each,), machine) | {"listen": [UNIX + socket_of(each)]})
+    if entrances and machine.haproxy:
+        served = tuple(each for entrance in entrances for each in entrance.services)
+        yield Program(HAPROXY, HAPROXY, served, haproxy_options(entrances, machine))
+
+
+def order_of(entrance: Entrance) -> Program:
+    """The job that orders the entrance's certificate by ACME."""
+    return Program(entrance.table, "acme", (), entrance.acme_options())
+
+
+def state_of(pages: Collection[str]) -> str:
+    """The secret that seals the forms of a program with these services.
+
+    It is that of the most powerful one, since a program that has the key could forge the steps of a sign-in there.
+    """
+    first = next(
+        each for each in ("entra", "oidc", "console", *sorted({*pages} - {"portal"}), "portal") if each in pages
+    )
+    return {"entra": SIGNING_STATE, "portal": WEB_STATE}.get(first, f"{GENERATED}{first}-state")
 
 
 def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tables:
-    if "web" not in tables:
-        advice = 'add the table [web], with address = "https://mfa.example.org"'
-        raise SiteError(f"web.address: {' and '.join(pages)} can't be served without it", advice=advice)
-    state = SIGNING_STATE if SIGNING_KEYS.keys() & set(pages) else WEB_STATE
-    options = _served(tables, tables["web"], machine.web_listen, state)
+    """The options of a web program, except where it listens and its certificate."""
+    shared = tables.get("web", {})
+    options = {option: shared[option] for option in shared.keys() - {"address", *CERTIFICATE_OPTIONS}}
+    options |= _organization(tables) | {"state_keys": _keys(state_of(pages))}
+    if "app" in pages:
+        options.pop("pins", None)
+        return options | {"base": tables["app"]["address"], "app": {"store_app": tables["app"].get("store_app", False)}}
+    options["base"] = shared["address"]
     for name in {"portal", "console"} & set(pages):
         own = dict(tables[name])
         checks = _password_checks(tables) if own.pop("ask_password", True) else []
         options[name] = own | ({"ldap": checks} if checks else {})
     if "api" in pages:
         options["api"] = _only(tables.get("console", {}), ["networks"]) | tables["api"]
+    if "console" in pages:
+        options["console"].setdefault("networks", [*PRIVATE])
     if "plugins" in pages:
         clients = [{"name": name, **each} for name, each in _applications(tables, "plugin")]
         options["plugins"] = {**tables.get("plugins", {}), "clients": clients}
@@ -263,12 +304,6 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
     if machine.mailbox is not None:
         options["mailbox"] = msgspec.to_builtins(machine.mailbox)
     return dict(sorted(options.items()))
-
-
-def _app(tables: Tables, machine: MachineOptions) -> Tables:
-    options = _served(tables, tables["app"], machine.app_listen, APP_STATE)
-    options.pop("pins", None)
-    return options | {"app": {"store_app": tables["app"].get("store_app", False)}}
 
 
 def _directories(tables: Tables) -> dict[str, Tables]:

@@ -17,6 +17,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 from structlog.typing import FilteringBoundLogger
 
+from frontends.addresses import Network
 from frontends.web.forms import FormSealer
 from frontends.web.pages import Pages
 from watchword.access import AccessContext, Requirement
@@ -150,6 +151,8 @@ class Service:
 
     `background` has functions that run for as long as the server does. `refusal` replaces the guard's JSON for
     programs, and gets the status, the reason and a message.
+
+    With `networks`, the routes answer only users there, and nothing that an unlisted proxy has forwarded.
     """
 
     name: str
@@ -159,6 +162,7 @@ class Service:
     without_cookies: tuple[str, ...] = ()
     background: tuple[Callable[[], Coroutine[None, None, None]], ...] = ()
     refusal: Callable[[int, str, str], Response] | None = None
+    networks: tuple[Network, ...] | None = None
 
 
 def address_of(request: Request) -> str:

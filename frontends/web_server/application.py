@@ -117,6 +117,7 @@ def application(
         services=services,
         pages=site.pages,
         proxies=configuration.proxies,
+        is_behind_proxy=configuration.socket is not None,
         posts_per_second=configuration.options.posts_per_second,
         log=site.log,
     )

@@ -28,6 +28,11 @@ GETS_PER_POST = 10  # a page also loads styles, scripts and images
 WARNING_PAUSE_S = 60.0
 PORT = re.compile(r":[0-9]{1,5}\Z")
 UNLOGGED = frozenset({"health", "static"})  # load balancers ask twice a second
+PROXY_HEADERS = ("forwarded", "via", "x-real-ip", "x-forwarded-host", "x-forwarded-proto", "x-ms-proxy")
+MESSAGES = {  # for programs
+    "other_network": "the caller's IP address is not in the option `networks`",
+    "unlisted_proxy": "a proxy has forwarded the request that is not in `proxies`, or that sends no X-Forwarded-For",
+}
 HEADERS = {
     "content-security-policy": POLICY,
     "cache-control": "no-store",
@@ -60,6 +65,7 @@ class Guard:
         proxies: Iterable[Network],
         posts_per_second: int,
         log: FilteringBoundLogger,
+        is_behind_proxy: bool = False,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._app = app
@@ -68,6 +74,8 @@ class Guard:
         self._programs = tuple(path for service in services for path in service.from_programs)
         self._without_cookies = tuple(path for service in services for path in service.without_cookies)
         self._refusals = [(each.from_programs, each.refusal) for each in services if each.refusal is not None]
+        self._routes = [(route.path_regex, service) for service in services for route in service.routes]
+        self._is_behind_proxy = is_behind_proxy
         self._pages = pages
         self._proxies = tuple(proxies)
         self._posts = RateLimit(posts_per_second)
@@ -107,8 +115,12 @@ class Guard:
         headers = Headers(scope=scope)
         cookies = cookie_parser(headers.get("cookie", ""))
         languages.choose(cookies.get(languages.COOKIE, ""), headers.get("accept-language", ""))
-        scope["client"] = (self._address(scope, headers), 0)
+        host, is_proxy = self._sender(scope, headers)
+        scope["client"] = ("" if host is None else str(host), 0)
+        if self._is_behind_proxy:
+            scope["scheme"] = "https"
         try:
+            self._check_network(scope, host, is_proxy=is_proxy)
             if scope["method"] in {"GET", "HEAD"}:
                 self._check_rate(scope, self._gets, "too_many_gets")
             else:
@@ -121,16 +133,33 @@ class Guard:
             return
         await self._app(scope, receive, send)
 
-    def _address(self, scope: Scope, headers: Headers) -> str:
-        """Return the user's IP address: the last that a trusted proxy saw. Any client can send `X-Forwarded-For`."""
-        host = _host_of(scope["client"][0] if scope.get("client") else "")
+    def _sender(self, scope: Scope, headers: Headers) -> tuple[Host | None, bool]:
+        """Return the user's IP address, and whether it seems to be that of a proxy which hides the user.
+
+        It is the last address that a trusted proxy saw, since any client can send `X-Forwarded-For`.
+        """
         seen = [each.strip() for line in headers.getlist("x-forwarded-for") for each in line.split(",")]
-        while seen and host is not None and any(host in network for network in self._proxies):
+        peer = "".join(seen[-1:] if self._is_behind_proxy else (scope.get("client") or ())[:1])
+        host, seen = _host_of(peer), seen[:-1] if self._is_behind_proxy else seen
+        has_proxy_header = not self._is_listed(host) and any(name in headers for name in PROXY_HEADERS)
+        while seen and self._is_listed(host):
             proxy, host = host, _host_of(seen.pop())
             if host is None and self._monotonic() - self._warned_s >= WARNING_PAUSE_S:
                 self._warned_s = self._monotonic()
                 self._log.warning("forwarded_for_unreadable", proxy=str(proxy))
-        return "" if host is None else str(host)
+        return host, has_proxy_header or bool(seen) or self._is_listed(host)
+
+    def _is_listed(self, host: Host | None) -> bool:
+        return host is not None and any(host in network for network in self._proxies)
+
+    def _check_network(self, scope: Scope, host: Host | None, *, is_proxy: bool) -> None:
+        """A proxy in a private network would otherwise let the whole internet in."""
+        service = next((service for pattern, service in self._routes if pattern.match(scope["path"])), None)
+        if service is None or service.networks is None:
+            return
+        if is_proxy or host is None or not any(host in network for network in service.networks):
+            text = said("This page is only available from certain networks. Connect to your organization’s network.")
+            raise Refused(403, "unlisted_proxy" if is_proxy else "other_network", said("Access denied"), text)
 
     def _check_rate(self, scope: Scope, limit: RateLimit, reason: str) -> None:
         if scope["path"] == "/health" or scope["path"].startswith(self._programs):
@@ -162,7 +191,7 @@ class Guard:
     def _refusal(self, scope: Scope, why: Refused) -> Response:
         for paths, refusal in self._refusals:
             if scope["path"].startswith(paths):
-                return refusal(why.status, why.reason, why.reason.replace("_", " "))
+                return refusal(why.status, why.reason, MESSAGES.get(why.reason) or why.reason.replace("_", " "))
         if scope["path"].startswith(self._programs):
             return JSONResponse({"error": why.reason}, why.status)
         return self._pages.problem(why.status, why.title, why.text)

@@ -15,6 +15,7 @@ from frontends.oidc.options import OidcOptions
 from frontends.plugins.options import PluginsOptions
 from frontends.portal.options import PortalOptions
 
+UNIX = "unix:"  # in `listen`, it precedes the path of a socket that only a proxy can reach
 Text = Annotated[str, Meta(max_length=100)]
 
 

@@ -4,6 +4,7 @@ import asyncio
 import socket
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
+from pathlib import Path
 
 import uvicorn
 from starlette.types import ASGIApp
@@ -45,6 +46,7 @@ async def run(
         services = services_of(configuration, site)
         app = application(configuration, site, services, Health(client).serves)
         sockets = [listen(address) for address in configuration.listen]
+        sockets += [listen_for_proxy(configuration.socket)] if configuration.socket else []
         server = server_of(app, configuration)
         background = [asyncio.create_task(work()) for service in services for work in service.background]
         serving = asyncio.create_task(server.serve(sockets))
@@ -144,6 +146,21 @@ class Health:
     async def _ask(self) -> bool:
         statuses = await self._client.get_statuses()
         return any(not isinstance(status, WatchwordError) and status.quorum for status in statuses.values())
+
+
+def listen_for_proxy(path: Path) -> socket.socket:
+    """Open a Unix socket. The proxy has another user, so the folder decides who can reach it."""
+    listener = socket.socket(socket.AF_UNIX)
+    try:
+        if path.is_socket():
+            path.unlink()
+        listener.bind(str(path))
+        path.chmod(0o666)
+        listener.listen(512)
+    except OSError as error:
+        listener.close()
+        raise ConfigurationError(f"{path}: can't listen ({error.strerror}); correct `listen`") from error
+    return listener
 
 
 def listen(address: Address) -> socket.socket:

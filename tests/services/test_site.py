@@ -207,7 +207,7 @@ async def test_an_agent_gets_no_role_of_another_service(site: Site) -> None:
 async def test_an_agent_can_call_only_the_methods_of_agents(site: Site) -> None:
     leaf = await site.machine("one")
     assert await site.open_to(leaf) == {
-        *(f"Site/{name}" for name in ("Follow", "Deliver", "IssueCertificate", "ReportMachine")),
+        *(f"Site/{name}" for name in ("Follow", "Deliver", "IssueCertificate", "StoreCertificate", "ReportMachine")),
         *(f"Cluster/{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "GetStatus")),
         "Cluster/ReportFailedServers",
         "Administration/RenewClient",

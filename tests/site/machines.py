@@ -17,12 +17,14 @@ COMMAND_S = 4 * WAIT_S
 
 
 class Machine:
-    """Its ports: 0 for RADIUS, 4 to 6 for the node, 7 for web pages."""
+    """Its ports: 0 for RADIUS, 4 to 6 for the node, 7 for web pages, 8 for ACME."""
 
-    def __init__(self, parent, name):
+    def __init__(self, parent, name, *, haproxy=False):
+        self.haproxy = haproxy
         self.name, self.directory, self.port = name, parent / name, free_udp_ports()
         self.node_directory, self.agent_directory = self.directory / "node", self.directory / "agent"
         self.address, self.web_port = f"127.0.0.1:{self.port + 4}", self.port + 7
+        self.http_port = self.port + 8
         self.node = self.agent = None
 
     def start_node(self):
@@ -34,6 +36,7 @@ class Machine:
         self.agent_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         (self.agent_directory / "agent.toml").write_text(
             f'radius_listen = ["127.0.0.1:{self.port}"]\nweb_listen = ["127.0.0.1:{self.web_port}"]\n'
+            f'http_listen = ["127.0.0.1:{self.http_port}"]\nhaproxy = {json.dumps(self.haproxy)}\n'
         )
         config = self.node_directory / "watchword.toml"
         self.agent = Process("agent", "--dir", str(self.agent_directory), *(("--node", str(config)) * config.exists()))
@@ -56,9 +59,9 @@ class Machine:
 class Site:
     """A cluster of `count` machines. Use it as a context manager."""
 
-    def __init__(self, directory, count=1):
+    def __init__(self, directory, count=1, *, haproxy=False):
         self.directory, self.kek = directory / "machines", directory / "kek.key"
-        self.machines = [Machine(self.directory, f"vpn-{number}") for number in range(1, count + 1)]
+        self.machines = [Machine(self.directory, f"vpn-{number}", haproxy=haproxy) for number in range(1, count + 1)]
         self.profile = self.machines[0].node_directory / "client.toml"
 
     def __enter__(self):

@@ -47,6 +47,7 @@ WEB = example("web.md", "state_keys")
 SYNC = example("directory.md", "active-directory")
 OIDC = example("oidc.md", "[oidc]")
 MAIL = re.sub(r"contact = .*", 'contact = "Helpdesk, extension 1234"', example("mail.md", "sender ="))
+NETWORKS = '[console]\nnetworks = ["192.0.2.0/24"]\n'
 APP = WEB.replace("mfa.", "app.").replace('certificate_file = "tls.pem"\nkey = "file:tls.key"\n', "") + "[app]\n"
 
 
@@ -103,7 +104,7 @@ def managed(result: Imported, folder: Path) -> dict[str, Any]:
     for name, values in result.secrets.items():
         delivery.secrets.add(name=name, value=values[-1].data, previous=values[0].data if values[1:] else b"")
     found = {}
-    for plan in plans_of(delivery, MachineOptions(), PurePath()):
+    for plan in plans_of(delivery, MachineOptions(app_listen=("127.0.0.1:8443",)), PurePath()):
         for path, contents in plan.files.items():
             (folder / "run" / plan.name / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / "run" / plan.name / path).write_bytes(contents)
@@ -117,7 +118,7 @@ INSTALLATIONS = {
     "several directories": {"radius": RADIUS + 'password = "ldap"\n' + example("radius.md", "[[ldap]]")},
     "bind_as": {
         "directory": example("directory.md", 'kind = "ldap"'),
-        "web": WEB + example("console.md", "[console]") + "[portal]\n",
+        "web": WEB + example("console.md", "[console]").replace("[console]\n", NETWORKS) + "[portal]\n",
     },
     "pages": {
         "web": WEB + example("entra.md", "[entra]") + PROXY + OIDC + example("plugins/README.md", "[plugins]"),

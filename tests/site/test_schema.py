@@ -48,6 +48,7 @@ PLAIN_TEXTS = (
     # Parsed as addresses, ports, regular expressions, RADIUS attributes, public keys, or the name of an encoding.
     "web.proxies",
     "api.networks",
+    "console.networks",
     "radius.upstream.servers",
     "radius.accounting.servers",
     "applications.radius.addresses",
@@ -84,7 +85,7 @@ def test_every_program_loads_its_files(tmp_path):
     assert WHOLE.keys() == {*schema.TABLES, "directories", "applications"}
     assert {each["kind"] for each in WHOLE["applications"].values()} == schema.APPLICATIONS.keys()
     found = plans(delivery(WHOLE))
-    assert {each.command for each in found.values()} == services.OPTIONS.keys()
+    assert {each.command for each in found.values()} == services.OPTIONS.keys() - {services.HAPROXY}
     configurations = {name: loaded(each, tmp_path) for name, each in found.items()}
     assert configurations["radius"].clients[0].secret == b"the-test-value-of-the-secret-vpn"
     assert configurations["directory-emea"].access.password == "the-test-value-of-the-secret-emea"
@@ -147,10 +148,10 @@ OF_PAGES = {"web.pem", "web-key.pem", "logo.svg"}
 SECRETS = {
     "radius": {*PASSWORD_CHECKS, "vpn", "upstream", "accounting", "dictionary", "watchword.radius-state"},
     "portal": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
-    "api": {*OF_PAGES, "watchword.web-state"},
-    "console": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
-    "oidc": {*OF_PAGES, "wiki", "watchword.oidc-key", "watchword.signing-state"},
-    "plugins": {*OF_PAGES, "adfs", "watchword.web-state"},
+    "api": {*OF_PAGES, "watchword.api-state"},
+    "console": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.console-state"},
+    "oidc": {*OF_PAGES, "wiki", "watchword.oidc-key", "watchword.oidc-state"},
+    "plugins": {*OF_PAGES, "adfs", "watchword.plugins-state"},
     "entra": {*OF_PAGES, "people", "watchword.entra-key", "watchword.signing-state"},
     "app": {"app.pem", "app-key.pem", "logo.svg", "watchword.app-state"},
     "directory": PASSWORD_CHECKS,

@@ -280,6 +280,7 @@ def test_every_kind_asks_for_a_role(kind: Kind, role: Role | None) -> None:
     }
     command = CURRENT.rows[kind].command
     fields |= {"application": None} if kind == Kind.CHANGE_APPLICATION else {}
+    fields |= {"value": b"x"} if command.__name__ == "StoreCertificate" else {}
     wanted = [field.name for field in msgspec.structs.fields(command) if field.required]
     built = msgspec.convert([fields[name] for name in wanted], command)
     for client in (OPERATOR, STRANGER, ""):

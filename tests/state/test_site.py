@@ -23,11 +23,13 @@ from cluster.state.site.commands import (
     ReportMachine,
     SetMachine,
     SetSecret,
+    StoreCertificate,
 )
 from cluster.state.site.records import (
     CONTENT_BYTES_MAX,
     FRESH_MS,
     HEAD,
+    ISSUED,
     MACHINE_REPORTS,
     MACHINES,
     MACHINES_MAX,
@@ -217,6 +219,19 @@ def test_only_a_new_value_of_a_used_secret_is_a_change_for_agents(site: Site) ->
 
 
 # Machines
+
+
+def test_an_agent_stores_only_the_certificate_of_a_name_that_it_serves_by_acme(site: Site) -> None:
+    (web, account), (app, _) = ISSUED["web"], ISSUED["app"]
+    for name in (web, account, app):
+        site.set_secret(name, b"seed")
+    assert refusal(site.activate(needs=needs_of(portal=[web, account], app=[app], radius=["vpn"]))) == "accepted"
+    pages, other = site.add_machine("pages"), site.add_machine("other", "radius", "app")
+    for agent, name in ((other, web), (pages, app), (pages, account), (pages, "vpn")):
+        assert refusal(site.run(StoreCertificate(name, b"forged"), client=agent)) == "machine", "it replaced a secret"
+    before = site.changed_ms
+    assert refusal(site.run(StoreCertificate(web, b"issued"), client=pages)) == "accepted"
+    assert (site.stores(b"issued"), site.stores(b"forged"), site.changed_ms > before) == (True, False, True)
 
 
 def test_a_machine_gets_only_the_secrets_and_roles_of_its_services(site: Site) -> None:

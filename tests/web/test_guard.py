@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import socket
 from collections.abc import AsyncIterator
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 
 import pytest
@@ -66,6 +66,34 @@ def test_posts_come_from_our_own_pages(tmp_path: Path, headers: dict[str, str], 
     assert site.post("/own", FORM, headers).status_code == status
     assert site.post("/in", FORM, headers).status_code == 200
     assert site.post("/v/secret/check", FORM, headers).status_code == 200
+
+
+async def staff(request: Request) -> PlainTextResponse:
+    return PlainTextResponse(address_of(request))
+
+
+@pytest.mark.parametrize(
+    ("proxies", "headers", "status"),
+    [
+        ("", {}, 200),
+        ("", {"x-forwarded-for": "10.0.0.1"}, 403),
+        ("", {"forwarded": "for=198.51.100.1"}, 403),
+        ("127.0.0.1", {"x-forwarded-for": "10.0.0.1", "via": "1.1 balancer"}, 200),
+        ("127.0.0.1", {"x-forwarded-for": "198.51.100.1"}, 403),
+        ("127.0.0.1", {"x-forwarded-for": "10.0.0.1, 198.51.100.1"}, 403),
+        ("127.0.0.1", {"x-forwarded-for": "198.51.100.1, 10.0.0.1"}, 403),
+        ("127.0.0.1", {"x-forwarded-for": "unknown"}, 403),
+        ("127.0.0.1", {}, 403),
+    ],
+)
+def test_a_service_with_networks_answers_only_users_there(
+    tmp_path: Path, proxies: str, headers: dict[str, str], status: int
+) -> None:
+    networks = (ip_network("10.0.0.0/8"), ip_network("127.0.0.0/8"))
+    services = (Service("all", (Route("/all", staff),)), Service("staff", (Route("/staff", staff),), networks=networks))
+    site = web(tmp_path, f"proxies = {json.dumps(proxies.split())}", services=services)
+    assert site.client.get("/staff", headers=headers).status_code == status, "the networks decide wrongly"
+    assert site.client.get("/all", headers=headers).status_code == 200
 
 
 def test_every_answer_has_the_security_headers(tmp_path: Path) -> None:

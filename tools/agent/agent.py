@@ -7,8 +7,8 @@ fails here, this machine returns to its last good revision and reports the cause
 import asyncio
 import socket
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
@@ -23,16 +23,17 @@ from tools.agent import certificates
 from tools.agent.backups import NodeBackups
 from tools.agent.checks import Checks
 from tools.agent.directory import Kept, load_kept, save_kept
+from tools.agent.leases import holding
 from tools.agent.plans import Plan, fallback, plans_of
 from tools.agent.processes import Launcher, Supervised, short
+from tools.agent.renewal import Renewal
 from watchword.client import Client
-from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.errors import WatchwordError
 from watchword.profile import Profile
 from watchword.v1.site_pb2 import Delivery, MachineReport, SiteProgress
 from watchword.version import __version__
 
 FOLLOW_S: Final = 1.0
-TURN_S: Final = 15.0  # a machine that falls silent during its turn is skipped after this time
 TURN_WAIT_S: Final = 300.0  # after this time a machine goes on without its turn, so that no other can stop it for good
 SETTLE_S: Final = 3.0  # lets gateways that have failed over finish, before the next machine restarts
 REVIEW_S: Final = 86_400.0  # between two checks for certificates that need renewal
@@ -58,6 +59,7 @@ class Agent:
         self._running: dict[str, Supervised] = {}
         self._backups = NodeBackups(options)
         self._checks = Checks(lambda: [*self._running.values()], self._backups)
+        self._renewal = Renewal(lambda: self._client, launcher, options, log)
         self._progress: SiteProgress | None = None  # as the nodes last told it
         self._dealt_with: SiteProgress | None = None
         self._problem = ""  # why the latest change has failed here
@@ -69,7 +71,7 @@ class Agent:
 
     async def run(self, on_started: Callable[[], object]) -> None:
         """Run until cancelled, and then stop all programs. `on_started` is called when the last good revision runs."""
-        following = asyncio.create_task(self._follow())
+        following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
@@ -86,6 +88,8 @@ class Agent:
                 await asyncio.sleep(FOLLOW_S / 10)
         finally:
             following.cancel()
+            renewing.cancel()
+            await asyncio.wait({renewing})
             await asyncio.gather(*(each.stop() for each in self._running.values()))
             await self._client.close()
 
@@ -108,6 +112,7 @@ class Agent:
         await asyncio.gather(*(each.stop() for each in running.values()))
         self._kept, self._dealt_with = Kept(endpoints=self._kept.endpoints), None
         self._keep(Delivery())
+        await self._renewal.take(self._good, 0)
 
     def _note_trouble(self, error: WatchwordError) -> None:
         if error.reason != self._trouble:
@@ -126,6 +131,7 @@ class Agent:
             else:  # there is no site file, for instance after a restore to a time before it
                 self._problem = await self._switch([]) or await self._backups.take(Delivery())
                 self._keep(Delivery())
+                await self._renewal.take(self._good, 0)
                 self._dealt_with = progress
         await self._report()
         self._trouble = ""
@@ -144,7 +150,7 @@ class Agent:
         if not await self._disturbs(delivery):
             await self._run(delivery)
             return
-        async with self._turn():
+        async with holding(lambda: self._client, TURN, TURN_WAIT_S):
             # It may have failed elsewhere meanwhile.
             if self._checks.noted(await self._client.follow_site()) != delivery.progress:
                 delivery = await self._client.deliver_site()
@@ -174,6 +180,7 @@ class Agent:
             self._keep(delivery if not self._problem else Delivery())
         elif not await self._try(earlier := fallback(self._good, delivery)):
             self._keep(earlier)
+        await self._renewal.take(self._good, delivery.progress.changed_ms)
         self._dealt_with = self._progress = delivery.progress
 
     async def _try(self, delivery: Delivery) -> str:
@@ -230,31 +237,6 @@ class Agent:
         except OSError as error:
             self._log.error("last_good_not_saved", why=error.strerror)
 
-    @asynccontextmanager
-    async def _turn(self) -> AsyncIterator[None]:
-        """Wait until no other machine restarts programs, and keep the others waiting."""
-        epoch, deadline = 0, time.monotonic() + TURN_WAIT_S
-        while not epoch and time.monotonic() < deadline:
-            try:
-                epoch = (await self._client.acquire_lease(TURN, TURN_S)).epoch
-            except FailedPrecondition:
-                await asyncio.sleep(FOLLOW_S / 2)
-
-        async def renew() -> None:
-            while epoch:
-                await asyncio.sleep(TURN_S / 3)
-                with suppress(WatchwordError):
-                    await self._client.renew_lease(TURN, epoch, TURN_S)
-
-        renewing = asyncio.create_task(renew())
-        try:
-            yield
-        finally:
-            renewing.cancel()
-            if epoch:
-                with suppress(WatchwordError):
-                    await self._client.release_lease(TURN, epoch)
-
     async def _report(self) -> None:
         if self._dealt_with is None:
             return
@@ -268,6 +250,7 @@ class Agent:
             addresses = [self._reached_at(address) for address in each.plan.listen]
             report.programs.add(name=name, services=each.plan.services, addresses=addresses, problem=each.problem)
         report.programs.extend(await self._backups.reports(self._client))
+        report.certificates.extend(self._renewal.reports())
         self._checks.add_to(report)
         if report != self._reported[0] or time.monotonic() > self._reported[1] + REPORT_S:
             await self._client.report_machine(report)

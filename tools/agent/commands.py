@@ -64,6 +64,7 @@ def serve(directory: Path, node: Path | None, output: Output, *, systemd: bool =
     from datastore.errors import DatastoreError
     from tools.agent.children import Children
     from tools.agent.directory import load_options, make_runtime
+    from tools.agent.program_files import HAPROXY_PATH
     from tools.agent.units import Units
     from tools.nodes.errors import print_node_error
 
@@ -73,6 +74,8 @@ def serve(directory: Path, node: Path | None, output: Output, *, systemd: bool =
         node = PACKAGED_NODE
     if node is not None or options.node:
         options = msgspec.structs.replace(options, node=str(node.absolute() if node else directory / options.node))
+    if options.haproxy is None:
+        options = msgspec.structs.replace(options, haproxy=systemd and Path(HAPROXY_PATH).exists())
     log = make_logger(sys.stderr, options.log_level)
     take_standard_logs(log)
     try:

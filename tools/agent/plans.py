@@ -6,9 +6,12 @@ from pathlib import PurePath
 import msgspec
 
 from frontends.site import services
+from frontends.site.browsers import Derived
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in
 from frontends.site.texts import dumped
+from frontends.web_server.options import UNIX
+from tools.agent.browser_certificates import derived_file
 from tools.agent.program_files import OPTIONS_FILE
 from tools.site import folders
 from watchword.v1.site_pb2 import Delivery
@@ -28,25 +31,27 @@ class Plan:
 def plans_of(delivery: Delivery, machine: MachineOptions, kept: PurePath) -> list[Plan]:
     """The programs, without their certificates. `kept`: for files that outlast a restart. Raises SiteError."""
     tables = services.validated(delivery.file)
+    return [plan_of(each, delivery) for each in services.programs_of(tables, delivery.services, machine, kept)]
+
+
+def plan_of(program: services.Program, delivery: Delivery) -> Plan:
+    """Raises SiteError."""
     secrets = {each.name: each for each in delivery.secrets}
     with_previous = frozenset(each.name for each in delivery.secrets if each.previous)
-    plans = []
-    for program in services.programs_of(tables, delivery.services, machine, kept):
-        files = {OPTIONS_FILE: msgspec.json.encode(plain(program.options, with_previous), order="sorted")}
-        for each in references_in(program.options):
-            if each.name not in secrets:
-                advice = "apply the site file with `watchword site apply`"
-                raise SiteError(f"{program.name}: the secret {each.name} was not delivered", advice=advice)
-            if each.kind == "folder":
-                inside = folders.unpacked(each.name, secrets[each.name].value)
-                files |= {f"{each.path}/{path}": contents for path, contents in inside.items()}
-            else:
-                files[each.path] = secrets[each.name].value
-            if each.kind == "keys" and each.name in with_previous:
-                files[each.previous_path] = secrets[each.name].previous
-        listen = tuple(program.options.get("listen", ()))
-        plans.append(Plan(program.name, program.command, program.services, listen, files))
-    return plans
+    files = {OPTIONS_FILE: msgspec.json.encode(plain(program.options, with_previous), order="sorted")}
+    for each in references_in(program.options):
+        if each.name not in secrets:
+            advice = "apply the site file with `watchword site apply`"
+            raise SiteError(f"{program.name}: the secret {each.name} was not delivered", advice=advice)
+        value = secrets[each.name].value
+        if each.kind == "folder":
+            files |= {f"{each.path}/{path}": contents for path, contents in folders.unpacked(each.name, value).items()}
+        else:
+            files[each.path] = derived_file(each, value) if isinstance(each, Derived) else value
+        if each.kind == "keys" and each.name in with_previous:
+            files[each.previous_path] = secrets[each.name].previous
+    listen = tuple(each for each in program.options.get("listen", ()) if not each.startswith(UNIX))
+    return Plan(program.name, program.command, program.services, listen, files)
 
 
 def fallback(good: Delivery, failed: Delivery) -> Delivery:

@@ -11,6 +11,7 @@ from watchword.toml_files import MANAGED
 
 OPTIONS_FILE: Final = f"options{MANAGED}"
 SOCKETS: Final = "sockets"  # in a program's directory, a link to the folders with the sockets behind HAProxy
+HAPROXY_PATH: Final = "/usr/sbin/haproxy"
 CAUSE: Final = "watchword: "  # begins the line in which a program says why it ends
 
 

@@ -16,6 +16,7 @@ from typing import Final
 
 import msgspec
 
+from frontends.site.services import HAPROXY
 from tools.agent.directory import replace_file
 from tools.agent.plans import Plan
 from tools.agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in, short
@@ -23,7 +24,6 @@ from tools.agent.program_files import SOCKETS, Order
 
 RUNTIME: Final = Path("/run/watchword-agent")
 PROGRAMS: Final = Path("/run/watchword-services")  # has each unit's RuntimeDirectory
-HAPROXY: Final = "haproxy"
 LOW_PORTS: Final = 1024
 _INSTANCE: Final = re.compile(r"[a-z0-9-]{1,23}")  # it becomes part of a user's name, which has 31 characters
 

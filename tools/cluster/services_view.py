@@ -1,6 +1,7 @@
 """How far the machines are with the site, and what is wrong with their services. It is pure."""
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from watchword.v1.site_pb2 import ListMachinesResponse, Machine
@@ -30,11 +31,34 @@ def problems_of(found: ListMachinesResponse) -> Iterator[str]:
         for each in machine.report.programs:
             if each.problem and each.problem not in machine.report.problem:
                 yield f"{each.name} is not running on {machine.name}: {each.problem}"
+    for each in certificates_of(found):
+        if each["problem"]:
+            yield f"the certificate for {each['host']} can't be ordered by ACME: {each['problem']}"
+        if each["expires_soon"]:
+            day = datetime.fromtimestamp(each["expires_ms"] / 1000, UTC).date()
+            advice = "check ACME" if each["source"] == "acme" else "store a new one with `watchword secret set`"
+            yield f"the certificate for {each['host']} is valid only until {day}: {advice}"
     for service in found.services:
         if not any(service in each.services for each in found.machines):
             yield f"no machine runs the service {service}: start `watchword agent`, or use `watchword machine set`"
         elif service == "backups" and not any(_may_back_up(each, found) for each in found.machines):
             yield "no machine with a node runs the service backups: start `watchword agent` with --node"
+
+
+def certificates_of(found: ListMachinesResponse) -> list[dict[str, Any]]:
+    """The certificates that browsers see, as --json has them. For each host name, the worst report counts."""
+    reports = [each for machine in found.machines if not is_silent(machine) for each in machine.report.certificates]
+    reports.sort(key=lambda each: (each.host, bool(each.problem), each.expires_soon, each.temporary))
+    fields = ("host", "source", "temporary", "expires_ms", "expires_soon", "problem")
+    return [*{each.host: {name: getattr(each, name) for name in fields} for each in reports}.values()]
+
+
+def warnings_of(found: ListMachinesResponse) -> Iterator[str]:
+    for each in certificates_of(found):
+        if each["temporary"]:
+            is_ordered = each["source"] == "acme"
+            advice = "the CA has not issued one yet" if is_ordered else "add certificate_file and key, or [web.acme]"
+            yield f"{each['host']} has a temporary certificate, which browsers don't trust: {advice}"
 
 
 def _may_back_up(machine: Machine, found: ListMachinesResponse) -> bool:

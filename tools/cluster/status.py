@@ -96,7 +96,9 @@ async def status(
     services = services_view.services_of(site)
     problems = [*problems_of(session, view, answers), *services_view.problems_of(site)]
     if session.output.as_json:
-        session.output.answer(view.document() | {"services": services})
+        session.output.answer(
+            view.document() | {"certificates": services_view.certificates_of(site), "services": services}
+        )
     else:
         is_healthy = view.quorum and not needs_repair(view, problems) and all(each["serving"] for each in view.nodes)
         healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
@@ -115,6 +117,8 @@ async def status(
             session.output.table(LEASE_COLUMNS, [lease_row(lease) for lease in view.leases])
     for line in problems:
         session.output.note(line)
+    for line in services_view.warnings_of(site):
+        session.output.note(f"warning: {line}")
     for unsafe in view.unsafe_settings:
         session.output.note(f"warning: {unsafe['text']}")
     for line in reminders_of(session, view, site):

@@ -97,6 +97,8 @@ OF_NODES: Final = {
     "waiting_for_name": "The node starts when this host name resolves to this machine.",
 }
 OF_CONNECTORS: Final = {
+    "acme_renewed": "Agent: the cluster has a new certificate for browsers, by ACME.",
+    "acme_failed": "Agent: ACME has given no certificate for browsers; `why` gives the cause.",
     "change_failed": "Agent: this machine could not take a change to the site; `why` gives the cause.",
     "cluster_not_followed": "Agent: the cluster does not respond, or refuses the agent. Running services continue.",
     "last_good_not_saved": "Agent: the working revision could not be saved for a start without the cluster.",

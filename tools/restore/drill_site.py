@@ -35,10 +35,10 @@ def check_site(state: Reads) -> None:
             raise SiteError(f"the restored cluster would not start the service {service}", advice=_APPLY)
         names[service] = need.secrets
     secrets = {name: _secret(state, name) for each in names.values() for name in each}
-    # A machine may run all services or only one, and its web program then uses another key.
-    for chosen in (needed, *([each] for each in needed if each in services.PAGES)):
-        delivered = [secrets[name] for service in chosen for name in names[service]]
-        plans_of(Delivery(file=file, services=chosen, secrets=delivered), MachineOptions(), PurePath())
+    machine = MachineOptions(haproxy=True)  # such a machine needs all that another one does
+    for service in needed:
+        delivered = [secrets[name] for name in names[service]]
+        plans_of(Delivery(file=file, services=[service], secrets=delivered), machine, PurePath())
 
 
 def _secret(state: Reads, name: str) -> DeliveredSecret:

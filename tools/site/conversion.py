@@ -300,8 +300,7 @@ class _Site:
         options = {"address": options.pop("base"), **options}
         if pages:
             self._for_agent("web_listen", listen)
-            signs = SIGNING_KEYS.keys() & pages.keys()
-            self._state_keys(services.SIGNING_STATE if signs else services.WEB_STATE, keys)
+            self._state_keys(services.state_of(pages), keys)
             self._put("web", options, renamed={"address": "base"})
             for name, table in pages.items():
                 self._page(name, table)
@@ -328,6 +327,8 @@ class _Site:
                 self.notes.append(f"{self._file}: entra.people_file is copied; store later changes with `secret set`")
             self._application("entra", "entra", table)
             return
+        if name == "console" and "networks" not in table:
+            self.notes.append(f"{self._file}: the site's console answers only private networks: see console.networks")
         if name in {"portal", "console"}:
             self._password_checks(checks := table.pop("ldap", []), f"{name}.ldap")
             table |= {} if checks else {"ask_password": False}

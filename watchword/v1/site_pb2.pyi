@@ -781,6 +781,46 @@ class ConnectionReport(_message.Message):
 Global___ConnectionReport: _TypeAlias = ConnectionReport  # noqa: Y015
 
 @_typing.final
+class CertificateReport(_message.Message):
+    """A certificate that a machine shows to browsers."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    HOST_FIELD_NUMBER: _builtins.int
+    SOURCE_FIELD_NUMBER: _builtins.int
+    TEMPORARY_FIELD_NUMBER: _builtins.int
+    EXPIRES_MS_FIELD_NUMBER: _builtins.int
+    EXPIRES_SOON_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    host: _builtins.str
+    source: _builtins.str
+    """As the site file says: "file", "acme" or "temporary"."""
+    temporary: _builtins.bool
+    """Also with ACME, until the CA has issued one."""
+    expires_ms: _builtins.int
+    """0 for a temporary one."""
+    expires_soon: _builtins.bool
+    problem: _builtins.str
+    """Why this machine could not get one by ACME."""
+    def __init__(
+        self,
+        *,
+        host: _builtins.str = ...,
+        source: _builtins.str = ...,
+        temporary: _builtins.bool = ...,
+        expires_ms: _builtins.int = ...,
+        expires_soon: _builtins.bool = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["expires_ms", b"expires_ms", "expires_soon", b"expires_soon", "host", b"host", "problem", b"problem", "source", b"source", "temporary", b"temporary"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CertificateReport: _TypeAlias = CertificateReport  # noqa: Y015
+
+@_typing.final
 class MachineReport(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -791,6 +831,7 @@ class MachineReport(_message.Message):
     PROGRAMS_FIELD_NUMBER: _builtins.int
     CHECKED_MS_FIELD_NUMBER: _builtins.int
     CONNECTIONS_FIELD_NUMBER: _builtins.int
+    CERTIFICATES_FIELD_NUMBER: _builtins.int
     changed_ms: _builtins.int
     """The latest change that the agent has dealt with."""
     revision: _builtins.int
@@ -804,6 +845,8 @@ class MachineReport(_message.Message):
     def programs(self) -> _containers.RepeatedCompositeFieldContainer[Global___ProgramReport]: ...
     @_builtins.property
     def connections(self) -> _containers.RepeatedCompositeFieldContainer[Global___ConnectionReport]: ...
+    @_builtins.property
+    def certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___CertificateReport]: ...
     def __init__(
         self,
         *,
@@ -814,10 +857,11 @@ class MachineReport(_message.Message):
         programs: _abc.Iterable[Global___ProgramReport] | None = ...,
         checked_ms: _builtins.int = ...,
         connections: _abc.Iterable[Global___ConnectionReport] | None = ...,
+        certificates: _abc.Iterable[Global___CertificateReport] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "checked_ms", b"checked_ms", "connections", b"connections", "problem", b"problem", "programs", b"programs", "release", b"release", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "changed_ms", b"changed_ms", "checked_ms", b"checked_ms", "connections", b"connections", "problem", b"problem", "programs", b"programs", "release", b"release", "revision", b"revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1144,6 +1188,48 @@ class IssueCertificateRequest(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___IssueCertificateRequest: _TypeAlias = IssueCertificateRequest  # noqa: Y015
+
+@_typing.final
+class StoreCertificateRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    VALUE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    name: _builtins.str
+    """The secret: watchword.web-certificate or watchword.app-certificate."""
+    value: _builtins.bytes
+    """At most 32 KiB."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        value: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "request_id", b"request_id", "value", b"value"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StoreCertificateRequest: _TypeAlias = StoreCertificateRequest  # noqa: Y015
+
+@_typing.final
+class StoreCertificateResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___StoreCertificateResponse: _TypeAlias = StoreCertificateResponse  # noqa: Y015
 
 @_typing.final
 class ReportMachineRequest(_message.Message):

@@ -122,6 +122,11 @@ class SiteStub:
                 request_serializer=watchword_dot_v1_dot_site__pb2.IssueCertificateRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.MachineCertificate.FromString,
                 _registered_method=True)
+        self.StoreCertificate = channel.unary_unary(
+                '/watchword.v1.Site/StoreCertificate',
+                request_serializer=watchword_dot_v1_dot_site__pb2.StoreCertificateRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.StoreCertificateResponse.FromString,
+                _registered_method=True)
         self.ReportMachine = channel.unary_unary(
                 '/watchword.v1.Site/ReportMachine',
                 request_serializer=watchword_dot_v1_dot_site__pb2.ReportMachineRequest.SerializeToString,
@@ -258,6 +263,14 @@ class SiteServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def StoreCertificate(self, request, context):
+        """Stores the certificate for browsers that the agent got by ACME, for a host name that its machine serves.
+        Role: agent.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ReportMachine(self, request, context):
         """Role: agent.
         """
@@ -352,6 +365,11 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.IssueCertificate,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.IssueCertificateRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.MachineCertificate.SerializeToString,
+            ),
+            'StoreCertificate': grpc.unary_unary_rpc_method_handler(
+                    servicer.StoreCertificate,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.StoreCertificateRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.StoreCertificateResponse.SerializeToString,
             ),
             'ReportMachine': grpc.unary_unary_rpc_method_handler(
                     servicer.ReportMachine,
@@ -821,6 +839,33 @@ class Site:
             '/watchword.v1.Site/IssueCertificate',
             watchword_dot_v1_dot_site__pb2.IssueCertificateRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.MachineCertificate.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def StoreCertificate(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/StoreCertificate',
+            watchword_dot_v1_dot_site__pb2.StoreCertificateRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.StoreCertificateResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -77,6 +77,10 @@ class SiteStub:
     """Returns the site file and the secrets of the machine's services, and writes an event. Role: agent."""
     IssueCertificate: _grpc.UnaryUnaryMultiCallable[_site_pb2.IssueCertificateRequest, _site_pb2.MachineCertificate]
     """Role: agent."""
+    StoreCertificate: _grpc.UnaryUnaryMultiCallable[_site_pb2.StoreCertificateRequest, _site_pb2.StoreCertificateResponse]
+    """Stores the certificate for browsers that the agent got by ACME, for a host name that its machine serves.
+    Role: agent.
+    """
     ReportMachine: _grpc.UnaryUnaryMultiCallable[_site_pb2.ReportMachineRequest, _site_pb2.ReportMachineResponse]
     """Role: agent."""
 
@@ -129,6 +133,10 @@ class SiteAsyncStub(SiteStub):
     """Returns the site file and the secrets of the machine's services, and writes an event. Role: agent."""
     IssueCertificate: _aio.UnaryUnaryMultiCallable[_site_pb2.IssueCertificateRequest, _site_pb2.MachineCertificate]  # type: ignore[assignment]
     """Role: agent."""
+    StoreCertificate: _aio.UnaryUnaryMultiCallable[_site_pb2.StoreCertificateRequest, _site_pb2.StoreCertificateResponse]  # type: ignore[assignment]
+    """Stores the certificate for browsers that the agent got by ACME, for a host name that its machine serves.
+    Role: agent.
+    """
     ReportMachine: _aio.UnaryUnaryMultiCallable[_site_pb2.ReportMachineRequest, _site_pb2.ReportMachineResponse]  # type: ignore[assignment]
     """Role: agent."""
 
@@ -280,6 +288,16 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_site_pb2.MachineCertificate, _abc.Awaitable[_site_pb2.MachineCertificate]]:
         """Role: agent."""
+
+    @_abc_1.abstractmethod
+    def StoreCertificate(
+        self,
+        request: _site_pb2.StoreCertificateRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.StoreCertificateResponse, _abc.Awaitable[_site_pb2.StoreCertificateResponse]]:
+        """Stores the certificate for browsers that the agent got by ACME, for a host name that its machine serves.
+        Role: agent.
+        """
 
     @_abc_1.abstractmethod
     def ReportMachine(

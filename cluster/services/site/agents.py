@@ -21,14 +21,16 @@ from cluster.state.core.names import MACHINE, client_prefix
 from cluster.state.core.results import Refused
 from cluster.state.members.records import MEMBERS
 from cluster.state.site import machines, revisions
-from cluster.state.site.commands import AddMachine, DeliverSecrets, IssueToMachine, ReportMachine
+from cluster.state.site.commands import AddMachine, DeliverSecrets, IssueToMachine, ReportMachine, StoreCertificate
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
+    ISSUED_BYTES_MAX,
     MACHINE_REPORTS,
     PROBLEM_BYTES_MAX,
     REVISIONS,
     SECRETS,
     SERVICE_ROLES,
+    CertificateReport,
     ConnectionReport,
     MachineReport,
     ProgramReport,
@@ -120,6 +122,15 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
             size, last = size + len(value) + len(previous), each
         return page
 
+    async def StoreCertificate(
+        self, request: messages.StoreCertificateRequest, context: Context
+    ) -> messages.StoreCertificateResponse:
+        if not 0 < len(request.value) <= ISSUED_BYTES_MAX:
+            raise invalid("value", f"must have 1 to {ISSUED_BYTES_MAX:,} bytes")
+        command = StoreCertificate(fields.shown_text("name", request.name, _NAME_BYTES_MAX), request.value)
+        await self._gateway.change(command, request.request_id, context)
+        return messages.StoreCertificateResponse()
+
     async def ReportMachine(
         self, request: messages.ReportMachineRequest, context: Context
     ) -> messages.ReportMachineResponse:
@@ -186,7 +197,16 @@ def _report(message: messages.MachineReport) -> MachineReport:
         tuple(programs),
         message.checked_ms,
         tuple(map(_connection, message.connections)),
+        tuple(map(_certificate, message.certificates)),
     )
+
+
+def _certificate(message: messages.CertificateReport) -> CertificateReport:
+    host, source, problem = (
+        fields.shown_text("certificates", each, PROBLEM_BYTES_MAX)
+        for each in (message.host, message.source, message.problem)
+    )
+    return CertificateReport(host, source, message.temporary, message.expires_ms, message.expires_soon, problem)
 
 
 def _connection(message: messages.ConnectionReport) -> ConnectionReport:
@@ -202,6 +222,7 @@ def report_message(report: MachineReport) -> messages.MachineReport:
         problem=report.problem,
         checked_ms=report.checked_ms,
         connections=[messages.ConnectionReport(**asdict(each)) for each in report.connections],
+        certificates=[messages.CertificateReport(**asdict(each)) for each in report.certificates],
         programs=[
             messages.ProgramReport(
                 name=each.name, services=each.services, addresses=each.addresses, problem=each.problem

@@ -19,7 +19,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.site.records import TURN
+from cluster.state.site.records import RENEWAL, TURN
 
 CALLERS_SINCE: Final = 6  # the command version
 MAIL: Final = "mail"
@@ -56,7 +56,7 @@ def _check_role(name: str, context: Context) -> None:
     Only the role `caller` gets the leases for calls, text messages and push messages, and it gets no others. A mailer
     gets only leases whose names begin with MAIL, so that it cannot replace what a directory connector stores.
     """
-    if context.is_strict and (name == TURN) is not (Role.AGENT in context.roles):  # for agents, and their only one
+    if context.is_strict and (name in {TURN, RENEWAL}) is not (Role.AGENT in context.roles):  # their only ones
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")
     is_for_callers = context.command_version >= CALLERS_SINCE and name in LEASE_OF.values()
     others = context.roles - {Role.CALLER} - (set() if name.startswith(MAIL) else {Role.MAILER})

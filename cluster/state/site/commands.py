@@ -118,6 +118,17 @@ class IssueToMachine(Command, frozen=True):
     key_digest: bytes = b""  # of the public key, so that a repeated request gets no certificate for another key
 
 
+class StoreCertificate(Command, frozen=True):
+    """Replaces a secret in `ISSUED` by the certificate that an agent got by ACME."""
+
+    KIND = 310
+    SINCE = 7
+    ACCESS = allow(Role.AGENT)
+    COST = 50
+    name: str
+    value: bytes
+
+
 class ReportMachine(Command, frozen=True):
     KIND = 229
     SINCE = 7

@@ -6,6 +6,7 @@ In the log, all programs with the same services are one client, `service/console
 request at another machine.
 """
 
+from hashlib import sha256
 from typing import Final
 
 from msgspec.structs import replace
@@ -17,21 +18,27 @@ from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.members.records import MEMBERS
-from cluster.state.site import revisions
+from cluster.state.site import contents, revisions
 from cluster.state.site.commands import (
     AddMachine,
     DeliverSecrets,
     IssueToMachine,
+    PutPart,
     RemoveMachine,
     ReportMachine,
     SetMachine,
+    SetSecret,
+    StoreCertificate,
 )
 from cluster.state.site.records import (
     HEAD,
+    ISSUED,
+    ISSUED_BYTES_MAX,
     MACHINE_REPORTS,
     MACHINES,
     MACHINES_MAX,
     NEEDS,
+    SECRETS,
     SERVICE_ROLES,
     SINGLY,
     Machine,
@@ -180,6 +187,20 @@ def issue_to_machine(transaction: Transaction, command: IssueToMachine, context:
     if not set(command.services) <= set(services_of(transaction, name)):
         raise Refused(Code.PERMISSION_DENIED, "machine")
     return context.changed("machine_certificate_issued", " ".join((name, *command.services)))
+
+
+@handles(StoreCertificate)
+def store_certificate(transaction: Transaction, command: StoreCertificate, context: Context) -> Result:
+    """PERMISSION_DENIED: `machine`, it doesn't serve that host name, or the site doesn't use ACME for it."""
+    readable = secrets_of(transaction, name_of_agent(transaction, context.client_short))
+    secret = transaction.read(SECRETS, command.name.encode())
+    if secret is None or dict(ISSUED.values()).get(command.name) not in readable:
+        raise Refused(Code.PERMISSION_DENIED, "machine")
+    if len(command.value) > ISSUED_BYTES_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "data")
+    contents.put_part(transaction, PutPart(command.value), context)
+    parts = (sha256(command.value).digest(),)
+    return revisions.set_secret(transaction, SetSecret(command.name, parts, secret.version), context)
 
 
 @handles(ReportMachine)

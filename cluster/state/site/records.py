@@ -27,6 +27,10 @@ SECRET_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
 GENERATED: Final = "watchword."  # begins the names of keys that no administrator needs to know
 SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oidc-key"}
 TURN: Final = "watchword/site"  # the lease that a machine holds while it restarts services
+RENEWAL: Final = "watchword/acme"  # the lease that a machine holds while it orders certificates for browsers
+# By the table with the host name: the secret that an agent may replace by a certificate, and that of the ACME account.
+ISSUED: Final = {name: (f"{GENERATED}{name}-certificate", f"{GENERATED}{name}-acme") for name in ("web", "app")}
+ISSUED_BYTES_MAX: Final = 32 * 1024
 SINGLY: Final = "syslog"  # this service has no lease, so only the first of its machines runs it
 
 # The services, and the most that a certificate for each may do.
@@ -182,6 +186,17 @@ class ConnectionReport(Record, frozen=True):
     detail: str
 
 
+class CertificateReport(Record, frozen=True):
+    """A certificate that a machine shows to browsers. site.proto describes the fields."""
+
+    host: str
+    source: str
+    temporary: bool
+    expires_ms: int
+    expires_soon: bool
+    problem: str
+
+
 class MachineReport(Record, frozen=True):
     """What an agent last reported. The table's key is the machine's name.
 
@@ -195,6 +210,7 @@ class MachineReport(Record, frozen=True):
     programs: tuple[ProgramReport, ...] = ()
     checked_ms: int = 0
     connections: tuple[ConnectionReport, ...] = ()
+    certificates: tuple[CertificateReport, ...] = ()
 
 
 class Kit(Record, frozen=True):
