@@ -4,19 +4,12 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from frontends.site.running import SILENT_MS, is_pending, is_silent, services_of
 from watchword.v1.site_pb2 import ListMachinesResponse, Machine
 
-SILENT_MS: Final = 15_000
+__all__ = ["SILENT_MS", "is_pending", "is_silent", "services_of"]  # the console uses these, too
+
 COLUMNS: Final = ("MACHINE", "SERVICE", "STATE", "REVISION", "ADDRESS")
-
-
-def is_silent(machine: Machine) -> bool:
-    return machine.silent_ms >= SILENT_MS
-
-
-def is_pending(machine: Machine, found: ListMachinesResponse) -> bool:
-    """Whether the machine has not dealt with the latest change yet."""
-    return machine.report.changed_ms < found.changed_ms
 
 
 def problems_of(found: ListMachinesResponse) -> Iterator[str]:
@@ -64,32 +57,6 @@ def warnings_of(found: ListMachinesResponse) -> Iterator[str]:
 def _may_back_up(machine: Machine, found: ListMachinesResponse) -> bool:
     has_node = any("backups" in each.services for each in machine.report.programs)
     return "backups" in machine.services and (has_node or is_pending(machine, found))
-
-
-def services_of(found: ListMachinesResponse) -> list[dict[str, Any]]:
-    """Every service on every machine, as --json has them. `state`: running, starting, failed or offline."""
-    rows = []
-    for machine in found.machines:
-        for service in machine.services:
-            programs = [each for each in machine.report.programs if service in each.services]
-            problem = next((each.problem for each in programs if each.problem), "")
-            if service == "backups" and not programs:  # only an agent with a node reports it
-                continue
-            if programs:
-                state = "failed" if problem else "running"
-            else:
-                state = "starting" if is_pending(machine, found) else "failed"
-            rows.append(
-                {
-                    "machine": machine.name,
-                    "service": service,
-                    "state": "offline" if is_silent(machine) else state,
-                    "revision": machine.report.revision,
-                    "addresses": [address for each in programs for address in each.addresses],
-                    "problem": problem,
-                }
-            )
-    return rows
 
 
 def row_of(service: dict[str, Any]) -> tuple[str, ...]:

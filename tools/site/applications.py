@@ -136,22 +136,10 @@ def _details(
     name: str, tables: dict[str, Any], found: "ListMachinesResponse | None", secret: str | None
 ) -> dict[str, Any]:
     """What the other side needs to know."""
-    from tools.cluster.services_view import services_of
+    from frontends.site.running import connection_details
 
-    options, base = _options_of(name, tables), tables.get("web", {}).get("address", "").removesuffix(":443")
-    running = [each for each in (services_of(found) if found else ()) if each["service"] == "radius"]
-    well_known = ".well-known/openid-configuration"
-    of_kind = {
-        "radius": {"servers": [each["addresses"][0] for each in running if each["addresses"]]},
-        "oidc": {
-            "issuer": f"{base}/oidc",
-            "discovery": f"{base}/oidc/{well_known}",
-            "client_id": options.get("id", name),
-        },
-        "plugin": {"url": f"{base}/v/{secret or 'SECRET'}"},
-        "entra": {"discovery": f"{base}/entra/{well_known}", "client_id": options.get("client_id")},
-    }
-    return {"name": name, "kind": options["kind"], **of_kind[options["kind"]], "secret": secret}
+    _options_of(name, tables)
+    return connection_details(name, tables, found, secret)
 
 
 def _lines(document: dict[str, Any]) -> list[str]:

@@ -1,0 +1,62 @@
+"""Where the site's services run, and how applications reach them. It is pure."""
+
+from typing import Any, Final
+
+from watchword.v1.site_pb2 import ListMachinesResponse, Machine
+
+SILENT_MS: Final = 15_000
+
+
+def is_silent(machine: Machine) -> bool:
+    return machine.silent_ms >= SILENT_MS
+
+
+def is_pending(machine: Machine, found: ListMachinesResponse) -> bool:
+    """Whether the machine has not dealt with the latest change yet."""
+    return machine.report.changed_ms < found.changed_ms
+
+
+def services_of(found: ListMachinesResponse) -> list[dict[str, Any]]:
+    """Every service on every machine, as --json has them. `state`: running, starting, failed or offline."""
+    rows = []
+    for machine in found.machines:
+        for service in machine.services:
+            programs = [each for each in machine.report.programs if service in each.services]
+            problem = next((each.problem for each in programs if each.problem), "")
+            if service == "backups" and not programs:  # only an agent with a node reports it
+                continue
+            if programs:
+                state = "failed" if problem else "running"
+            else:
+                state = "starting" if is_pending(machine, found) else "failed"
+            rows.append(
+                {
+                    "machine": machine.name,
+                    "service": service,
+                    "state": "offline" if is_silent(machine) else state,
+                    "revision": machine.report.revision,
+                    "addresses": [address for each in programs for address in each.addresses],
+                    "problem": problem,
+                }
+            )
+    return rows
+
+
+def connection_details(
+    name: str, tables: dict[str, Any], found: ListMachinesResponse | None, secret: str | None
+) -> dict[str, Any]:
+    """What an administrator enters on the application's side. `tables` are those of the site file, as written."""
+    options, base = tables["applications"][name], tables.get("web", {}).get("address", "").removesuffix(":443")
+    running = [each for each in (services_of(found) if found else ()) if each["service"] == "radius"]
+    well_known = ".well-known/openid-configuration"
+    of_kind = {
+        "radius": {"servers": [each["addresses"][0] for each in running if each["addresses"]]},
+        "oidc": {
+            "issuer": f"{base}/oidc",
+            "discovery": f"{base}/oidc/{well_known}",
+            "client_id": options.get("id", name),
+        },
+        "plugin": {"url": f"{base}/v/{secret or 'SECRET'}"},
+        "entra": {"discovery": f"{base}/entra/{well_known}", "client_id": options.get("client_id")},
+    }
+    return {"name": name, "kind": options["kind"], **of_kind[options["kind"]], "secret": secret}
