@@ -14,7 +14,7 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up test test-long test-install deb all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install up test test-long test-install deb image all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
@@ -23,6 +23,7 @@ help:
 	@echo "make test-long [TESTS=PATH]  run the scenarios that are too slow for make test"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
 	@echo "make deb                     build the packages for Debian 12 and 13 in dist/ (as root)"
+	@echo "make image                   build the container image in dist/ (as root)"
 	@echo "make lint                    check style, types and import rules"
 	@echo "make format                  format the source code"
 	@echo "make proto                   generate watchword/v1 from proto/"
@@ -65,6 +66,9 @@ test-install: install
 
 deb: install
 	.venv/bin/python -m tests.install.packages $(ARGS)
+
+image: install
+	.venv/bin/python -m tests.install.image $(ARGS)
 
 lint: install
 	.venv/bin/ruff check

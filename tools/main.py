@@ -87,6 +87,7 @@ MODULES: Final = {
     "site.applications": {"application"},
     "site.machines": {"machine"},
     "agent.commands": {"agent"},
+    "container.commands": {"container"},
     "nodes.diagnose": {"config", "diagnose"},
 }
 WORDS: Final = frozenset().union(*MODULES.values(), OWN)
@@ -97,7 +98,7 @@ SECTIONS: Final = {
     "Cluster": ("status", "events", "settings", "client", "api-key", "key", "lease"),
     "Site": ("site", "application", "secret", "machine", "agent"),
     "Machines": ("setup", "join", "restart", "leave"),
-    "Nodes": ("up", "init", "node", "serve", "config", "diagnose"),
+    "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),
     "Backup and restore": ("backup", "archive", "restore", "drill", "kit"),
     "Services": ("connector", "radius", "web"),
     "Help": ("help", "version"),

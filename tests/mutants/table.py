@@ -10,6 +10,7 @@ from tests.mutants import (
     gateways,
     hazards,
     histories,
+    joining,
     promises,
     site,
     site_file,
@@ -36,6 +37,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *site_file.SITE_FILE,
     *site.SITE,
     *console.CONSOLE,
+    *joining.JOINING,
     *web_tokens.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

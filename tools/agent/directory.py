@@ -96,7 +96,7 @@ def make_runtime(directory: Path, options: MachineOptions) -> Path:
     """A new private directory in memory. What a killed agent has left is removed. Raises InvalidArgument."""
     parent = Path(options.runtime_directory or os.environ.get("RUNTIME_DIRECTORY") or "/dev/shm")  # noqa: S108
     advice = f"name a directory on a tmpfs as runtime_directory in {directory / OPTIONS_FILE}"
-    if _file_system_of(parent) not in IN_MEMORY:
+    if file_system_of(parent) not in IN_MEMORY:
         raise InvalidArgument(f"{parent} is not in memory, and secrets must not reach a disk", advice=advice)
     path = parent / f"watchword-{sha256(os.fsencode(directory.resolve())).hexdigest()[:16]}"
     try:
@@ -108,7 +108,7 @@ def make_runtime(directory: Path, options: MachineOptions) -> Path:
     return path
 
 
-def _file_system_of(path: Path) -> str:
+def file_system_of(path: Path) -> str:
     """The type of the mount that holds the path."""
     resolved = path.resolve()
     mounts = [line.split() for line in Path("/proc/self/mounts").read_text(errors="replace").splitlines()]

@@ -99,10 +99,16 @@ OF_NODES: Final = {
 OF_CONNECTORS: Final = {
     "acme_renewed": "Agent: the cluster has a new certificate for browsers, by ACME.",
     "acme_failed": "Agent: ACME has given no certificate for browsers; `why` gives the cause.",
+    "agent_ended": "A container's agent has ended, and is started again.",
     "change_failed": "Agent: this machine could not take a change to the site; `why` gives the cause.",
+    "cluster_created": "This container has created a new cluster.",
+    "cluster_joined": "This container has joined the cluster of its peers.",
     "cluster_not_followed": "Agent: the cluster does not respond, or refuses the agent. Running services continue.",
     "last_good_not_saved": "Agent: the working revision could not be saved for a start without the cluster.",
     "last_good_unreadable": "Agent: the saved revision cannot be read, so services start when the cluster responds.",
+    "no_operator_profile": "A container has no operator's profile yet; it tries again until the cluster serves.",
+    "peer_admitted": "This container has added another one's node to the cluster.",
+    "root_key_on_volume": "The root CA's key is still on a container's volume: move it to offline storage.",
     "service_ended": "Agent: a service has ended or could not be started. It will be started again.",
     "service_started": "Agent: a service has started.",
     "events_missing": "The queried node's audit trail has a gap: run `watchword events` against another node.",
@@ -145,6 +151,7 @@ OF_CONNECTORS: Final = {
     "synchronised": "A synchronization is complete.",
     "template_doubtful": "A custom email template is unused, lacks its link, or has an invalid placeholder.",
     "unavailable": "The cluster, or the connector's server, does not answer; the connector tries again.",
+    "waiting_for_cluster": "A container with an empty volume can neither join nor create a cluster yet.",
     "waits_for_approval": "The synchronization would disable or remove many users; see `watchword directory status`.",
 }
 OF_PASSWORD_CHECKS: Final = {

@@ -13,6 +13,7 @@ from tools.cluster.renewal import installed
 from tools.cluster.view import UNREACHABLE, Answer, ClusterView, not_asked, view_of
 from tools.install import starting
 from tools.install.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
+from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, NotFound, Unavailable, WatchwordError
@@ -154,5 +155,5 @@ async def _remove(host: Host, node: LoadedConfiguration) -> bool:
         with contextlib.suppress(NotFound, FailedPrecondition):
             await client.remove_machine(name)
         with contextlib.suppress(NotFound):
-            await client.remove_member(name)
+            await remove_node(client, load_profile(host.profile), name)
     return True

@@ -337,9 +337,10 @@ async def remove(session: Session, node: NodeArgument) -> ExitCode:
 
     With --json: {"member_id"}
     """
+    from tools.nodes.node_operator import remove_node
+
     async with session.client(timeout_s=WAIT_S) as client:
-        removed = await client.remove_member(node)
-        session.output.answer({"member_id": removed.member_id}, f"removed {node}")
+        session.output.answer({"member_id": await remove_node(client, session.profile(), node)}, f"removed {node}")
         statuses = [answer for answer in (await client.get_statuses()).values() if not isinstance(answer, Exception)]
     if any(
         status.quorum and status.HasField("failure_tolerance") and not status.failure_tolerance for status in statuses

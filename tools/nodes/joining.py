@@ -179,22 +179,30 @@ def init_command(options: Options, kek_file: Path | None, output: Output) -> int
         return print_files_error(error, output)
 
 
-def _init(options: Options, kek_file: Path | None, output: Output) -> int:
+def create_first_node(options: Options, kek_file: Path | None, *, with_profile: bool = True) -> bootstrap.NewCluster:
+    """Write the files of a new cluster's only node. Raises NodeError or DatastoreError."""
     files, directory, now_ms = RealFiles(), options.directory, system_wall_ms()
     kek = given_kek(kek_file) if kek_file else new_kek(os.urandom)
     cluster = bootstrap.new_cluster([options.node], {OPERATOR: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
     (member_id,) = cluster.members
     making = directory.with_name(f".{directory.name}.making-{os.getpid()}")
+    shutil.rmtree(making, ignore_errors=True)  # in a container, an interrupted attempt had the same process id
     try:
         keys = KeyRing.generate(kek, os.urandom)
         bootstrap.write_first_files(files, making, cluster, member_id, keys, os.urandom, now_ms)
         write_file(files, making / ROOT_KEY_FILE, cluster.root.key_pem)
-        bootstrap.write_client_files(files, making, cluster, OPERATOR, now_ms)
-        profile = profile_text([str(options.node.client)], OPERATOR)
-        write_file(files, making / PROFILE_FILE, profile.encode())
+        if with_profile:
+            bootstrap.write_client_files(files, making, cluster, OPERATOR, now_ms)
+            write_file(files, making / PROFILE_FILE, profile_text([str(options.node.client)], OPERATOR).encode())
         _finish(files, making, options, kek, kek_file)
     finally:
         shutil.rmtree(making, ignore_errors=True)
+    return cluster
+
+
+def _init(options: Options, kek_file: Path | None, output: Output) -> int:
+    cluster, directory = create_first_node(options, kek_file), options.directory
+    (member_id,) = cluster.members
     document = {
         "name": options.node.name,
         "member_id": member_id,

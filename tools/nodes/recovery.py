@@ -39,8 +39,6 @@ from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
 from cluster.node.recovery_advice import older_copy
 from cluster.node.storage.last_known_good import Examined, examine, recovery_options
-from cluster.state.clients.certificates import node_operator_name
-from cluster.state.core.names import client_name
 from datastore.errors import DatastoreError
 from datastore.files import Files, RealFiles, write_file
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key
@@ -50,7 +48,7 @@ from tools.cluster.view import UNREACHABLE, ClusterView, view_of
 from tools.nodes import service
 from tools.nodes.errors import print_files_error
 from tools.nodes.joining import ask_to_join, begin_joining, check_answer, write_member
-from tools.nodes.node_operator import node_client
+from tools.nodes.node_operator import is_operator_of, node_client, remove_node
 from tools.output import ExitCode, command_line
 from tools.ownership import handing_over
 from tools.session import Session
@@ -65,6 +63,7 @@ from watchword.errors import (
     ProfileError,
     WatchwordError,
 )
+from watchword.profile import Profile
 
 READY: Final = "ready"
 INVITATION_S: Final = 600
@@ -139,11 +138,10 @@ async def _replace_own_operator(recovery: Recovery) -> None:
     """If the profile is this node's root@NAME, which was revoked with the old member, get it a new certificate."""
     try:
         profile = recovery.session.profile()
-        identity = identity_of(profile.certificate_file.read_bytes())
+        if not is_operator_of(profile, recovery.configuration.options.name):
+            return
     except (ProfileError, OSError):
         return  # a recovery that only renames files needs no profile
-    if identity is None or client_name(identity.uri) != node_operator_name(recovery.configuration.options.name):
-        return
     async with node_client(recovery.configuration, profile.endpoints) as client:
         answer = await client.add_node_operator(request_of(profile.key_file))
     replace_certificate(profile.certificate_file, answer.certificate_chain)
@@ -175,7 +173,7 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
         same = _old_members(view, configuration)
         # The invitation comes first: if the profile is this node's root@NAME, the removal revokes it.
         token = join_token.decode((await client.invite(INVITATION_S)).token)
-        removed = await _remove_old(client, same, configuration.options.name)
+        removed = await _remove_old(client, session.profile(), same, configuration.options.name)
     kek = next((kek for kek in keks if kek.id == token.kek_id), None)
     if kek is None:
         raise InvalidArgument(
@@ -236,12 +234,12 @@ def _old_members(view: ClusterView, configuration: LoadedConfiguration) -> list[
     return same
 
 
-async def _remove_old(client: Client, same: list[dict[str, Any]], name: str) -> str | None:
+async def _remove_old(client: Client, profile: Profile, same: list[dict[str, Any]], name: str) -> str | None:
     removed = None
     # The last one goes by its name: a member that has only just joined is not in the nodes' status yet.
     for node_id in (*(node["member_id"] for node in same if node["id"] != name), name):
         with contextlib.suppress(NotFound):
-            removed = (await client.remove_member(node_id)).member_id
+            removed = await remove_node(client, profile, node_id)
     return removed
 
 

@@ -1,0 +1,198 @@
+"""Three containers of the real image form a cluster, and one loses its volume while a gateway signs users in.
+
+Podman runs them with the options of compose.yaml, and with volumes and secrets as Kubernetes presents them.
+"""
+
+import json
+import os
+import shutil
+import subprocess
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from tests.debian_packages import program
+from tests.end_to_end.running import SECRET, code
+from tests.install import image
+from tests.install.bases import ROOT, call
+from tests.install.machines import Lab, wait_for
+
+SERVICES = yaml.safe_load((ROOT / "packaging/containers/compose.yaml").read_text())["services"]
+FIRST, SECOND, THIRD = SERVICES
+GROUP = 10001
+# Podman's default limits are higher than those that some hosts allow.
+LIMITS = ("--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096")
+
+
+class Containers:
+    def __init__(self, lab: Lab) -> None:
+        self.lab, self.folder = lab, lab.folder / "containers"
+        storage = ("--root", f"{self.folder}/storage", "--runroot", f"/run/{lab.name}")
+        self.buildah = [program("buildah", "buildah"), *storage]
+        self.podman = [program("podman", "podman"), *storage, "--tmpdir", f"/run/{lab.name}/podman"]
+        self.podman += ["--runtime", program("runc", "runc"), "--cgroup-manager=cgroupfs", "--events-backend=none"]
+        self.places = {name: lab.new(name, number, ()) for number, name in enumerate([*SERVICES, "gateway"], 1)}
+
+    def new_volume(self, name: str) -> Path:
+        """A fresh file system for a pod with `fsGroup`."""
+        volume = self.folder / name
+        shutil.rmtree(volume, ignore_errors=True)
+        (volume / "lost+found").mkdir(mode=0o700, parents=True)
+        os.chown(volume, 0, GROUP)
+        volume.chmod(0o2775)
+        return volume
+
+    def create_secrets(self) -> None:
+        script = "watchword key new /dev/shm/kek >/dev/null && cat /dev/shm/kek"
+        kek = call(*self.podman, "run", "--rm", "--network=none", *LIMITS, "--entrypoint=sh", image.NAME, "-c", script)
+        folder = self.new_volume("secrets")
+        for name, text in (("kek", kek), ("join-secret", os.urandom(32).hex())):
+            (folder / name).write_text(text)
+            (folder / name).chmod(0o440)
+
+    def start(self, name: str) -> None:
+        service, volume = SERVICES[name], self.folder / name
+        call("chmod", "-R", "g+rwX", volume)  # as the kubelet does at each start
+        options = [
+            *(["--read-only", "--read-only-tmpfs=false"] if service["read_only"] else []),
+            *(f"--cap-drop={each}" for each in service["cap_drop"]),
+            *(f"--security-opt={each}" for each in service["security_opt"]),
+            *(f"--env={variable}={value}" for variable, value in service["environment"].items()),
+            *(f"--volume={volume}:/data", f"--volume={self.folder}/backups:/backups"),
+            f"--volume={self.folder}/secrets:/run/secrets/watchword:ro",
+            *(f"--network=ns:/run/netns/{self.places[name].namespace}", "--dns=none", "--no-hosts"),
+            *(f"--volume={self.lab.folder}/hosts:/etc/hosts:ro", f"--hostname={service['hostname']}"),
+        ]
+        call(*self.podman, "run", "--detach", "--replace", f"--name={name}", *LIMITS, *options, image.NAME)
+
+    def kill(self, *names: str) -> None:
+        call(*self.podman, "kill", *names)
+        call(*self.podman, "wait", *names)
+
+    def attempt(self, name: str, *command: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
+        line = [*self.podman, "exec", "--interactive", name, *command]
+        return subprocess.run(line, input=stdin, capture_output=True, text=True, timeout=300, check=False)
+
+    def watchword(self, name: str, *arguments: str, stdin: str = "") -> dict[str, Any]:
+        done = self.attempt(name, "watchword", *arguments, "--json", stdin=stdin)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    def is_healthy(self, name: str) -> bool:
+        return self.attempt(name, *SERVICES[name]["healthcheck"]["test"][1:]).returncode == 0
+
+    def until_whole(self) -> dict[str, str]:
+        """Waits until all are healthy and vote. Returns their member ids."""
+        wait_for(lambda: all(map(self.is_healthy, SERVICES)), "all containers to be healthy", 300, 2)
+
+        def voters() -> dict[str, str]:
+            listed = json.loads(self.attempt(FIRST, "watchword", "node", "list", "--json").stdout or "{}")
+            return {each["id"]: each["member_id"] for each in listed.get("nodes", ()) if each["voter"]}
+
+        wait_for(lambda: set(voters()) == set(SERVICES), "three voters", 120, 2)
+        return voters()
+
+    def logs(self, name: str) -> str:
+        done = subprocess.run([*self.podman, "logs", name], capture_output=True, text=True, check=False)
+        return done.stdout + done.stderr
+
+
+class Gateway:
+    """Each request has the user's next code."""
+
+    def __init__(self, containers: Containers, secret: str) -> None:
+        self.containers, self.secret, self.counters = containers, secret, count()
+        self.radclient = program("radclient", "freeradius-utils")
+
+    def ask(self, server: str, counter: int | None = None) -> str:
+        """Accept, Reject, or empty if the server does not answer."""
+        passcode = code(next(self.counters) if counter is None else counter)
+        request = f"User-Name = alice, User-Password = {passcode}, Message-Authenticator = 0x00"
+        places = self.containers.places
+        line = ["nsenter", f"--net=/run/netns/{places['gateway'].namespace}", self.radclient, "-r", "2", "-t", "4"]
+        line += [places[server].address, "auth", self.secret]
+        output = subprocess.run(line, input=request, capture_output=True, text=True, check=False).stdout
+        return next((each for each in ("Accept", "Reject") if f"Received Access-{each}" in output), "")
+
+    def until_answering(self, server: str) -> None:
+        wait_for(lambda: self.containers.logs(server).count('"service_started"'), f"RADIUS at {server}", 180, 1)
+
+    def sign_in_until(self, stop: threading.Event) -> list[str]:
+        """Signs in again and again, at the first server that answers."""
+        results = []
+        while not stop.wait(0.3):
+            results.append(next(filter(None, map(self.ask, SERVICES)), "no server answers"))
+        return results
+
+
+@pytest.fixture(scope="module")
+def containers(lab: Lab) -> Iterator[Containers]:
+    made = Containers(lab)
+    try:
+        image.build(image.import_base(made.buildah), made.buildah)
+        made.create_secrets()
+        for name in (*SERVICES, "backups"):
+            made.new_volume(name)
+        yield made
+    finally:
+        for name in SERVICES:
+            print(f"{name}:\n{made.logs(name)[-3000:]}")  # noqa: T201
+        call(*made.podman, "rm", "--all", "--force", "--time=0")
+        subprocess.run(["umount", "--recursive", made.folder / "storage/overlay"], capture_output=True, check=False)
+        for folder in (made.folder, Path("/run", lab.name)):
+            shutil.rmtree(folder, ignore_errors=True)
+
+
+def test_containers_survive_the_loss_of_one_volume_and_are_restored_after_the_loss_of_all(
+    containers: Containers,
+) -> None:
+    for name in SERVICES:
+        containers.start(name)
+    before = containers.until_whole()
+    assert containers.attempt(FIRST, "id", "-u").stdout == "10001\n"
+    assert "Read-only" in containers.attempt(FIRST, "touch", "/tmp/file").stderr
+    site = '[backups]\ndirectory = "/backups/watchword"\n'
+    containers.watchword(FIRST, "site", "apply", "/dev/stdin", stdin=site)
+    vpn = containers.watchword(SECOND, "application", "add", "vpn", "--radius", containers.places["gateway"].address)
+    containers.watchword(THIRD, "user", "add", "alice")
+    containers.watchword(THIRD, "token", "add", "alice", "--type", "hotp", "--secret", SECRET)
+    gateway = Gateway(containers, vpn["secret"])
+    assert [gateway.ask(name) for name in SERVICES] == ["Accept"] * 3
+
+    stop = threading.Event()
+    with ThreadPoolExecutor() as pool:
+        signing_in = pool.submit(gateway.sign_in_until, stop)
+        try:
+            containers.kill(FIRST)  # it has founded the cluster, and must not do so again
+            containers.new_volume(FIRST)
+            containers.start(FIRST)
+            after = containers.until_whole()
+            gateway.until_answering(FIRST)
+        finally:
+            stop.set()
+    assert set(signing_in.result()) == {"Accept"}
+    assert [before[name] == after[name] for name in SERVICES] == [False, True, True]
+    assert (gateway.ask(FIRST), gateway.ask(FIRST, 0)) == ("Accept", "Reject")
+
+    call(*containers.podman, "stop", "--time=90", SECOND)
+    assert call(*containers.podman, "wait", SECOND).strip() == "0"
+    containers.start(SECOND)
+    assert containers.until_whole() == after
+
+    wait_for(lambda: list((containers.folder / "backups/watchword").glob("*backup*")), "a backup")
+    containers.kill(*SERVICES)
+    for name in SERVICES:
+        containers.new_volume(name)
+        containers.start(name)
+    wait_for(lambda: "restore the cluster" in containers.logs(FIRST), "the first container to ask for a restore")
+    node = ("--dir", "/data/watchword/node", "--address", f"{FIRST}:7400", "--kek", "/dev/shm/watchword/kek.key")
+    containers.watchword(FIRST, "restore", "/backups/watchword", *node)
+    containers.until_whole()
+    gateway.until_answering(THIRD)
+    assert (gateway.ask(THIRD, 0), gateway.ask(THIRD, next(gateway.counters) + 20)) == ("Reject", "Accept")

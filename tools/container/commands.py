@@ -1,0 +1,67 @@
+"""`watchword container`: the entry point of the image."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from tools.session import Session, command
+
+
+def register(app: typer.Typer) -> None:
+    command(app, "container")(container)
+
+
+def _option(variable: str, metavar: str, text: str) -> typer.models.OptionInfo:
+    option: typer.models.OptionInfo = typer.Option(
+        envvar=variable, show_envvar=False, metavar=metavar, help=f"{text} Variable: {variable}."
+    )
+    return option
+
+
+def container(
+    session: Session,
+    peers: Annotated[
+        str,
+        _option("WATCHWORD_PEERS", "LIST", "All containers as HOST or HOST:PORT, with commas; the same list in each."),
+    ],
+    host: Annotated[
+        str, _option("WATCHWORD_HOST", "HOST", "Which peer this is. Default: the one that has this container's name.")
+    ] = "",
+    secret_file: Annotated[
+        Path, _option("WATCHWORD_SECRET_FILE", "FILE", "The secret that the peers share: 32 characters or more.")
+    ] = Path("/run/secrets/watchword/join-secret"),
+    kek_file: Annotated[Path, _option("WATCHWORD_KEK_FILE", "FILE", "The key-encryption key.")] = Path(
+        "/run/secrets/watchword/kek"
+    ),
+    next_kek_file: Annotated[
+        Path | None, _option("WATCHWORD_NEXT_KEK_FILE", "FILE", "A second key-encryption key, during a rotation.")
+    ] = None,
+    data: Annotated[Path, _option("WATCHWORD_DATA", "DIR", "This container's own volume.")] = Path("/data"),
+    backups: Annotated[Path | None, _option("WATCHWORD_BACKUPS", "DIR", "The volume for backups.")] = None,
+    runtime: Annotated[
+        Path, _option("WATCHWORD_RUNTIME", "DIR", "A directory in memory, for keys and the operator's profile.")
+    ] = Path("/dev/shm/watchword"),  # noqa: S108 - a container has its own
+) -> int:
+    """Run a node and its agent in a container, until SIGTERM.
+
+    With an empty volume, the container joins the cluster of its peers, and replaces its own former node if that is
+    offline. The first peer creates a cluster only if all peers answer that they are empty, and there are no backups.
+    docs/containers.md has more.
+
+    Exit codes: those of `watchword serve`.
+    """
+    import asyncio
+
+    from cluster.node.errors import NodeError
+    from datastore.errors import DatastoreError
+    from tools.container.layout import Layout, own_peer, peers_in
+    from tools.container.running import run
+    from tools.nodes.errors import print_node_error
+
+    listed = peers_in(peers)
+    layout = Layout(listed, own_peer(listed, host), data.absolute(), runtime.absolute(), backups and backups.absolute())
+    try:
+        return asyncio.run(run(layout, secret_file, kek_file, next_kek_file))
+    except (NodeError, DatastoreError) as error:
+        return print_node_error(error, session.output)
