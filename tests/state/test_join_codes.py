@@ -156,6 +156,8 @@ def test_a_nodes_operator_is_revoked_when_the_node_is_removed() -> None:
 def test_a_nodes_operator_is_revoked_by_a_restore() -> None:
     driver, root = with_node_operator()
     assert root not in client_reads.operators(driver.state).values(), "a restore must not offer it"
+    lasting = client_reads.operators(driver.state)
+    assert [outcome(driver.run(RevokeClient(name), client=root)) for name in lasting][-1] == "last_operator"
     restore(driver)
     assert not driver.state.roles_of(root)
 

@@ -167,7 +167,7 @@ def _latest(transaction: Transaction, name: str) -> int:
 
 
 def _another_operator(transaction: Transaction, identity: str, context: Context) -> bool:
-    """Whether another client can still act as an operator."""
+    """Whether another client can still act as an operator. That of a node does not count: a restore revokes it."""
     cluster = transaction.read(IDENTITY, SINGLE)
     assert cluster is not None, "every state has an identity"
     # The records of the cluster's initial clients do not list their certificates. After this time all of them have
@@ -177,7 +177,7 @@ def _another_operator(transaction: Transaction, identity: str, context: Context)
         client = transaction.read(ROLES, key)
         assert client is not None, "every key has a record"
         is_known = bool(client.certificates) or not over or key == context.client.encode()
-        is_current = client.is_current(context.now_ms) and is_known
+        is_current = client.is_current(context.now_ms) and is_known and not client.belongs_to_node
         if key != identity.encode() and Role.OPERATOR in client.roles and is_current:
             return True
     return False
