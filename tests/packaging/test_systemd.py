@@ -23,6 +23,7 @@ SERVICES = (
     "watchword-web@.service",
     "watchword-connector@.service",
 )
+OF_THE_AGENT = tuple(f"watchword-{each}.service" for each in ("service@", "lowport@", "job@", "haproxy"))
 
 RATINGS = {"OK", "SAFE", "PERFECT"}
 
@@ -38,9 +39,9 @@ def run(*command: str) -> subprocess.CompletedProcess[str]:
 
 def write_unit(directory: Path, name: str, text: str) -> Path:
     """Write a unit that starts the `watchword` command of this environment: systemd checks that the program exists."""
-    installed = str(Path(sys.executable).parent / "watchword")
+    installed = str(Path(sys.executable).parent)
     unit = directory / name
-    unit.write_text(text.replace("/opt/watchword/.venv/bin/watchword", installed))
+    unit.write_text(text.replace("/opt/watchword/.venv/bin", installed))
     return unit
 
 
@@ -51,7 +52,7 @@ def verify(systemd_analyze: str, *units: Path) -> tuple[int, list[str]]:
 
 
 def test_systemd_accepts_the_services(systemd_analyze: str, tmp_path: Path) -> None:
-    for name in SERVICES:
+    for name in (*SERVICES, *OF_THE_AGENT, "watchword-agent.service"):
         unit = write_unit(tmp_path, name, (UNITS / name).read_text())
         assert verify(systemd_analyze, unit) == (0, [])
 
@@ -100,7 +101,7 @@ def test_the_drill_service_runs_a_valid_command(tmp_path: Path) -> None:
     assert (done.returncode, json.loads(done.stderr)["field"]) == (2, "kek")
 
 
-@pytest.mark.parametrize("name", SERVICES)
+@pytest.mark.parametrize("name", [*SERVICES, *OF_THE_AGENT])
 def test_systemd_rates_the_hardening_ok(systemd_analyze: str, tmp_path: Path, name: str) -> None:
     unit = write_unit(tmp_path, name, (UNITS / name).read_text())
     done = run(systemd_analyze, "security", "--offline=true", "--no-pager", str(unit))
