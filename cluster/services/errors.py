@@ -101,6 +101,10 @@ class ErrorKind(Enum):
         "only a machine's own agent may do this, and only for that machine's services",
         "check them with `watchword machine list`",
     )
+    MACHINE_REMOVED = _denied(
+        "this node's machine was removed, so the node can't enroll it again",
+        "an operator can: `watchword machine invite NAME --out AGENT_DIRECTORY`",
+    )
     NOT_THIS_APPLICATION = _denied(
         "a service of the site may name only its own applications",
         "check them with `watchword application list`",
@@ -350,6 +354,11 @@ class ErrorKind(Enum):
     PART_MISSING = _precondition("a part of the upload is no longer stored", "repeat the command", "parts")
     SECRET_MISSING = _precondition(
         "the site file names a secret that does not exist", "store it with `watchword secret set`", "needs"
+    )
+    SECRET_GUARDS_PASSWORD = _precondition(
+        "this CA verifies a server that gets a stored password",
+        "enter that password again with `watchword secret set` first; `watchword secret list` shows the names",
+        "name",
     )
     SECRET_HAS_OTHER_USE = _precondition(
         "the site file would use a stored secret for another option or server",

@@ -7,6 +7,7 @@ from jinja2 import Environment
 from connectors.mail import templates
 from frontends.radius import dictionary_lines
 from frontends.site import reading, schema, services, texts
+from frontends.web_server.guard import Guard
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
@@ -174,7 +175,7 @@ SITE_FILE = (
     _row(
         "bring_back_applications",
         REMOVALS,
-        editing(plans.fallback, "and name in names", ""),
+        editing(plans.fallback, 'if kinds.get(name) == each["kind"]', ""),
         "a_failed_change_brings_back_no_removed_application",
         "application is back",
     ),
@@ -188,8 +189,37 @@ SITE_FILE = (
     _row(
         "bring_back_names_of_secrets",
         REMOVALS,
-        replacing(plans, "_with_new_secrets", lambda _, same, __: same),
+        replacing(plans, "_with_new_access", lambda _, same, __: same),
         "a_failed_change_brings_back_no_replaced_secret",
         "old secret is back",
+    ),
+    _row(
+        "bring_back_addresses",
+        REMOVALS,
+        replacing(plans, "ACCESS", ()),
+        "a_failed_change_brings_back_no_removed_address",
+        "removed address is back",
+    ),
+    _row(
+        "send_a_new_password_to_the_former_server",
+        SECRETS,
+        replacing(plans, "_moved_passwords", lambda *_: set()),
+        "after_a_failed_change_a_new_password_goes_only_to_its_own_server",
+        "wrong server gets the password",
+    ),
+    _row(
+        "share_a_state_key",
+        SECRETS,
+        replacing(services, "state_of", lambda _: services.WEB_STATE),
+        "behind_haproxy_each_service_has_its_own_process_and_keys",
+        "share a state key",
+        file="browsers",
+    ),
+    Mutant(
+        "site_console_believes_an_unlisted_proxy",
+        "the console answers only listed networks",
+        editing(Guard._check_network, "if is_proxy or ", "if "),
+        Test("tests/web/test_guard.py::test_a_service_with_networks_answers_only_users_there"),
+        "the networks decide wrongly",
     ),
 )

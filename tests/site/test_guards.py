@@ -364,6 +364,19 @@ def test_a_failed_change_brings_back_no_replaced_secret(name, tmp_path):
     assert client.secret == b"the-new-value-of-the-secret", "the old secret is back"
 
 
+def test_a_failed_change_brings_back_no_removed_address():
+    wide = {"applications.vpn.addresses": ["192.0.2.0/24"], "applications.vpn.exempt_networks": ["10.0.0.0/8"]}
+    earlier = fallback(delivery(changed(wide)), delivery(changed({"organization.name": "Other"})))
+    assert parsed(earlier.file) == WHOLE, "a removed address is back"
+
+
+@pytest.mark.parametrize(("host", "is_sent"), [("smtp.example.org", True), ("other.example.org", False)])
+def test_after_a_failed_change_a_new_password_goes_only_to_its_own_server(host, is_sent):
+    failed = delivery(changed({"mail.server.host": host}), smtp=b"the-new-password")
+    files = plans(fallback(delivery(WHOLE), failed))["mail"].files
+    assert (b"the-new-password" in files.values()) == is_sent, "the wrong server gets the password"
+
+
 def test_a_failed_change_gives_an_application_no_other_secret():
     failed = delivery(changed({"mail": None, "applications.vpn.secret": "secret:smtp"}))
     assert parsed(fallback(delivery(WHOLE), failed).file) == WHOLE

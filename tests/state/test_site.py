@@ -209,6 +209,19 @@ def test_a_stored_password_is_not_sent_to_another_server(site: Site) -> None:
     assert refusal(site.activate(needs=needs_of("dc3", directory=["bind"]))) == "secret_has_other_use"
 
 
+def test_replacing_a_ca_needs_the_passwords_that_it_guards(site: Site) -> None:
+    for name in ("bind", "ca", "c"):
+        site.set_secret(name, b"first")
+    uses = {"bind": ["directory.password at dc1 with ca_file = secret:ca"], "ca": ["ca_file"]}
+    assert refusal(site.activate(needs=json.dumps({"roles": {}, "secrets": {}, "uses": uses}).encode())) == "accepted"
+    assert refusal(site.set_secret("ca", b"second")) == "secret_guards_password", "the CA was replaced"
+    assert [refusal(site.set_secret(*each)) for each in (("ca", b"first"), ("c", b"second"))] == ["accepted"] * 2
+    assert refusal(site.run(RemoveSecret("ca"))) == "accepted"
+    assert refusal(site.set_secret("ca", b"second")) == "secret_guards_password"
+    site.set_secret("bind", b"first")
+    assert refusal(site.set_secret("ca", b"second")) == "accepted"
+
+
 def test_only_a_new_value_of_a_used_secret_is_a_change_for_agents(site: Site) -> None:
     before = site.changed_ms
     site.set_secret("vpn", b"the value of vpn")
@@ -291,6 +304,15 @@ def test_a_node_adds_only_its_own_machine(site: Site) -> None:
     assert refusal(site.run(AddMachine("node-1", ("radius",)), client=NODE)) == "machine"
     assert refusal(site.run(AddMachine("node-1"), client=f"{PREFIX}node/{'0b' * 16}")) == "machine"
     assert refusal(site.run(AddMachine("node-1"), client=FRONTEND)) == "PERMISSION_DENIED"
+    assert refusal(site.run(AddMachine("node-1"), client=NODE)) == "accepted"
+
+
+def test_a_node_does_not_enroll_its_removed_machine_until_an_operator_has(site: Site) -> None:
+    site.add_machine("node-1", "radius")
+    site.run(RemoveMachine("node-1"))
+    site.add_machine("other")
+    assert refusal(site.run(AddMachine("node-1"), client=NODE)) == "machine_removed", "the machine is back"
+    site.add_machine("node-1")
     assert refusal(site.run(AddMachine("node-1"), client=NODE)) == "accepted"
 
 

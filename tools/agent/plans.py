@@ -2,19 +2,22 @@
 
 from dataclasses import dataclass, field
 from pathlib import PurePath
+from typing import Final
 
 import msgspec
 
 from frontends.site import services
 from frontends.site.browsers import Derived
 from frontends.site.machine_options import MachineOptions
-from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in
+from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in, tables_in, uses_in
 from frontends.site.texts import dumped
 from frontends.web_server.options import UNIX
 from tools.agent.browser_certificates import derived_file
 from tools.agent.program_files import OPTIONS_FILE
 from tools.site import folders
 from watchword.v1.site_pb2 import Delivery
+
+ACCESS: Final = ("addresses", "networks", "exempt_networks", "redirect_uris")  # of an application
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,33 +60,53 @@ def plan_of(program: services.Program, delivery: Delivery) -> Plan:
 def fallback(good: Delivery, failed: Delivery) -> Delivery:
     """What a machine runs after a change has failed: the last good revision, with the change's removals and secrets.
 
-    Otherwise a mistake elsewhere in the file would bring back a removed application or a leaked secret.
+    Otherwise a mistake elsewhere in the file would bring back a removed application or address, or a leaked secret.
     """
     tables = parsed(good.file)
     try:
         wanted = parsed(failed.file)
     except SiteError:
         wanted = tables
-    names = wanted.get("applications", {})
+    names = wanted["applications"] if isinstance(wanted.get("applications"), dict) else {}
     applications = tables.get("applications", {})
-    left = {name: each for name, each in applications.items() if isinstance(names, dict) and name in names}
-    left = _with_new_secrets(tables, left, failed)
+    kinds = {name: each.get("kind") for name, each in names.items() if isinstance(each, dict)}
+    left = {name: each for name, each in applications.items() if kinds.get(name) == each["kind"]}
+    left = _with_new_access(tables, left, failed)
     file = good.file if left == applications else dumped(tables | {"applications": left}).encode()
     secrets = {each.name: each for each in (*good.secrets, *failed.secrets)}
+    moved = _moved_passwords(good, failed)
+    secrets |= {each.name: each for each in good.secrets if each.name in moved}
     still = [each for each in good.services if each in failed.services]
     return Delivery(revision=good.revision, file=file, services=still, secrets=secrets.values())
 
 
-def _with_new_secrets(tables: Tables, applications: Tables, failed: Delivery) -> Tables:
-    """The applications with the secrets that the failed change names for them, unless that makes the site invalid."""
+def _with_new_access(tables: Tables, applications: Tables, failed: Delivery) -> Tables:
+    """The applications with the failed change's secrets and addresses, unless that makes the site invalid."""
     delivered = {each.name for each in failed.secrets}
     changed = dict(applications)
     try:
         for name, each in services.validated(failed.file)["applications"].items():
-            if name in changed and (secret := each.get("secret")) and secret.name in delivered:
-                changed[name] = changed[name] | {"secret": PREFIX + secret.name}
+            if name not in changed:
+                continue
+            changed[name] = {option: value for option, value in changed[name].items() if option not in ACCESS}
+            changed[name] |= {option: each[option] for option in ACCESS if option in each}
+            if (secret := each.get("secret")) and secret.name in delivered:
+                changed[name]["secret"] = PREFIX + secret.name
         if changed != applications:
             services.validated(dumped(tables | {"applications": changed}).encode())
     except SiteError:
         return applications
     return changed
+
+
+def _moved_passwords(good: Delivery, failed: Delivery) -> set[str]:
+    """The secrets that the last good revision sends to a server for which the change's values are not meant."""
+    before, after = _uses(good), _uses(failed)
+    return {name for name, uses in before.items() if any(" at " in each for each in {*uses} - {*after.get(name, ())})}
+
+
+def _uses(delivery: Delivery) -> dict[str, list[str]]:
+    try:
+        return uses_in(tables_in(delivery.file))
+    except SiteError:
+        return {}

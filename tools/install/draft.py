@@ -34,7 +34,8 @@ class Draft(msgspec.Struct):
     def used_secrets(self) -> dict[str, bytes]:
         """The secrets without those of answers that were corrected or skipped."""
         used = services.needs_of(services.validated(texts.dumped(self.tables).encode()))["uses"]
-        return {name: value for name, value in self.secrets.items() if name in used}
+        names = sorted(self.secrets.keys() & used.keys(), key=lambda name: ("ca_file" in used[name], name))
+        return {name: self.secrets[name] for name in names}  # a CA can be replaced only after its passwords
 
     def check(self, **tables: Any) -> None:
         """Raises SiteError if the site would be invalid with these tables."""

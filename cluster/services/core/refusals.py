@@ -44,6 +44,7 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.PERMISSION_DENIED, "staff_member"): ErrorKind.STAFF_MEMBER,
     (Code.PERMISSION_DENIED, "staff_by_key"): ErrorKind.STAFF_BY_KEY,
     (Code.PERMISSION_DENIED, "machine"): ErrorKind.NOT_THIS_MACHINE,
+    (Code.PERMISSION_DENIED, "machine_removed"): ErrorKind.MACHINE_REMOVED,
     (Code.PERMISSION_DENIED, "application"): ErrorKind.NOT_THIS_APPLICATION,
     Code.PERMISSION_DENIED: ErrorKind.ROLES_CHANGED,
     Code.RESOURCE_EXHAUSTED: ErrorKind.TOO_MANY_REQUEST_IDS,

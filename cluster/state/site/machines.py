@@ -31,6 +31,7 @@ from cluster.state.site.commands import (
     StoreCertificate,
 )
 from cluster.state.site.records import (
+    BARRED,
     HEAD,
     ISSUED,
     ISSUED_BYTES_MAX,
@@ -108,9 +109,12 @@ def add_machine(transaction: Transaction, command: AddMachine, context: Context)
     if not NODE_NAME.fullmatch(command.name):
         raise Refused(Code.INVALID_ARGUMENT, "name")
     if Role.OPERATOR not in context.roles:
-        member = transaction.read(MEMBERS, context.client_short.removeprefix(_NODE).encode())
+        member_id = context.client_short.removeprefix(_NODE).encode()
+        member = transaction.read(MEMBERS, member_id)
         if member is None or member.name != command.name or command.services:
             raise Refused(Code.PERMISSION_DENIED, "machine")
+        if transaction.packed(BARRED, member_id) is not None:
+            raise Refused(Code.PERMISSION_DENIED, "machine_removed")
     enrolled_ms = enroll(transaction, command.name, command.services, context)
     return context.changed("machine_added", command.name, str(enrolled_ms))
 
@@ -133,6 +137,9 @@ def enroll(transaction: Transaction, name: str, wanted: tuple[str, ...], context
     if transaction.count(MACHINES) > MACHINES_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "machines_max")
     transaction.delete(MACHINE_REPORTS, key)
+    for member_id in transaction.keys(BARRED):
+        if transaction.read(BARRED, member_id) == name or transaction.packed(MEMBERS, member_id) is None:
+            transaction.delete(BARRED, member_id)
     if SINGLY in services or SINGLY in before.services:
         _note_change(transaction, context, only_if=SINGLY)
     return enrolled_ms
@@ -170,6 +177,9 @@ def remove_machine(transaction: Transaction, command: RemoveMachine, context: Co
     _existing(transaction, command.name)
     transaction.delete(MACHINES, command.name.encode())
     transaction.delete(MACHINE_REPORTS, command.name.encode())
+    for member_id in transaction.keys(MEMBERS):
+        if (member := transaction.read(MEMBERS, member_id)) and member.name == command.name:
+            transaction.write(BARRED, member_id, command.name)
     _note_change(transaction, context, only_if=SINGLY)
     return context.changed("machine_removed", command.name)
 

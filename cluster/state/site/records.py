@@ -233,4 +233,7 @@ SECRETS: Final = Table("site_secrets", Secret)
 APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex)  # at most one record, under the key SINGLE
 LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
 MACHINES: Final = Table("machines", Machine, unpacked=True)
+BARRED: Final = Table(
+    "barred_nodes", str
+)  # by member ID, the name of the removed machine that it must not enroll again
 MACHINE_REPORTS: Final = Table("machine_reports", MachineReport)

@@ -155,9 +155,22 @@ def services_using(reads: Reads) -> dict[str, list[str]]:
     return found
 
 
+def _guards_password(reads: Reads, name: str, context: Context) -> bool:
+    """Whether the secret is the `ca_file` in a use of a password that was not just entered again.
+
+    With a CA of their own, an operator could pose as that server. Unused passwords count too, since they may return.
+    """
+    secrets = (reads.read(SECRETS, key) for key in reads.keys(SECRETS))
+    bound = (use for each in secrets if each and not each.is_free(context.now_ms) for use in each.uses)
+    return any(f" ca_file = secret:{name}," in f"{use}," for use in bound)
+
+
 @handles(SetSecret)
 def set_secret(transaction: Transaction, command: SetSecret, context: Context) -> Result:
-    """The same value again restarts nothing. FAILED_PRECONDITION: `secret_changed`, `secrets_max`."""
+    """The same value again restarts nothing.
+
+    FAILED_PRECONDITION: `secret_changed`, `secret_guards_password`, `secrets_max`.
+    """
     if not SECRET_NAME.fullmatch(command.name):
         raise Refused(Code.INVALID_ARGUMENT, "name")
     if not contents.content_of(transaction, command.value):
@@ -167,6 +180,8 @@ def set_secret(transaction: Transaction, command: SetSecret, context: Context) -
     if command.replaces != before.version:
         raise Refused(Code.FAILED_PRECONDITION, "secret_changed")
     is_other = command.value != before.parts
+    if is_other and _guards_password(transaction, command.name, context):
+        raise Refused(Code.FAILED_PRECONDITION, "secret_guards_password")
     # A key and its previous value are delivered in one message, so a large one is not kept.
     kept = before.parts if command.name.startswith(GENERATED) and len(before.parts) == 1 else ()
     previous = kept if is_other else before.previous
