@@ -203,7 +203,8 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
     if "directory" in services:
         programs += _synchronizations(tables)
     if "mail" in services:
-        links = {"enrolment": {"url": tables["web"]["address"]}} if {"portal", "web"} <= tables.keys() else {}
+        has_portal = {"portal", "web"} <= tables.keys()
+        links = {"enrolment": {"url": f"{tables['web']['address'].rstrip('/')}/enrol"}} if has_portal else {}
         programs.append(Program("mail", "connector mail", ("mail",), links | _organization(tables) | tables["mail"]))
     own = {"calls": {"address": machine.calls_address}, "syslog": {"checkpoint": str(kept / "syslog.json")}}
     for service, command in (("texts", "texts"), ("calls", "voice"), ("push", "push"), ("syslog", "syslog")):

@@ -185,3 +185,7 @@ def test_a_password_check_with_bind_as_gets_no_account():
     site = changed({"directory.bind_as": "{user}@corp.example", "directories": None})
     assert "directory" not in needs(site)["secrets"]["portal"]
     assert "password" not in options_of(plans(delivery(site))["radius"])["ldap"][0]
+
+
+def test_emails_link_to_the_portals_page_for_enrollment():
+    assert options_of(plans(delivery(WHOLE))["mail"])["enrolment"]["url"] == f"{WHOLE['web']['address']}/enrol"
