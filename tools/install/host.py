@@ -142,8 +142,12 @@ class Host:
 
     def address(self) -> str:
         """How others probably reach this machine: its full name, or else the IP address of its default route."""
-        if "." in (full := socket.getfqdn().lower()) and not full.startswith("localhost"):
-            return full
+        names = [socket.getfqdn()]
+        with contextlib.suppress(OSError, UnicodeError):  # as `hostname --fqdn` does; it needs no PTR record
+            names.insert(0, socket.getaddrinfo(socket.gethostname(), None, flags=socket.AI_CANONNAME)[0][3])
+        for full in map(str.lower, names):
+            if "." in full and not full.startswith("localhost"):
+                return full
         with contextlib.suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
             probe.connect(("192.0.2.255", 9))  # selects a route, and sends nothing
             if not ipaddress.ip_address(own := probe.getsockname()[0]).is_loopback:
