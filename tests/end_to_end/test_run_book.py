@@ -101,7 +101,8 @@ def votes(machines: Machines, number: int) -> bool:
 
 
 def test_every_block_is_run_by_a_test_here() -> None:
-    assert sorted(name for names in PROCEDURES.values() for name in names) == sorted(blocks())
+    on_machines = "kit"  # `make test-install` runs it
+    assert sorted([on_machines, *(name for names in PROCEDURES.values() for name in names)]) == sorted(blocks())
     fences = re.findall(r"^```(\S.*)$", BOOK.read_text(), re.MULTILINE)
     assert all(fence.startswith("sh run=") for fence in fences)
     assert len(fences) == len(blocks())

@@ -11,5 +11,9 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     """The network on which the tests of one file share their machines."""
     if os.geteuid() != 0:
         pytest.skip("machine: only root can start machines")
-    with Lab(tmp_path_factory.mktemp("lab")) as lab:
-        yield lab
+    lab = Lab(tmp_path_factory.mktemp("lab"))
+    yield lab
+    if os.environ.get("WATCHWORD_KEEP_MACHINES"):
+        print(f"the machines still run; see: python -m tests.install {lab.folder}")  # noqa: T201
+    else:
+        lab.remove()

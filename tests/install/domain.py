@@ -51,7 +51,7 @@ samba-tool group addmembers "{GROUP}" anna,bob
 /usr/bin/python3 /run/files/names.py
 
 cp /run/files/*.service /etc/systemd/system
-systemctl mask smbd nmbd winbind
+systemctl mask samba-ad-dc smbd nmbd winbind
 systemctl enable domain mail-sink
 """
 # `samba-tool dns` needs a running server, so the records are written to the database.
@@ -103,7 +103,11 @@ def start(lab: Lab) -> Machine:
 
 def wait_until_ready(dc: Machine) -> None:
     answers = f"getent hosts {WEB_NAME} && : </dev/tcp/{ADDRESS}/636 && : </dev/tcp/{ADDRESS}/25"
-    wait_for(lambda: dc.attempt(answers).returncode == 0, "the domain controller to answer", pause_s=0.5)
+    try:
+        wait_for(lambda: dc.attempt(answers).returncode == 0, "the domain controller to answer", pause_s=0.5)
+    except AssertionError as error:
+        error.add_note(dc.attempt(answers).stderr + dc.run("journalctl -n 30 -u domain -u mail-sink"))
+        raise
 
 
 def member(lab: Lab, name: str, number: int, on: bases.Base | None = None) -> Machine:
