@@ -1,11 +1,13 @@
 """Option types that the configurations of several front ends share."""
 
+from collections.abc import Collection
+from datetime import UTC, datetime
 from typing import Annotated
 
 from msgspec import Meta, Struct
 
 from frontends.methods import APP, CALL, TEXT
-from frontends.sign_in_steps import Ask, Problem, Stage
+from frontends.sign_in_steps import Ask, Obstacle, Problem, Stage, Tell
 
 Name = Annotated[str, Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")]
 Seconds = Annotated[float, Meta(gt=0, le=30)]  # request ids are remembered for 60 s
@@ -27,6 +29,10 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
     next_code: Text = "The next code from your authenticator, not the one you just used:"
     pins_differ: Text = "The two were not the same. New PIN:"
     pin_refused: Text = "This PIN is not allowed, or was yours before. Another one:"
+    choose: Text = "Type {methods}:"  # instead of a prompt for a code, if an access rule allows no codes
+    denied: Text = "You don't have access to this application. Contact your helpdesk."
+    locked: Text = "Your account is locked until {time} after too many wrong codes."
+    no_factor: Text = "You have no sign-in method that works here. Contact your helpdesk."
     phone: Word = "phone"
     text: Word = "text"
     app: Word = "app"
@@ -35,6 +41,19 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
     def words(self) -> dict[str, str]:
         """Map the words that users type to their methods."""
         return {self.phone.casefold(): CALL, self.text.casefold(): TEXT, self.app.casefold(): APP}
+
+    def for_choice(self, methods: Collection[str]) -> str:
+        """The prompt that offers only these methods."""
+        return self.choose.replace(
+            "{methods}", " / ".join(word for word, each in self.words.items() if each in methods)
+        )
+
+    def for_obstacle(self, step: Tell) -> str:
+        """Why the user can't sign in. It is only for a user whose password was correct."""
+        if step.obstacle is Obstacle.LOCKED:
+            until = datetime.fromtimestamp(-(-step.locked_until_ms // 60_000) * 60, UTC)
+            return self.locked.replace("{time}", f"{until:%Y-%m-%d %H:%M} UTC")
+        return self.denied if step.obstacle is Obstacle.DENY else self.no_factor
 
     def for_pin_change(self, step: Ask) -> str:
         if step.problem is not None:

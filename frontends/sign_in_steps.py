@@ -13,7 +13,7 @@ from enum import Enum, IntEnum, auto
 
 from msgspec import Struct
 
-from frontends.methods import ALL, TEXT
+from frontends.methods import ALL, BY_PHONE, TEXT
 from frontends.pins import PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
 from watchword import errors
 from watchword.access import Requirement
@@ -78,6 +78,11 @@ class Choose(_Value, frozen=True):
 
     methods: frozenset[str]
     requirement: Requirement
+
+    @property
+    def is_without_codes(self) -> bool:
+        """Whether a rule matches and leaves the user nothing to type but the name of a method."""
+        return bool(self.requirement.rule) and self.methods <= BY_PHONE
 
 
 class Tell(_Value, frozen=True):

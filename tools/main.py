@@ -83,6 +83,7 @@ MODULES: Final = {
     "people.phones": {"phones", "user", "connector"},
     "backup.exports": {"export"},
     "site.commands": {"site"},
+    "site.rules": {"rules"},
     "site.secrets": {"secret"},
     "site.applications": {"application"},
     "site.machines": {"machine"},
@@ -96,7 +97,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 SECTIONS: Final = {
     "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export", "report", "mail", "phones", "directory"),
     "Cluster": ("status", "events", "settings", "client", "api-key", "key", "lease"),
-    "Site": ("site", "application", "secret", "machine", "agent"),
+    "Site": ("site", "application", "rules", "secret", "machine", "agent"),
     "Machines": ("setup", "join", "restart", "leave"),
     "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),
     "Backup and restore": ("backup", "archive", "restore", "drill", "kit"),

@@ -40,6 +40,8 @@ class RuleCalls(Calls):
         can_forward: bool = False,
         in_directory: bool = False,
         forward_unknown: bool = False,
+        without_passkeys: bool = False,
+        only_by_rule: bool = False,
         request_id: str | None = None,
     ) -> Requirement:
         """Ask what the user must do to sign in. challenges.proto describes the arguments, in AssessRequest.
@@ -54,6 +56,8 @@ class RuleCalls(Calls):
             can_forward=can_forward,
             in_directory=in_directory,
             forward_unknown=forward_unknown,
+            without_passkeys=without_passkeys,
+            only_by_rule=only_by_rule,
         )
         describe_client(request.client, application or access.key, address or access.user_address, access)
         try:
@@ -64,10 +68,11 @@ class RuleCalls(Calls):
                 return Requirement()
             raise
 
-    async def get_rules(self) -> rules.GetRulesResponse:
-        """The latest rule file, its revision, its directory groups, and warnings."""
+    async def get_rules(self, *, only_warnings: bool = False) -> rules.GetRulesResponse:
+        """The latest rule file, its revision, its directory groups, and warnings. `only_warnings` needs no quorum."""
+        request = rules.GetRulesRequest(only_warnings=only_warnings)
         with newer_call():
-            return await self._call(lambda stubs: stubs.rules.GetRules, rules.GetRulesRequest())
+            return await self._call(lambda stubs: stubs.rules.GetRules, request)
 
     async def replace_rules(
         self, file: bytes, replaces: int = 0, *, dry_run: bool = False, at_once: bool = False

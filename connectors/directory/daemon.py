@@ -1,21 +1,25 @@
-"""Runs the directory connector until it is stopped: at the configured interval, and after an operator's approval."""
+"""Runs the directory connector until it is stopped: at intervals, after an approval, and for the rules' new groups."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
 from typing import NoReturn
 
 from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
 from connectors.directory.configuration import Configuration
+from connectors.directory.rule_groups import follow_groups, wanted_groups
 from connectors.directory.run import now_ms, synchronise
 from connectors.directory.run_state import due_ms, unpacked
 from connectors.errors import ConfigurationError
-from connectors.lease import HELD
+from connectors.lease import HELD, under_lease
 from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.errors import NotAllowed, ProfileError, WatchwordError
 
 POLL_S = 10.0  # between checks for an approval
+GROUPS_POLL_S = 2.0  # between checks for new groups, which need no log entry
 POLL_S_MAX = 60.0  # another connector or an operator may have started a run in the meantime
 
 
@@ -35,7 +39,21 @@ async def serve(configuration: Configuration, log: FilteringBoundLogger) -> NoRe
             until_s = (due_ms(memory, options, connector.approved if connector else "", now) - now) / 1000
             return min(until_s, POLL_S) if memory.waiting else until_s
 
-        await run_repeatedly(lambda: _run(client, configuration, log), until_due_s, log)
+        sleep = partial(_follow_new_groups, client, configuration)
+        await run_repeatedly(lambda: _run(client, configuration, log), until_due_s, log, sleep)
+
+
+async def _follow_new_groups(client: Client, configuration: Configuration, seconds: float) -> None:
+    """Wait for this long. Meanwhile, read the groups for which new access rules are waiting."""
+    loop, lease = asyncio.get_running_loop(), configuration.options.lease
+    until_s, tried = loop.time() + seconds, set[str]()
+    while (left_s := until_s - loop.time()) > 0:
+        await asyncio.sleep(min(left_s, GROUPS_POLL_S))
+        with suppress(WatchwordError):  # the next run reports what is wrong
+            wanted = await wanted_groups(client, lease)
+            if wanted is not None and set(wanted.names) - {each.name for each in wanted.reported if each.known} - tried:
+                await under_lease(client, lease, partial(follow_groups, client, configuration))
+                tried.update(wanted.names)
 
 
 async def run_repeatedly(

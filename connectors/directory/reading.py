@@ -56,6 +56,10 @@ class Reader(Protocol):
         """The groups that match the filter; all if it is empty."""
         ...
 
+    async def members(self, group: str) -> list[Entry] | None:
+        """The users in the group with this distinguished name, or in a nested one. None if there is no such group."""
+        ...
+
     async def mark(self) -> str:
         """Return the current position in the directory's history, from which later changes can be found."""
         ...
@@ -104,11 +108,16 @@ async def reader_of_items(connection: Connection, configuration: Configuration) 
     return reader_of(connection, replace(options, items=tuple(items)))
 
 
+async def groups_named(reader: Reader, name: str) -> list[str]:
+    """The distinguished names of the groups with this short name."""
+    value = escaped(name)
+    return [each.name for each in await reader.find_groups(f"(|(cn={value})(sAMAccountName={value}))", ["cn"])]
+
+
 async def _distinguished_name(reader: Reader, item: ItemOptions, group: str) -> str:
     if "=" in group:
         return group
-    value = escaped(group)
-    found = [each.name for each in await reader.find_groups(f"(|(cn={value})(sAMAccountName={value}))", ["cn"])]
+    found = await groups_named(reader, group)
     if not found:
         raise DirectoryRefused(
             f"items {item.name}: there is no group {group}",
@@ -143,6 +152,15 @@ class _Items:
         if not found:
             raise DirectoryRefused(f"{self._connection.server} reports no base", advice="set directory.base")
         return found
+
+    async def _bases(self) -> list[str]:
+        """The bases below which the directory has users, without those that lie below another."""
+        bases = {
+            canonical_name(base): base
+            for base in (await self.base(), *(item.base for item in self._options.items))
+            if base
+        }
+        return [base for form, base in bases.items() if not any(form.endswith(f",{other}") for other in bases)]
 
     async def _checked_base(self, item: ItemOptions) -> str:
         """Return the item's base, after checking that it and the groups exist. A search would just find no users."""
@@ -207,6 +225,12 @@ class ActiveDirectory(_Items):
         self.problems = await self._members_of_other_domains()
         return found
 
+    async def members(self, group: str) -> list[Entry] | None:
+        if await self._connection.read(group, ["objectClass"]) is None:
+            return None
+        found = [await self._people(ItemOptions(group, (group,), base), "") for base in await self._bases()]
+        return list({entry.id: entry for entries in found for entry in entries}.values())
+
     async def _members_of_other_domains(self) -> list[Problem]:
         """A problem for each member that no search of this domain finds."""
         problems = []
@@ -267,6 +291,7 @@ class Ldap(_Items):
     def __init__(self, connection: Connection, options: Options) -> None:
         super().__init__(connection, options)
         self._existing: frozenset[str] | None = None
+        self._everyone: list[LdapEntry] | None = None
 
     async def mark(self) -> str:
         groups = digest(name.encode() for name in await self._groups()) if self._all_groups else ""
@@ -297,6 +322,18 @@ class Ldap(_Items):
             return ChangedEntries([], frozenset())
         found = [(item, await self._people(item, newer)) for item in self._options.items]
         return ChangedEntries(found, frozenset(each.text(LDAP_ID) for each in ids))
+
+    async def members(self, group: str) -> list[Entry] | None:
+        if await self._connection.read(group, ["objectClass"]) is None:
+            return None
+        if self._everyone is None:
+            people = f"(|{LDAP_PEOPLE}{''.join(item.filter for item in self._options.items)})"
+            found = [await self._search(ItemOptions(group), base, people) for base in await self._bases()]
+            self._everyone = [entry for entries in found for entry in entries]
+        members = await members_of(self._connection, await self._groups(), [group])
+        return [
+            Entry(each.text(LDAP_ID), each.texts(), True, each.name) for each in self._everyone if members.has(each)
+        ]
 
     async def _top(self) -> str:
         """Return the root of the tree, if the account may read it: former users are often moved out of the base."""

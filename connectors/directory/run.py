@@ -23,6 +23,7 @@ from connectors.directory.reading import (
     check_ids,
     reader_of_items,
 )
+from connectors.directory.rule_groups import follow_groups
 from connectors.directory.run_state import ERROR_MAX, Memory, is_full, options_digest, packed, some_of, unpacked
 from connectors.errors import DirectoryRefused
 from connectors.lease import under_lease
@@ -170,6 +171,7 @@ class Run:
         approved = connector.approved if connector else ""
         memory = msgspec.structs.replace(memory, begun_ms=now_ms())
         try:
+            await follow_groups(self._client, self._configuration, self._lease)  # first, so that new users have theirs
             full = full or by_names or is_full(memory, options, memory.begun_ms)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
             waiting = required_approval(

@@ -29,6 +29,8 @@ def event_message(event: AuditEvent, host_name: str, *, names: bool) -> bytes:
         "pseudonym": event.pseudonym,
         "subject": event.subject,
         "changed": list(event.changed),
+        "rule": event.rule,
+        "revision": event.revision,
         "token_id": event.token_id,
         # For an action in the console, the client contains a staff member's name.
         "client": event.client if names or not event.client.startswith("person/") else "person",

@@ -142,6 +142,14 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("No sign-in of this person has reached us."),
         said("So the trouble comes before the second factor: a wrong password, or another user name there."),
     ),
+    "RULE_DENIED": Plain(
+        said("An access rule denies this sign-in: %(detail)s."),
+        said("The user may be missing from a group. Only an operator can change the rules."),
+    ),
+    "RULE_METHOD": Plain(
+        said("An access rule does not allow this method: %(detail)s."),
+        said("The user needs another method here. A new passkey may need an operator’s approval."),
+    ),
     "REPORTED": Plain(
         said("The person reported a sign-in as somebody else’s."),
         said("The password may be known to others: have it changed."),

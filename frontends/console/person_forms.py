@@ -96,7 +96,9 @@ class PersonForms:
             user, reason, seconds=chosen(form, BYPASS_S), request_id=self.console.request_id(form, "bypass", user)
         )
         code = f"{given.passcode[:4]}-{given.passcode[4:]}"
-        return self.console.page("bypass-given", staff, user=user, code=code, until_ms=given.expires_ms)
+        return self.console.page(
+            "bypass-given", staff, user=user, code=code, until_ms=given.expires_ms, refused_at=list(given.refused_at)
+        )
 
     @signed_in
     async def console_block(self, request: Request, staff: Staff) -> Response:

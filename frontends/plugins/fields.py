@@ -67,7 +67,7 @@ def user_of(fields: Mapping[str, str], domains: Domains) -> str:
 
 
 def address_of_user(fields: Mapping[str, str], otherwise: str) -> str:
-    """Return the user's IP address as the plug-in reports it, for the audit trail."""
+    """Return the user's IP address as the plug-in reports it, or `otherwise` if it reports none."""
     try:
         return str(ip_address(fields.get("client", "")))
     except ValueError:

@@ -29,6 +29,7 @@ class PluginClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     networks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)]
     application: Annotated[str, Meta(max_length=128)] = ""
     password_checked: bool = False
+    trust_address: bool = False
     change_pin: bool = True
     decode_twice: bool | None = None
 

@@ -89,10 +89,11 @@ class Calls:
                     fields.get("pass", ""),
                     address_of_user(fields, address),
                     fields.get("transaction_id") or fields.get("state", ""),
+                    address_of_user(fields, "") if client.options.trust_address else "",
                 )
                 if not attempt.user:
                     return answers.failed(400, "the field `user` is missing")
-                return await (self._sign_in.check if call == "validate/check" else self._sign_in.begin)(attempt)
+                return await self._sign_in.answer(attempt, triggers=call != "validate/check")
             case _, "validate/polltransaction":
                 return await self._sign_in.poll(client, fields.get("transaction_id", ""))
             case "POST", "auth":

@@ -1,12 +1,13 @@
 """Takes the steps of `frontends.sign_in_steps` for plug-ins. Every acceptance needs a decision of the cluster."""
 
 import os
+from contextlib import suppress
 from dataclasses import dataclass
 
 from starlette.responses import Response
 
 from frontends import sign_in_steps as steps
-from frontends.methods import APP, TEXT
+from frontends.methods import ALL, APP, PASSKEY, TEXT
 from frontends.pins import may_be_passcode
 from frontends.plugins.answers import accepted, challenged, polled, rejected
 from frontends.plugins.clients import PluginClient
@@ -15,22 +16,31 @@ from frontends.plugins.transactions import Progress, Transactions
 from frontends.sign_in_steps import Stage, next_step
 from frontends.web.site import Cluster
 from watchword import errors
+from watchword.access import AccessContext
 from watchword.challenge_calls import SESSION_BYTES
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """A plug-in's request. `user` is the name in the cluster, `typed` the field `pass`, `address` the user's IP."""
+    """A plug-in's request. `user` is the name in the cluster, `typed` the field `pass`, `address` the user's IP.
+
+    `user_address` is the address that access rules may trust, or empty.
+    """
 
     client: PluginClient
     user: str
     typed: str
     address: str
     transaction_id: str = ""
+    user_address: str = ""
 
     @property
     def application(self) -> str:
         return self.client.options.application or self.client.options.name
+
+    @property
+    def access(self) -> AccessContext:
+        return AccessContext(self.client.options.name, self.user_address, self.client.options.password_checked)
 
     def __repr__(self) -> str:
         return f"Attempt({self.client.options.name})"
@@ -43,6 +53,24 @@ class SignIn:
         self._cluster = cluster
         self._transactions = transactions
         self.prompts = prompts
+
+    async def answer(self, attempt: Attempt, *, triggers: bool) -> Response:
+        """Answer a request. If it starts a sign-in after a checked password, the access rules may decide it at once."""
+        if attempt.client.options.password_checked and (triggers or not attempt.transaction_id):
+            with suppress(errors.Unavailable):  # the cluster enforces the rules in the next request, too
+                required = await self._cluster.assess(
+                    attempt.user,
+                    access=attempt.access,
+                    application=attempt.application,
+                    address=attempt.address,
+                    without_passkeys=True,
+                )
+                match next_step(steps.Assess(ALL - {PASSKEY}), required):
+                    case steps.Accept(result):
+                        return accepted("accepted", result.token_id)
+                    case steps.Tell() as told:
+                        return rejected(self.prompts.for_obstacle(told))
+        return await (self.begin if triggers else self.check)(attempt)
 
     async def begin(self, attempt: Attempt) -> Response:
         """Start a challenge if the plug-in has checked the password. Otherwise ask for a code.
@@ -60,6 +88,7 @@ class SignIn:
                 shows_number=True,
                 application=attempt.application,
                 address=attempt.address,
+                access=attempt.access,
             )
         except errors.WatchwordError:  # for example from an older node; a code may still work
             return self._ask(attempt, Progress(Stage.CODE), self.prompts.code)
@@ -114,7 +143,12 @@ class SignIn:
             case steps.Verify(passcode) if may_be_passcode(passcode):  # other input must not count as a failed attempt
                 alone = not attempt.client.options.password_checked
                 verification = await self._cluster.verify(
-                    user, passcode, application=application, address=address, without_password=alone
+                    user,
+                    passcode,
+                    application=application,
+                    address=address,
+                    access=attempt.access,
+                    without_password=alone,
                 )
                 return await self._take(attempt, progress, next_step(step, verification))
             case steps.Begin():
@@ -128,7 +162,13 @@ class SignIn:
                 return await self._take(attempt, progress, step)
             case steps.ChangePin():
                 call = self._cluster.change_pin(
-                    user, step.old_pin, step.code, step.new_pin, application=application, address=address
+                    user,
+                    step.old_pin,
+                    step.code,
+                    step.new_pin,
+                    application=application,
+                    address=address,
+                    access=attempt.access,
                 )
                 return await self._take(attempt, progress, next_step(step, await steps.pin_change_result(call)))
             case steps.Ask(problem=steps.Problem.UNANSWERED):

@@ -1,10 +1,15 @@
 """One request of a sign-in, with its fields parsed."""
 
 from dataclasses import dataclass, field
+from hashlib import sha256
+from ipaddress import ip_address
+from typing import Any
 
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.packets import Request
+from frontends.radius.real_addresses import is_real_address
 from frontends.radius.typed import Typed
+from watchword.access import AccessContext
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,3 +30,30 @@ class Attempt:
     request_id: str
     deadline: float
     code: Typed | None = field(default=None)
+
+    @property
+    def is_in_exempt_network(self) -> bool:
+        try:
+            address = ip_address(self.address)
+        except ValueError:  # Calling-Station-Id may hold something else, such as a MAC address
+            return False
+        return any(address in network for network in self.client.exempt_networks)
+
+    def id_for(self, purpose: str) -> str:
+        """The id of a further request to the cluster for the same packet."""
+        return derived_id(purpose, self.request_id)
+
+    def origin(self, purpose: str = "", *, password_checked: bool = False) -> dict[str, Any]:
+        """The arguments that every request to the cluster has. A further request for one packet needs a `purpose`."""
+        options = self.client.options
+        is_trusted = options.trust_address and is_real_address(self.address)
+        return {
+            "application": self.application,
+            "address": self.address,
+            "access": AccessContext(options.name, self.address if is_trusted else "", password_checked),
+            "request_id": self.id_for(purpose) if purpose else self.request_id,
+        }
+
+
+def derived_id(purpose: str, request_id: str) -> str:
+    return sha256(f"{purpose} {request_id}".encode()).hexdigest()

@@ -1,12 +1,13 @@
 """The calls that this server makes to the cluster. Each of them raises the errors of `watchword.errors`."""
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Iterable
 from enum import Enum, auto
 from typing import Protocol, TypeVar
 
 from frontends.errors import NoDecision
 from frontends.radius.errors import ClusterOverloaded
+from watchword.access import AccessContext, Requirement
 from watchword.challenge import Challenge
 from watchword.client import Client
 from watchword.coalesce import CoalescingVerifier
@@ -42,16 +43,52 @@ _STANDINGS = {"UNKNOWN_USER": Standing.UNKNOWN, "NOT_ENROLLED": Standing.NEVER_H
 class Cluster(Protocol):
     """The cluster, or a substitute in tests."""
 
+    async def assess(
+        self,
+        user: str,
+        /,
+        *,
+        other_names: Iterable[str],
+        can_forward: bool = False,
+        in_directory: bool = False,
+        forward_unknown: bool = False,
+        without_passkeys: bool = False,
+        only_by_rule: bool = False,
+        application: str,
+        address: str,
+        access: AccessContext,
+        request_id: str,
+    ) -> Requirement:
+        """Ask what the access rules require of the user."""
+        ...
+
     async def verify(
-        self, user: str, passcode: str, *, application: str, address: str, request_id: str
+        self, user: str, passcode: str, *, application: str, address: str, access: AccessContext, request_id: str
     ) -> Verification: ...
 
     async def verify_ms_chap(
-        self, user: str, challenge: bytes, nt_response: bytes, *, application: str, address: str, request_id: str
+        self,
+        user: str,
+        challenge: bytes,
+        nt_response: bytes,
+        *,
+        application: str,
+        address: str,
+        access: AccessContext,
+        request_id: str,
     ) -> MsChapVerification: ...
 
     async def change_pin(
-        self, user: str, old_pin: str, code: str, new_pin: str, *, application: str, address: str, request_id: str
+        self,
+        user: str,
+        old_pin: str,
+        code: str,
+        new_pin: str,
+        *,
+        application: str,
+        address: str,
+        access: AccessContext,
+        request_id: str,
     ) -> Verification: ...
 
     async def begin(
@@ -64,6 +101,7 @@ class Cluster(Protocol):
         pin: str,
         application: str,
         address: str,
+        access: AccessContext,
         request_id: str,
     ) -> Challenge:
         """Start a call, text message or approval request. With the method OATH_TOKEN, only list the user's methods."""
@@ -78,6 +116,7 @@ class Cluster(Protocol):
         bypass: bool,
         application: str,
         address: str,
+        access: AccessContext,
         request_id: str,
     ) -> Challenge:
         """Ask whether the user is exempt from the second factor now."""
@@ -116,6 +155,7 @@ class WatchwordCluster:
     """The real cluster. Verifications share one stream; the other calls are rare, and are sent individually."""
 
     def __init__(self, client: Client, verifier: CoalescingVerifier) -> None:
+        self.assess = client.assess
         self.verify = verifier.verify
         self.verify_ms_chap = client.verify_ms_chap
         self.change_pin = client.change_pin

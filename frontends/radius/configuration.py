@@ -74,6 +74,7 @@ class Configuration:
     ldap: tuple[LdapAccess, ...] = ()
     upstream: UpstreamServers | None = None
     accounting: UpstreamServers | None = None
+    forward: UpstreamServers | None = None
 
 
 class ClientTable:
@@ -125,6 +126,7 @@ def _resolved(options: Options, base: Path) -> Configuration:
         ldap=ldap_accesses(ldap, base),
         upstream=None if upstream is None else _upstream(upstream, names, base),
         accounting=None if options.accounting is None else _accounting(options.accounting, base),
+        forward=None if options.forward is None else _upstream(options.forward, names, base, "forward"),
     )
 
 
@@ -135,10 +137,10 @@ def _accounting(options: AccountingOptions, base: Path) -> UpstreamServers:
     )
 
 
-def _upstream(options: UpstreamOptions, names: Any, base: Path) -> UpstreamServers:
+def _upstream(options: UpstreamOptions, names: Any, base: Path, table: str = "upstream") -> UpstreamServers:
     return UpstreamServers(
-        servers=tuple(parse_address(each, "upstream.servers") for each in options.servers),
-        secret=read_secret_bytes(options.secret, base, "upstream.secret"),
+        servers=tuple(parse_address(each, f"{table}.servers") for each in options.servers),
+        secret=read_secret_bytes(options.secret, base, f"{table}.secret"),
         only=frozenset(dictionary.name_in_packets(names, each) for each in options.attributes),
         encryptions=dictionary.encryptions_of(names),
     )

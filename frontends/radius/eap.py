@@ -26,6 +26,7 @@ PURPOSE = b"watchword radius eap 1"
 REQUEST, RESPONSE, SUCCESS, FAILURE = 1, 2, 3, 4  # codes
 IDENTITY, NAK, GTC, MS_CHAP = 1, 3, 6, 26  # types
 CHALLENGE, ANSWER, PROOF = 1, 2, 3  # of EAP-MSCHAPv2 (draft-kamath-pppext-eap-mschapv2)
+BEFORE_IDENTITY = b"-"  # the State of the request for the name
 HEADER_BYTES = 4
 RESPONSE_BYTES = 54  # of an EAP-MSCHAPv2 response, before the name
 SERVER_NAME: Final = b"watchword"
@@ -115,7 +116,7 @@ class EapSignIn:
             return Rejected("no_common_eap_method", Message(FAILURE, message.ident).attributes())
         following = (message.ident + 1) % 256
         if not message.kind:
-            return Challenged(Message(REQUEST, following, IDENTITY).attributes(), b"-", "eap")
+            return Challenged(Message(REQUEST, following, IDENTITY).attributes(), BEFORE_IDENTITY, "eap")
         bound_to = client.options.name.encode() + b"\0" + (request.value(Type.USER_NAME) or b"")
         if message.kind == IDENTITY:
             method = MS_CHAP if client.options.password == "passcode" else GTC  # noqa: S105  # the option's value

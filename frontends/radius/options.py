@@ -40,6 +40,7 @@ class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     phones: Phones = "ask"
     exempt_networks: Annotated[tuple[str, ...], Meta(max_length=256)] = ()
     remember_call_s: Annotated[int, Meta(ge=0, le=3600)] = 0
+    trust_address: bool = True
     on_unavailable: OnUnavailable = "silent"
     attributes: Attributes = field(default_factory=dict)
     groups: Annotated[dict[str, Attributes], Meta(max_length=1000)] = field(default_factory=dict)
@@ -53,6 +54,12 @@ class UpstreamOptions(Struct, frozen=True, forbid_unknown_fields=True):
     require_message_authenticator: bool = True
     attributes: tuple[str, ...] = ()
     timeout_s: Seconds = 2.0
+
+
+class ForwardOptions(UpstreamOptions, frozen=True, forbid_unknown_fields=True):
+    """[forward] The previous RADIUS servers, which decide for the users whom an access rule forwards."""
+
+    unknown_names: bool = False
 
 
 class AccountingOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -122,4 +129,5 @@ class Options(Struct, frozen=True, forbid_unknown_fields=True):
     prompts: Prompts = field(default_factory=Prompts)
     ldap: LdapTables = None
     upstream: UpstreamOptions | None = None
+    forward: ForwardOptions | None = None
     accounting: AccountingOptions | None = None

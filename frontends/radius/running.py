@@ -15,8 +15,9 @@ from frontends.radius.configuration import Configuration
 from frontends.radius.configuration_warnings import warnings_about
 from frontends.radius.eap import EapSignIn
 from frontends.radius.first_factor import DirectoryCheck, FirstFactor, UserLookup
+from frontends.radius.forwarding import Forwarding
 from frontends.radius.relay import Relay
-from frontends.radius.server import Server
+from frontends.radius.server import RequestHandler, Server
 from frontends.radius.sign_in import SignIn
 from frontends.radius.sockets import listen_on_all
 from frontends.radius.upstream import Upstream
@@ -47,7 +48,9 @@ async def run(
             each.close()
 
 
-def sign_in_of(configuration: Configuration, cluster: Cluster, log: FilteringBoundLogger | None = None) -> EapSignIn:
+def sign_in_of(
+    configuration: Configuration, cluster: Cluster, log: FilteringBoundLogger | None = None
+) -> RequestHandler:
     """Build the request handler. A directory with a service account also looks up the users of all other clients."""
     ldap, first_factors = tables_of(configuration.options.ldap), first_factors_of(configuration, log)
     # With several directories, `[domains]` must not turn a name from one of them into that of another one's user.
@@ -56,7 +59,10 @@ def sign_in_of(configuration: Configuration, cluster: Cluster, log: FilteringBou
     )
     options, state_key = configuration.options, configuration.state_key
     sign_in = SignIn(cluster, state_key, options, first_factors, lookup, log)
-    return EapSignIn(sign_in, state_key, options.challenge_s, options.prompts.password)
+    handler = EapSignIn(sign_in, state_key, options.challenge_s, options.prompts.password)
+    if options.forward is None or configuration.forward is None:
+        return handler
+    return Forwarding(handler, sign_in, Relay(options.forward, configuration.forward, log), cluster, state_key, options)
 
 
 def first_factors_of(configuration: Configuration, log: FilteringBoundLogger | None = None) -> dict[str, FirstFactor]:

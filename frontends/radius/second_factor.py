@@ -18,8 +18,6 @@ import hmac
 from contextlib import suppress
 from functools import partial
 from hashlib import blake2b, sha256
-from ipaddress import ip_address
-from typing import Any
 
 from msgspec.structs import replace
 from structlog.typing import FilteringBoundLogger
@@ -30,7 +28,7 @@ from frontends.methods import APP, CALL, OATH_TOKEN, TEXT
 from frontends.pins import CODE_DIGITS, may_be_passcode, without_separators
 from frontends.radius import ms_chap
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected, accept, ask, groups_of
-from frontends.radius.attempt import Attempt
+from frontends.radius.attempt import Attempt, derived_id
 from frontends.radius.cluster import Cluster, await_until
 from frontends.radius.errors import CallEnded, StateTooLarge
 from frontends.radius.fail_open import fails_open
@@ -148,7 +146,7 @@ class SecondFactor:
         Without `has_time`, the password check was slow, so a timeout does not mean that the cluster is unavailable.
         """
         step = steps.Verify(attempt.typed.passcode, attempt.client.options.change_pin)
-        call = self._cluster.verify(attempt.user, step.passcode, **_origin(attempt))
+        call = self._cluster.verify(attempt.user, step.passcode, **attempt.origin())
         try:
             verification = await await_until(attempt.deadline, call)
         except NoDecision as why:
@@ -163,7 +161,7 @@ class SecondFactor:
 
     async def verify_hidden(self, attempt: Attempt, response: ms_chap.Response) -> Answer:
         """Have the cluster verify a code that arrives as an MS-CHAPv2 response."""
-        call = self._cluster.verify_ms_chap(attempt.user, response.challenge, response.nt_response, **_origin(attempt))
+        call = self._cluster.verify_ms_chap(attempt.user, response.challenge, response.nt_response, **attempt.origin())
         try:
             verified = await await_until(attempt.deadline, call)
         except errors.FailedPrecondition as error:
@@ -198,16 +196,12 @@ class SecondFactor:
 
     async def _exempted(self, attempt: Attempt, progress: Progress) -> Answer | None:
         """Accept the user if the cluster confirms that no second factor is needed now. Otherwise return None."""
-        client, options = attempt.client, attempt.client.options
-        in_network = False
-        with suppress(ValueError):  # Calling-Station-Id may hold something else, such as a MAC address
-            address = ip_address(attempt.address)
-            in_network = any(address in network for network in client.exempt_networks)
+        options, in_network = attempt.client.options, attempt.is_in_exempt_network
         holds = options.phones == "hold"  # the user can't enter a code, but a bypass may not need one
         remembered_s = options.remember_call_s if is_real_address(attempt.address) else 0
         if not (in_network or remembered_s or holds):
             return None
-        origin = _origin(attempt, "exempt")
+        origin = attempt.origin("exempt")
         exempt = partial(self._cluster.exempt, attempt.user, remembered_s=remembered_s, bypass=holds, **origin)
         try:
             found = await await_until(attempt.deadline, exempt(network=in_network))
@@ -238,7 +232,8 @@ class SecondFactor:
             until = min(attempt.deadline, asyncio.get_running_loop().time() + LOOK_S)
             with suppress(NoDecision, errors.WatchwordError):  # an older or slow node; a code may still work
                 methods = await self._possible(attempt, until)
-        prompt = f"{before} {self._prompts.for_code(methods)}".strip()
+        offer = self._prompts.for_choice if progress.without_codes and methods else self._prompts.for_code
+        prompt = f"{before} {offer(methods)}".strip()
         return await self._prompt(attempt, replace(progress, stage=Stage.CODE, challenge=b""), prompt)
 
     async def _possible(self, attempt: Attempt, until: float) -> tuple[str, ...]:
@@ -247,7 +242,7 @@ class SecondFactor:
 
     async def _begin(self, attempt: Attempt, step: steps.Begin, session: bytes, until: float) -> Challenge:
         # The same packet may start a call after the app was refused, so the two need different request ids.
-        origin = _origin(attempt, APP if step.method == APP else "")
+        origin = attempt.origin(APP if step.method == APP else "")
         asks = attempt.client.options.phones == "ask"
         call = self._cluster.begin(attempt.user, session, method=step.method, shows_number=asks, pin=step.pin, **origin)
         return await await_until(until, call)
@@ -289,7 +284,7 @@ class SecondFactor:
         reports the acceptance.
         """
         claim = self._cluster.put_continuation(
-            attempt.user, attempt.request_id.encode(), seconds=1, request_id=_derived("claim", challenge.challenge_id)
+            attempt.user, attempt.request_id.encode(), seconds=1, request_id=derived_id("claim", challenge.challenge_id)
         )
         try:
             await await_until(attempt.deadline, claim)
@@ -300,7 +295,7 @@ class SecondFactor:
         return True
 
     async def _change_pin(self, attempt: Attempt, progress: Progress, step: steps.ChangePin) -> Answer:
-        call = self._cluster.change_pin(attempt.user, step.old_pin, step.code, step.new_pin, **_origin(attempt))
+        call = self._cluster.change_pin(attempt.user, step.old_pin, step.code, step.new_pin, **attempt.origin())
         try:
             result = await await_until(attempt.deadline, steps.pin_change_result(call))
         except errors.FailedPrecondition:
@@ -328,13 +323,3 @@ def _without_pin(code: str, pin: str) -> str:
     """Remove the new PIN from the start of a code. Users are used to typing their PIN before each code."""
     has_pin = len(code) > max(CODE_DIGITS) and hmac.compare_digest(code[: len(pin)].encode(), pin.encode())
     return code[len(pin) :] if has_pin else code
-
-
-def _origin(attempt: Attempt, purpose: str = "") -> dict[str, Any]:
-    """The arguments that every request to the cluster has. A further request for one packet needs a `purpose`."""
-    request_id = _derived(purpose, attempt.request_id) if purpose else attempt.request_id
-    return {"application": attempt.application, "address": attempt.address, "request_id": request_id}
-
-
-def _derived(purpose: str, request_id: str) -> str:
-    return sha256(f"{purpose} {request_id}".encode()).hexdigest()

@@ -5,7 +5,8 @@ cluster stores, so any server can take the next request. A request asks the clus
 request id made from the packet. If the packet is repeated, every server gets the same decision.
 
 Every acceptance needs a decision of the cluster on this request. There are three exceptions, which an operator has to
-configure (`on_unavailable`, `require_user_match`, `require_token`), and all need a correct password.
+configure (`on_unavailable`, `require_user_match`, `require_token`), and all need a correct password. The last two apply
+only where no access rule matches.
 """
 
 import asyncio
@@ -15,12 +16,14 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
+from msgspec.structs import replace as replace_fields
 from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
+from frontends.methods import ALL, PASSKEY
 from frontends.names import Domains, spellings
 from frontends.radius import ms_chap
-from frontends.radius.answers import Answer, Challenged, Rejected, accept, pass_on
+from frontends.radius.answers import Answer, Challenged, Rejected, accept, groups_of, pass_on
 from frontends.radius.attempt import Attempt
 from frontends.radius.cluster import Cluster, Standing, await_until
 from frontends.radius.configuration import RadiusClient
@@ -29,17 +32,19 @@ from frontends.radius.fail_open import fails_open, status_s
 from frontends.radius.first_factor import Authenticated, FirstFactor, Refused, UpstreamChallenge, UserLookup
 from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.options import Options, PasswordCheck
-from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
+from frontends.radius.packets import VALUE_BYTES_MAX, Request, Type, attribute_bytes, attributes_of
 from frontends.radius.second_factor import RINGING, SecondFactor
 from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.state import Progress, StateSealer
 from frontends.radius.typed import Typed, address_of, is_sshd_dummy, name_of, split, static_challenge
-from frontends.sign_in_steps import Stage
+from frontends.sign_in_steps import Accept, Assess, Choose, Obstacle, Stage, Tell, next_step
 from watchword import errors
+from watchword.access import Requirement
 
 ADDRESS_LENGTH_MAX = 64
 # The logged reason for accepting a user with the password alone, by enrollment status.
 EXEMPT = {Standing.UNKNOWN: "unknown_user", Standing.NEVER_HAD_A_TOKEN: "no_token_yet"}
+OBSTACLES = {Obstacle.DENY: "denied_by_rule", Obstacle.LOCKED: "locked"}  # the logged reasons
 
 T = TypeVar("T")
 
@@ -60,9 +65,10 @@ class SignIn:
         self._states = LargeStateSealer(cluster, StateSealer(state_key, options.challenge_s), options.challenge_s)
         self._second_factor = SecondFactor(cluster, self._states, options.prompts, state_key, log)
         self._shared_answers = SharedAnswers(cluster, state_key)
-        self._domains = Domains(options.domains, options.domain_aliases)
+        self.domains = Domains(options.domains, options.domain_aliases)
         self._first_factors = first_factors
         self._lookup = lookup
+        self._prompts = options.prompts
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
         """The answer to a request, within the client's timeout.
@@ -81,17 +87,7 @@ class SignIn:
             return Rejected("no_user_name_or_pap_password")
         if typed is not None and is_sshd_dummy(typed):
             return Rejected("sshd_refused_account")
-        attempt = Attempt(
-            request=request,
-            client=client,
-            name=name,
-            user=self._domains.full_name(name),
-            typed=Typed(typed or b"", options.encoding),
-            application=options.application or options.name,
-            address=address_of(request.value(Type.CALLING_STATION_ID) or b"")[:ADDRESS_LENGTH_MAX],
-            request_id=request_id,
-            deadline=asyncio.get_running_loop().time() + options.timeout_s - status_s(options),
-        )
+        attempt = self.attempt_of(request, client, request_id, typed or b"")
         try:
             if hidden is not None:
                 return await self._second_factor.verify_hidden(await self._named(attempt), hidden)
@@ -106,6 +102,25 @@ class SignIn:
             return Rejected("ambiguous_domain" if isinstance(error, AmbiguousDomain) else "not_in_directory")
         except errors.InvalidArgument:
             return Rejected("not_to_be_asked")  # a name or passcode is empty, too long, or has control characters
+
+    def attempt_of(self, request: Request, client: RadiusClient, request_id: str, typed: bytes) -> Attempt:
+        options = client.options
+        name = name_of(request.value(Type.USER_NAME) or b"", options.encoding)
+        return Attempt(
+            request=request,
+            client=client,
+            name=name,
+            user=self.domains.full_name(name),
+            typed=Typed(typed, options.encoding),
+            application=options.application or options.name,
+            address=address_of(request.value(Type.CALLING_STATION_ID) or b"")[:ADDRESS_LENGTH_MAX],
+            request_id=request_id,
+            deadline=asyncio.get_running_loop().time() + options.timeout_s - status_s(options),
+        )
+
+    def spellings_of(self, *names: str) -> list[str]:
+        """All names that the cluster may have for the account with these names."""
+        return sorted({spelling for each in names if each for spelling in spellings(each, self.domains.table)})
 
     @property
     def held(self) -> int:
@@ -142,9 +157,9 @@ class SignIn:
 
     async def _named(self, attempt: Attempt) -> Attempt:
         """Return the attempt with the user's name in the cluster, if a directory knows it."""
-        return replace(attempt, user=await self._looked_up(attempt, attempt.name) or attempt.user)
+        return replace(attempt, user=await self.looked_up(attempt, attempt.name) or attempt.user)
 
-    async def _looked_up(self, attempt: Attempt, name: str) -> str:
+    async def looked_up(self, attempt: Attempt, name: str) -> str:
         """The directory's name for a user whose password Watchword has not checked there; empty if it has none.
 
         Raises AmbiguousDomain if the name has an ambiguous domain, unless the directory knows it with that domain.
@@ -153,9 +168,9 @@ class SignIn:
         async def find(user: str) -> str:
             return "" if self._lookup is None else await self._await(attempt, self._lookup.name_of(user, name))
 
-        if self._domains.is_ambiguous(name) and not await find(name):
+        if self.domains.is_ambiguous(name) and not await find(name):
             raise AmbiguousDomain
-        return await find(self._domains.full_name(name))
+        return await find(self.domains.full_name(name))
 
     async def _name_in_cluster(self, attempt: Attempt, account: Authenticated) -> str:
         """Return the cluster's name for a user whose password is correct; empty if only the typed name is known.
@@ -163,14 +178,14 @@ class SignIn:
         If users are looked up, the directory's name is used unchanged, because the directory connector imports the same
         name. Any other name is treated like a typed one.
         """
-        name = self._domains.full_name(account.name) if account.name else ""
+        name = self.domains.full_name(account.name) if account.name else ""
         if attempt.client.options.password == "ldap":  # noqa: S105  # the option's value
             return name if self._lookup is None else account.name
-        return await self._looked_up(attempt, account.name or attempt.name) or name
+        return await self.looked_up(attempt, account.name or attempt.name) or name
 
     def _first_progress(self, attempt: Attempt, attributes: bytes = b"") -> Progress:
         """The progress before the second factor. It stores the name in the cluster only if the typed name differs."""
-        is_typed = attempt.user == self._domains.full_name(attempt.name)
+        is_typed = attempt.user == self.domains.full_name(attempt.name)
         return Progress(Stage.CODE, attributes, user="" if is_typed else attempt.user)
 
     async def _check_once(self, attempt: Attempt, challenge: UpstreamChallenge | None = None) -> Answer:
@@ -213,8 +228,20 @@ class SignIn:
         accepted = accept(attempt, progress, "")
         if isinstance(accepted, Rejected):
             return accepted  # reject now, before the user wastes a code
-        if because := await self._exemption(attempt, account, name):
+        because = await self._exemption(attempt, account, name)
+        required = await self._required(attempt, account, exempt=bool(because))
+        if because and required is not None and not required.rule:
             return replace(accepted, because=because)
+        match next_step(Assess(ALL - {PASSKEY}), required or Requirement()):
+            case Accept(result):
+                return accept(
+                    attempt, replace_fields(progress, group=groups_of(result)), result.token_id.replace("-", "_")
+                )
+            case Tell() as told:
+                message = self._prompts.for_obstacle(told).encode()[:VALUE_BYTES_MAX]
+                return Rejected(OBSTACLES.get(told.obstacle, "no_factor"), ((int(Type.REPLY_MESSAGE), message),))
+            case Choose() as chosen:
+                progress = replace_fields(progress, without_codes=chosen.is_without_codes)
         if attempt.code is not None:
             typed = replace(attempt, typed=attempt.code)
             return await self._second_factor.verify(typed, progress, has_time=has_time)
@@ -224,6 +251,26 @@ class SignIn:
             if not (has_time and await fails_open(self._cluster, options, why)):
                 raise
             return replace(accepted, because="unavailable")
+
+    async def _required(self, attempt: Attempt, account: Authenticated, *, exempt: bool) -> Requirement | None:
+        """Ask what the access rules require after a correct password. `exempt`: this client's options exempt the user.
+
+        It returns None if the cluster does not answer in time. A second factor may still work, and the cluster enforces
+        the rules then, too.
+        """
+        call = self._cluster.assess(
+            attempt.user,
+            other_names=self.spellings_of(account.name, attempt.name, *account.others),
+            without_passkeys=True,
+            only_by_rule=exempt or attempt.is_in_exempt_network,
+            **attempt.origin("assess", password_checked=True),
+        )
+        try:
+            return await await_until((asyncio.get_running_loop().time() + attempt.deadline) / 2, call)
+        except NoDecision:
+            if exempt and attempt.client.options.on_unavailable != "accept":
+                raise
+            return None
 
     async def _go_on(self, attempt: Attempt, progress: Progress) -> Answer:
         if progress.stage is not Stage.UPSTREAM:
@@ -246,8 +293,7 @@ class SignIn:
         if not name or (options.require_user_match and options.require_token):
             return ""
         needed = {Standing.UNKNOWN: options.require_user_match, Standing.NEVER_HAD_A_TOKEN: options.require_token}
-        known = {name, account.name or name, attempt.name, *account.others}
-        names = {spelling for each in known for spelling in spellings(each, self._domains.table)}
+        names = set(self.spellings_of(name, account.name, attempt.name, *account.others))
         try:
             standing = await self._await(attempt, self._cluster.standing(name))
             if needed.get(standing, True):

@@ -28,6 +28,7 @@ class Progress(msgspec.Struct, frozen=True, array_like=True):
     - `challenge`: the id of the open challenge in the cluster.
     - `method`: the method of the challenge, at the stages RINGING and PIN.
     - `choices`: how many challenges the user has requested.
+    - `without_codes`: an access rule allows no codes, so prompts don't ask for one.
     """
 
     stage: Stage
@@ -40,6 +41,7 @@ class Progress(msgspec.Struct, frozen=True, array_like=True):
     challenge: bytes = b""
     method: str = ""
     choices: int = 0
+    without_codes: bool = False
 
     def __repr__(self) -> str:
         return f"Progress({self.stage.name})"  # without passcode and PIN

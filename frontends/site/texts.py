@@ -17,30 +17,41 @@ _HEADER: Final = re.compile(r"\s*\[\[?([^\[\]=]{1,300})\]\]?\s*(?:#.*)?")
 _REVISION: Final = re.compile(r"^(?:# Keep this line.*\n)?[ \t]*revision[ \t]*=.*\n?", re.MULTILINE)
 # What the repair of pasted TOML acts on. `tomli_w` writes these only inside double quotes, where they can be escaped.
 _REPAIRED: Final = re.compile(r"[^\x00-\x7f]|<|\?(?=url=)")
-_STAMP: Final = re.compile(r"([0-9]{1,15})(?:-([0-9a-f]{8}))?")
+_STAMP: Final = re.compile(r"([0-9]{1,15})(?:-([0-9a-f]{8}))?(?:-r([0-9]{1,15}))?")
 
 
 class Written(NamedTuple):
-    """A file as an operator gives it. `text` is what the cluster stores, without the revision and the settings.
+    """A file as an operator gives it. `text` is what is stored, without the revision, settings and rules.
 
-    `revision` and `settings_digest` say what the operator has edited, if the file came from `site show`.
+    `revision`, `settings_digest` and `rules_revision` say what the operator has edited, if the file came from
+    `site show`. `rules` is None if the file neither has access rules nor was shown with any: they then stay as they are.
     """
 
     text: str
     settings: Mapping[str, Any]
     revision: int | None = None
     settings_digest: str = ""
+    rules: str | None = None
+    rules_revision: int = 0
 
 
 def digest_of(settings: Mapping[str, Any]) -> str:
     return sha256(msgspec.json.encode(settings, order="sorted")).hexdigest()[:8]
 
 
-def shown(text: str, revision: int, settings: Mapping[str, Any]) -> str:
-    """The stored text, with its revision and the cluster's settings."""
+def shown(text: str, revision: int, settings: Mapping[str, Any], rules: str = "", rules_revision: int = 0) -> str:
+    """The stored text, with its revision, and the cluster's settings and access rules."""
     head = "# Keep this line: it protects changes that others make meanwhile.\n"
-    stamp = f'revision = "{revision}-{digest_of(settings)}"\n'
-    return "\n".join(filter(None, (head + stamp, text, dumped({"settings": settings}))))
+    stamp = f'revision = "{revision}-{digest_of(settings)}{f"-r{rules_revision}" if rules_revision else ""}"\n'
+    listed = parsed(rules.encode()).get("rules")
+    last = (
+        (rules if _means(f"[settings]\n{rules}", {"settings": {}, "rules": listed}) else dumped({"rules": listed}))
+        if listed
+        else ""
+    )
+    if last and not last.startswith(("[", "#", "\n")):  # short rules are written inline, which must precede all tables
+        stamp, last = f"{stamp}{last}", ""
+    return "\n".join(filter(None, (head + stamp, text, dumped({"settings": settings}), last)))
 
 
 def written(data: bytes) -> Written:
@@ -53,8 +64,15 @@ def written(data: bytes) -> Written:
         raise SiteError("revision: this is not what `site show` wrote", advice="restore the line, or remove it")
     if not isinstance(settings, dict):
         raise SiteError("settings: this must be a table", advice="write [settings]")
-    text = _as_text(tables, _cut(_REVISION.sub("", text, 1) if stamp else text, ("settings",)))
-    return Written(text, settings, int(stamp[1]), stamp[2] or "") if stamp else Written(text, settings)
+    listed, rules_revision = tables.pop("rules", None), int(stamp[3] or 0) if stamp else 0
+    text, rules_text = _split(_REVISION.sub("", text, 1) if stamp else text, ("rules",))
+    rules = ("" if rules_revision else None) if listed is None else _as_text({"rules": listed}, rules_text)
+    text = _as_text(tables, _cut(text, ("settings",)))
+    return Written(text, settings, int(stamp[1]) if stamp else None, (stamp and stamp[2]) or "", rules, rules_revision)
+
+
+def have_same_rules(one: str, other: str) -> bool:
+    return parsed(one.encode()).get("rules", []) == parsed(other.encode()).get("rules", [])
 
 
 def with_table(text: str, name: str, table: Tables) -> str:
@@ -90,7 +108,13 @@ def without_application(text: str, name: str) -> str:
 
 def _cut(text: str, table: tuple[str, ...]) -> str:
     """The text without a table, those below it, and the comments above its header."""
+    return _split(text, table)[0]
+
+
+def _split(text: str, table: tuple[str, ...]) -> tuple[str, str]:
+    """The result of `_cut`, and the text that was cut."""
     kept: list[str] = []
+    cut: list[str] = []
     comments: list[str] = []  # since the last other line: they belong to the next header
     is_cut = False
     for line in text.split("\n"):
@@ -99,9 +123,10 @@ def _cut(text: str, table: tuple[str, ...]) -> str:
         if line.lstrip().startswith("#") or (is_cut and comments and not line.strip()):
             comments.append(line)
         else:
-            kept += [] if is_cut else [*comments, line]
+            (cut if is_cut else kept).extend([*comments, line])
             comments = []
-    return "\n".join(kept if is_cut else kept + comments)
+    (cut if is_cut else kept).extend(comments)
+    return "\n".join(kept), "\n".join(cut)
 
 
 def _is_header_in(line: str, table: tuple[str, ...]) -> bool:

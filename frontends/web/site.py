@@ -41,6 +41,7 @@ class Cluster(Protocol):
         application: str = "",
         address: str = "",
         needs_factor: bool = False,
+        without_passkeys: bool = False,
     ) -> Requirement: ...
 
     async def verify(

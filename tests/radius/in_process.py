@@ -20,6 +20,7 @@ from frontends.radius.server import Server
 from frontends.radius.sockets import listen
 from tests.radius.asking import SECRET
 from watchword import errors
+from watchword.access import Requirement
 from watchword.challenge import Challenge
 from watchword.ms_chap_calls import MsChapVerification
 from watchword.verification import Verification
@@ -54,8 +55,12 @@ class FakeCluster:
     exempted: set[str] = field(default_factory=set)
     exempting: list[dict[str, object]] = field(default_factory=list)
 
+    async def assess(self, user: str, **_details: object) -> Requirement:
+        await self._answers()
+        return Requirement()
+
     async def verify(
-        self, user: str, passcode: str, *, application: str, address: str, request_id: str
+        self, user: str, passcode: str, *, application: str, address: str, request_id: str, access: object = None
     ) -> Verification:
         self.asked.append((user, passcode, application, address))
         await self._answers()
@@ -65,7 +70,15 @@ class FakeCluster:
         return self.answers[request_id]
 
     async def verify_ms_chap(
-        self, user: str, challenge: bytes, nt_response: bytes, *, application: str, address: str, request_id: str
+        self,
+        user: str,
+        challenge: bytes,
+        nt_response: bytes,
+        *,
+        application: str,
+        address: str,
+        request_id: str,
+        access: object = None,
     ) -> MsChapVerification:
         """The codes include those of requests that are repeated."""
         exchange = Exchange(challenge, nt_response)
@@ -77,7 +90,16 @@ class FakeCluster:
         return MsChapVerification(found, authenticator_response(typed, exchange), master_key(typed, exchange))
 
     async def change_pin(
-        self, user: str, old_pin: str, code: str, new_pin: str, *, application: str, address: str, request_id: str
+        self,
+        user: str,
+        old_pin: str,
+        code: str,
+        new_pin: str,
+        *,
+        application: str,
+        address: str,
+        request_id: str,
+        access: object = None,
     ) -> Verification:
         self.asked.append((user, old_pin, code, new_pin))
         if self.pin_fails is not None:

@@ -235,6 +235,8 @@ def document_of(event: "events_pb2.AuditEvent") -> dict[str, Any]:
         "request_id": event.request_id or None,
         "address": event.address or None,
         "changed": list(event.changed),
+        "rule": event.rule or None,
+        "revision": event.revision or None,
         "node": event.node or None,
         "chain": event.chain or None,
     }
@@ -271,6 +273,7 @@ def recorded_subject(text: str) -> str:
 def event_row(document: dict[str, Any]) -> tuple[str, ...]:
     whom = document["user_id"] or (f"~{document['pseudonym'][:12]}" if document["pseudonym"] else "")
     client = (document["client"] or "").removeprefix("client/")
+    rule = f'rule "{document["rule"]}" (revision {document["revision"]})' if document["rule"] else ""
     return (
         f"{datetime.fromtimestamp(document['at_ms'] / 1000, UTC):%Y-%m-%d %H:%M:%S}Z",
         str(document["index"]),
@@ -278,7 +281,7 @@ def event_row(document: dict[str, Any]) -> tuple[str, ...]:
         document["decision"] or "",
         document["reason"] or "",
         whom,
-        document["subject"] or ",".join(document["changed"]),
+        " ".join(filter(None, (document["subject"] or ",".join(document["changed"]), rule))),
         document["token_id"] or "",
         client,
         document["application"] or "",

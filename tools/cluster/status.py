@@ -95,6 +95,7 @@ async def status(
     site = await ask_for_services(session, answers)
     services = services_view.services_of(site)
     problems = [*problems_of(session, view, answers), *services_view.problems_of(site)]
+    problems += await ask_about_rules(session, answers)
     if session.output.as_json:
         session.output.answer(
             view.document() | {"certificates": services_view.certificates_of(site), "services": services}
@@ -147,12 +148,25 @@ async def ask_for_services(session: Session, answers: "dict[str, Answer]") -> "L
     """The machines and their services, from the most recent node. Empty if it is too old, or this role may not ask."""
     from watchword.v1.site_pb2 import ListMachinesResponse
 
-    applied = {at: each.node.applied_index for at, each in answers.items() if not isinstance(each, WatchwordError)}
-    if applied:
+    if endpoint := _most_recent(answers):
         with suppress(WatchwordError):
-            async with session.client(endpoint=max(applied, key=applied.__getitem__), timeout_s=FURTHER_S) as client:
+            async with session.client(endpoint=endpoint, timeout_s=FURTHER_S) as client:
                 return await client.list_machines()
     return ListMachinesResponse()
+
+
+async def ask_about_rules(session: Session, answers: "dict[str, Answer]") -> list[str]:
+    """The warnings about access rules, from the most recent node. Empty if it is too old, or this role may not ask."""
+    if endpoint := _most_recent(answers):
+        with suppress(WatchwordError):
+            async with session.client(endpoint=endpoint, timeout_s=FURTHER_S) as client:
+                return [each.text for each in (await client.get_rules(only_warnings=True)).warnings]
+    return []
+
+
+def _most_recent(answers: "dict[str, Answer]") -> str:
+    applied = {at: each.node.applied_index for at, each in answers.items() if not isinstance(each, WatchwordError)}
+    return max(applied, key=applied.__getitem__, default="")
 
 
 def problems_of(session: Session, view: "ClusterView", answers: "dict[str, Answer]") -> Iterator[str]:
@@ -205,6 +219,7 @@ async def print_check(session: Session) -> int:
         view = view_of(answers)
         site = await ask_for_services(session, answers)
         lines = [view.check_line(), *problems_of(session, view, answers), *services_view.problems_of(site)]
+        lines += await ask_about_rules(session, answers)
         verdict = (
             Verdict.CRITICAL if not view.quorum else Verdict.WARNING if needs_repair(view, lines[1:]) else Verdict.OK
         )

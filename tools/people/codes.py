@@ -150,6 +150,9 @@ async def bypass(
         nonlocal expires_ms
         found = await client.issue_bypass(name, reason, seconds=seconds, without_code=without_code)
         expires_ms = found.expires_ms
+        if found.refused_at:
+            places = ", ".join("other applications" if each == "*" else each for each in found.refused_at)
+            session.output.note(f"warning: an access rule refuses this bypass for: {places}")
         return {"user_id": name, "passcode": found.passcode, "expires_ms": found.expires_ms}
 
     def line_of(document: dict[str, Any]) -> str:

@@ -1,9 +1,5 @@
 """`watchword site …`: shows and changes the site file."""
 
-import os
-import shlex
-import subprocess
-import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -11,8 +7,10 @@ import typer
 
 from tools.output import ExitCode, Output
 from tools.session import Session, command, group
+from tools.site.files import edited, read_file
+from tools.site.rules import replaced
 from tools.times import moment
-from watchword.errors import FailedPrecondition, InvalidArgument, WatchwordError
+from watchword.errors import FailedPrecondition
 
 if TYPE_CHECKING:
     from frontends.site.texts import Written
@@ -34,7 +32,11 @@ async def shown_site(client: "Client", revision: int = 0) -> tuple[int, str]:
 
     found = await client.get_site(revision)
     settings = settings_document(await client.get_settings())
-    return found.revision, texts.shown(found.file.decode(errors="replace"), found.revision, settings)
+    rules = await client.get_rules()
+    text = found.file.decode(errors="replace")
+    return found.revision, texts.shown(
+        text, found.revision, settings, rules.file.decode(errors="replace"), rules.revision
+    )
 
 
 @command(site, "show")
@@ -42,7 +44,7 @@ async def show(
     session: Session,
     revision: Annotated[int, typer.Option(min=0, metavar="N", help="An earlier revision.", show_default=False)] = 0,
 ) -> ExitCode:
-    """Print the site file, with the cluster's settings.
+    """Print the site file, with the cluster's settings and access rules.
 
     It names secrets, and never contains them. docs/site.md explains it.
 
@@ -81,20 +83,6 @@ async def apply(
         return await apply_written(client, given, session.output, dry_run=dry_run)
 
 
-def read_file(file: Path) -> bytes:
-    """The contents of a file of at most 1 MiB. Raises InvalidArgument."""
-    from watchword.site_calls import CONTENT_BYTES_MAX
-
-    try:
-        with file.open("rb") as opened:
-            data = opened.read(CONTENT_BYTES_MAX + 1)
-    except OSError as error:
-        raise InvalidArgument(f"{file} can't be read ({error.strerror})", advice="check its name") from error
-    if len(data) > CONTENT_BYTES_MAX:
-        raise InvalidArgument(f"{file} is larger than 1 MiB", advice="name a smaller file")
-    return data
-
-
 async def apply_written(client: "Client", given: "Written", output: Output, *, dry_run: bool = False) -> ExitCode:
     """Do what `site apply` does."""
     from frontends.site import services, texts
@@ -114,9 +102,11 @@ async def apply_written(client: "Client", given: "Written", output: Output, *, d
             advice="get the present file with `watchword site show`, and make your change there",
         )
     await changes.check_secrets(client, tables)
+    rule_lines, rules_revision = await _checked_rules(client, given, output)
     after = settings_document(settings)
     names = [field.name for field, _ in settings.ListFields()]
     diff = [*lines, *(f"setting {name}: {as_text(before[name])} -> {as_text(after[name])}" for name in names)]
+    diff += rule_lines
     if not output.as_json:
         output.answer({}, *(f" {line}" for line in diff))
     revision = present.revision
@@ -128,10 +118,33 @@ async def apply_written(client: "Client", given: "Written", output: Output, *, d
         revision = await changes.activate(client, given.text, present.revision)
         if single := list(changes.single_servers(await changes.taken(client, output))):
             output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
+    if not dry_run and rule_lines:
+        await replaced(client, given.rules or "", rules_revision, output)
     verdict = "The file is valid. Nothing was changed." if dry_run else f"Revision {revision} is active."
-    document = {"revision": revision, "changed": not dry_run and bool(is_new or names), "diff": diff}
-    output.answer(document, verdict if is_new or names else "There is nothing to change.")
+    document = {"revision": revision, "changed": not dry_run and bool(is_new or names or rule_lines), "diff": diff}
+    output.answer(document, verdict if is_new or names or rule_lines else "There is nothing to change.")
     return ExitCode.OK
+
+
+async def _checked_rules(client: "Client", given: "Written", output: Output) -> tuple[list[str], int]:
+    """Check the access rules in a site file. Returns the lines that differ, and the revision that they replace."""
+    from frontends.site import texts
+
+    if given.rules is None:
+        return [], 0
+    present = await client.get_rules()
+    before = present.file.decode(errors="replace")
+    if texts.have_same_rules(before, given.rules):
+        return [], 0
+    if given.revision is not None and given.rules_revision != present.revision:
+        raise FailedPrecondition(
+            "the access rules have changed since this file came from `site show`",
+            reason="SITE_CHANGED",
+            advice="get the present file with `watchword site show`, and make your change there",
+        )
+    for each in (await client.replace_rules(given.rules.encode(), dry_run=True)).warnings:
+        output.note(f"warning: {each.text}")
+    return texts.difference(before, given.rules), present.revision
 
 
 @command(site, "edit")
@@ -140,8 +153,6 @@ def edit(session: Session) -> ExitCode:
 
     If it can't be applied, your text is kept in a file.
     """
-    import asyncio
-
     from frontends.site import texts
 
     async def get() -> str:
@@ -152,23 +163,7 @@ def edit(session: Session) -> ExitCode:
         async with session.client() as client:
             return await apply_written(client, texts.written(data), session.output)
 
-    text = asyncio.run(get())
-    with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="site-", suffix=".toml", delete=False) as file:
-        file.write(text)
-    path, editor = Path(file.name), os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
-    try:
-        failed = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode  # noqa: S603 - the user's own
-    except (OSError, ValueError):
-        failed = True
-    try:
-        if failed:
-            raise InvalidArgument(f"the editor {editor} has failed", advice="set EDITOR, or use `watchword site apply`")
-        code = asyncio.run(put(read_file(path)))
-    except WatchwordError as error:
-        error.advice = f"{error.advice}; your text is in {path}"
-        raise
-    path.unlink()
-    return code
+    return edited("site", get, put)
 
 
 @command(site, "import")
@@ -247,7 +242,7 @@ async def revert(
     revision: Annotated[int, typer.Argument(min=1, metavar="N", help="From `site history`.", show_default=False)],
     dry_run: DryRunOption = False,
 ) -> ExitCode:
-    """Apply an earlier revision again. Secrets and settings keep their present values.
+    """Apply an earlier revision again. Secrets, settings and access rules keep their present values.
 
     With --json: {"revision", "changed", "diff"}
     """

@@ -9,7 +9,7 @@ import typer
 from tools.output import ExitCode
 from tools.prompt import is_interactive, read_secret
 from tools.session import Session, command, group
-from tools.site.commands import read_file
+from tools.site.files import read_file
 from tools.times import moment
 from watchword.errors import InvalidArgument, NotFound
 

@@ -185,6 +185,8 @@ class AssessRequest(_message.Message):
     CAN_FORWARD_FIELD_NUMBER: _builtins.int
     IN_DIRECTORY_FIELD_NUMBER: _builtins.int
     FORWARD_UNKNOWN_FIELD_NUMBER: _builtins.int
+    WITHOUT_PASSKEYS_FIELD_NUMBER: _builtins.int
+    ONLY_BY_RULE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """As in VerifyRequest."""
     user_id: _builtins.str
@@ -196,6 +198,12 @@ class AssessRequest(_message.Message):
     """With `can_forward`: the directory has an account of this name, so it may be forwarded even if it is no user here."""
     forward_unknown: _builtins.bool
     """With `can_forward`: names that neither the cluster nor the directory knows may be forwarded, too."""
+    without_passkeys: _builtins.bool
+    """The front end can't use passkeys, so a user who has no other method has none."""
+    only_by_rule: _builtins.bool
+    """The front end has an exemption of its own for this user, which applies if no rule matches. In that case the answer
+    is SECOND_FACTOR without a `rule`, and nothing is recorded.
+    """
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
     @_builtins.property
@@ -215,10 +223,12 @@ class AssessRequest(_message.Message):
         can_forward: _builtins.bool = ...,
         in_directory: _builtins.bool = ...,
         forward_unknown: _builtins.bool = ...,
+        without_passkeys: _builtins.bool = ...,
+        only_by_rule: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["can_forward", b"can_forward", "client", b"client", "forward_unknown", b"forward_unknown", "in_directory", b"in_directory", "needs_factor", b"needs_factor", "other_names", b"other_names", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["can_forward", b"can_forward", "client", b"client", "forward_unknown", b"forward_unknown", "in_directory", b"in_directory", "needs_factor", b"needs_factor", "only_by_rule", b"only_by_rule", "other_names", b"other_names", "request_id", b"request_id", "user_id", b"user_id", "without_passkeys", b"without_passkeys"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -246,8 +256,9 @@ class Requirement(_message.Message):
     """After a checked password: the name of the rule that matched, if any, and the revision of the list."""
     revision: _builtins.int
     token_id: _builtins.str
-    """With ACCEPT: "rule-skip" or "rule-unenrolled", and the user's groups as in VerifyResponse."""
+    """With ACCEPT: "rule-skip" or "rule-unenrolled"."""
     group: _builtins.str
+    """With ACCEPT and FORWARD: as in VerifyResponse."""
     further_groups: _builtins.str
     @_builtins.property
     def methods(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:

@@ -227,19 +227,25 @@ class IssueBypassResponse(_message.Message):
 
     PASSCODE_FIELD_NUMBER: _builtins.int
     EXPIRES_MS_FIELD_NUMBER: _builtins.int
+    REFUSED_AT_FIELD_NUMBER: _builtins.int
     passcode: _builtins.str
     """Eight characters, at least one of them a letter. A retry with the same request_id gets the same bypass."""
     expires_ms: _builtins.int
     """Unix time in milliseconds."""
+    @_builtins.property
+    def refused_at(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Where an access rule refuses this user's bypass: the keys of applications, and "*" for all that no rule names."""
+
     def __init__(
         self,
         *,
         passcode: _builtins.str = ...,
         expires_ms: _builtins.int = ...,
+        refused_at: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["expires_ms", b"expires_ms", "passcode", b"passcode"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["expires_ms", b"expires_ms", "passcode", b"passcode", "refused_at", b"refused_at"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -175,6 +175,9 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     """The application's certificate was revoked or has expired. `detail` is its name."""
     HINDRANCE_KIND_REPORTED: _HindranceKind.ValueType  # 49
     """The user reported a sign-in as fraudulent in the portal, so the password may be stolen."""
+    HINDRANCE_KIND_RULE_DENIED: _HindranceKind.ValueType  # 60
+    """An access rule denied the sign-in, or did not allow its method. `detail` has the rule's name and revision."""
+    HINDRANCE_KIND_RULE_METHOD: _HindranceKind.ValueType  # 61
     HINDRANCE_KIND_NOT_SEEN: _HindranceKind.ValueType  # 48
     """No other problem was found, and no attempt has arrived for some time (`since_ms` is the latest; 0 if there was
     none). The problem lies before the second factor: in the password, the VPN, or the connection to the cluster.
@@ -279,6 +282,9 @@ HINDRANCE_KIND_CLIENT_ENDED: HindranceKind.ValueType  # 47
 """The application's certificate was revoked or has expired. `detail` is its name."""
 HINDRANCE_KIND_REPORTED: HindranceKind.ValueType  # 49
 """The user reported a sign-in as fraudulent in the portal, so the password may be stolen."""
+HINDRANCE_KIND_RULE_DENIED: HindranceKind.ValueType  # 60
+"""An access rule denied the sign-in, or did not allow its method. `detail` has the rule's name and revision."""
+HINDRANCE_KIND_RULE_METHOD: HindranceKind.ValueType  # 61
 HINDRANCE_KIND_NOT_SEEN: HindranceKind.ValueType  # 48
 """No other problem was found, and no attempt has arrived for some time (`since_ms` is the latest; 0 if there was
 none). The problem lies before the second factor: in the password, the VPN, or the connection to the cluster.
@@ -1267,6 +1273,8 @@ class SignInRow(_message.Message):
     CLIENT_FIELD_NUMBER: _builtins.int
     TOKEN_ID_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    REVISION_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """Together with `number`, it identifies the sign-in."""
     number: _builtins.int
@@ -1282,6 +1290,9 @@ class SignInRow(_message.Message):
     """"client/NAME"."""
     token_id: _builtins.str
     display_name: _builtins.str
+    rule: _builtins.str
+    """The access rule that matched, and the revision of its list."""
+    revision: _builtins.int
     def __init__(
         self,
         *,
@@ -1296,10 +1307,12 @@ class SignInRow(_message.Message):
         client: _builtins.str = ...,
         token_id: _builtins.str = ...,
         display_name: _builtins.str = ...,
+        rule: _builtins.str = ...,
+        revision: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "at_ms", b"at_ms", "client", b"client", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "at_ms", b"at_ms", "client", b"client", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -129,12 +129,17 @@ Global___RuleGroup: _TypeAlias = RuleGroup  # noqa: Y015
 class GetRulesRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    ONLY_WARNINGS_FIELD_NUMBER: _builtins.int
+    only_warnings: _builtins.bool
+    """Return only the warnings, from this node's state. That needs no quorum and no log entry."""
     def __init__(
         self,
+        *,
+        only_warnings: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["only_warnings", b"only_warnings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

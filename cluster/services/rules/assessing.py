@@ -35,6 +35,8 @@ async def assessed(
         request.can_forward,
         request.in_directory,
         request.forward_unknown,
+        request.without_passkeys,
+        request.only_by_rule,
     )
     if gateway.state.identity.command_version < Assess.SINCE:
         return requirement_message(gateway.state, ANY_FACTOR, NO_VERDICT, command.user_id)
@@ -65,7 +67,7 @@ def requirement_message(state: State, required: Requirement, verdict: Verdict, u
         revision=verdict.revision,
         token_id=required.token_id,
     )
-    if required.outcome is Outcome.ACCEPT:
+    if required.outcome in {Outcome.ACCEPT, Outcome.FORWARD}:
         person = get_person(state, user_id)
         message.group, message.further_groups = person.group, person.further_groups
     return message

@@ -20,7 +20,6 @@ from cluster.state.rules.records import (
 )
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import tallies
-from cluster.state.site.records import NEEDS
 from cluster.state.staff.records import STAFF
 from cluster.state.users.records import USERS
 from watchword.v1.rules_pb2 import RuleWarning
@@ -137,8 +136,7 @@ def _without_method(
     """Count the users who need a second factor and have none that is allowed: now, and when the number changes."""
     if not index.for_application(application):
         return []
-    service = next((key for key in (b"entra", b"radius") if _has(state, key, application)), b"")
-    asks = requirements.FrontEnd(application, True, needs_factor=service == b"entra", can_forward=service != b"entra")
+    asks = requirements.assumed_front_end(state, application)
     found, before = [], 0
     for at_ms in (now_ms, *index.ends_after(now_ms)):
         users = 0
@@ -158,11 +156,6 @@ def _without_method(
             )
         before = users
     return found
-
-
-def _has(state: State, service: bytes, application: str) -> bool:
-    need = state.read(NEEDS, service)
-    return need is not None and application in need.applications
 
 
 def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWarning]:
@@ -257,3 +250,16 @@ def _about(rule: Rule, kind: str, text: str, subject: str = "") -> RuleWarning:
 def _listed(names: Sequence[str]) -> str:
     more = f" and {len(names) - 3} more" if len(names) > 3 else ""
     return ", ".join(f'"{each}"' for each in names[:3]) + more
+
+
+def refusing_bypass(state: State, user_id: str) -> list[str]:
+    """The applications in which a rule's `methods` leave out this user's bypass, from at least one network."""
+    index, now_ms = state.access_rules, state.position.stamp_ms
+    groups, found = memberships.groups_of(state, user_id.encode()), set()
+    for rule in index.rules_of(index.for_user(user_id) & index.for_groups(groups)):
+        if rule.methods and not rule.allows(Proof.BYPASS):
+            address = rule.networks[0][0] if rule.networks else _OUTSIDE
+            for name in rule.applications or ("",):
+                if decide(index, name, user_id, groups, address, now_ms).rule is rule:
+                    found.add(name or "*")
+    return sorted(found - {CONSOLE})[:WARNINGS_MAX]  # the console accepts no bypass anyway

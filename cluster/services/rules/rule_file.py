@@ -34,6 +34,7 @@ from watchword.toml_files import toml_of
 T = TypeVar("T")
 
 DAY_MS: Final = 24 * 3600 * 1000
+GROUP_NAMES_BYTES_MAX: Final = 16_000  # so that a connector's report about them fits into one request
 ACTIONS: Final = {each.name.lower(): each for each in Action}
 UNENROLLED: Final = {each.name.lower().replace("_", "-"): each for each in Unenrolled}
 METHODS: Final = {
@@ -87,8 +88,10 @@ def rules_in(data: bytes) -> tuple[Rule, ...]:
             raise _refused(where, *wrong.args) from None
         if rules.setdefault(name, rule) is not rule:
             raise _refused(where, "an earlier rule has the same name", "rename one")
-    if (groups := len(groups_in(tuple(rules.values())))) > GROUPS_MAX:
-        raise _refused("the rule file", f"it names {groups:,} groups, and the limit is {GROUPS_MAX:,}", "nest some")
+    groups = groups_in(tuple(rules.values()))
+    if len(groups) > GROUPS_MAX or len("".join(groups).encode()) > GROUP_NAMES_BYTES_MAX:
+        limit = f"{GROUPS_MAX:,} groups, whose names have {GROUP_NAMES_BYTES_MAX:,} bytes together"
+        raise _refused("the rule file", f"it names {len(groups):,} groups, and the limit is {limit}", "nest some")
     return tuple(rules.values())
 
 

@@ -62,6 +62,9 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         self._wall_ms = wall_ms
 
     async def GetRules(self, request: messages.GetRulesRequest, context: Context) -> messages.GetRulesResponse:
+        if request.only_warnings:
+            problems = review.problems(self._gateway.state, self._wall_ms())
+            return messages.GetRulesResponse(warnings=islice(problems, review.WARNINGS_MAX))
         state = await self._gateway.fresh(context)
         latest, now_ms = revisions.latest(state), state.position.stamp_ms
         reports = revisions.directories(state, now_ms)
@@ -197,17 +200,10 @@ class RulesService(rules_pb2_grpc.RulesServicer):
 
 
 def explained(state: State, user_id: str, place: AccessContext) -> messages.ExplainRulesResponse:
-    """Explain a sign-in. An application that is not in the site file is assumed to support whatever the rule says."""
+    """Explain a sign-in with the functions that decide it."""
     index, now_ms, key = state.access_rules, state.position.stamp_ms, user_id.encode()
     verdict = enforcement.verdict_at(state, index, place, user_id, now_ms)
-    service, is_own = enforcement.service_of(state, place.key), place.key in OWN_APPLICATIONS
-    asks = requirements.FrontEnd(
-        place.key,
-        password=True,
-        needs_factor=service == "entra",
-        can_enroll=service in {"", "entra", "oidc"},
-        can_forward=service in {"", "radius"} and not is_own,
-    )
+    asks, is_own = requirements.assumed_front_end(state, place.key), place.key in OWN_APPLICATIONS
     required = requirements.requirement_of(state, verdict.rule, user_id, asks, now_ms)
     action = verdict.rule.action if verdict.rule else Action.REQUIRE
     user = state.read(USERS, key)

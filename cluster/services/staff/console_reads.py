@@ -283,6 +283,8 @@ def _rows(
                 application=event.application,
                 client=event.client,
                 token_id=event.token_id,
+                rule=event.rule,
+                revision=event.revision,
             )
         )
         yield

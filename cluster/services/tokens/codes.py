@@ -11,6 +11,7 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.rules.review import refusing_bypass
 from cluster.services.sign_in.authentication import origin_of
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.state.app.commands import IssueActivation
@@ -93,7 +94,9 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
         if kept is None:
             raise CallError(ErrorKind.CODES_REPLACED)
         (passcode,) = issued(self._gateway.state, request.request_id, user_id, 1, kept.salt, (kept.fingerprint,))
-        return messages.IssueBypassResponse(passcode=passcode, expires_ms=kept.expires_ms)
+        return messages.IssueBypassResponse(
+            passcode=passcode, expires_ms=kept.expires_ms, refused_at=refusing_bypass(self._gateway.state, user_id)
+        )
 
     async def SendEnrolment(
         self, request: messages.SendEnrolmentRequest, context: Context

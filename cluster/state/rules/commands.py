@@ -49,6 +49,8 @@ class Assess(Command, frozen=True):
     can_forward: bool = False
     in_directory: bool = False
     forward_unknown: bool = False
+    without_passkeys: bool = False
+    only_by_rule: bool = False
 
 
 class PutMemberships(UnderLease, frozen=True):

@@ -41,6 +41,8 @@ OTHER_NAMES_MAX: Final = 64
 # These values replace the token id if a rule admits a user without a second factor.
 SKIPPED: Final = "rule-skip"
 ALLOWED: Final = "rule-unenrolled"
+_WITH_PAGES: Final = frozenset({"entra", "oidc"})
+_WITHOUT_PAGES: Final = frozenset({"ldap", "plugins", "radius"})
 
 
 class Outcome(IntEnum):
@@ -83,6 +85,21 @@ class FrontEnd(NamedTuple):
     in_directory: bool = False
     forward_unknown: bool = False
     other_names: Sequence[str] = ()
+    without_passkeys: bool = False
+    only_by_rule: bool = False
+
+
+def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
+    """The front end of an application, after a correct password. One that the site lacks can do everything."""
+    service = enforcement.service_of(reads, application)
+    return FrontEnd(
+        application,
+        password=True,
+        needs_factor=service == "entra",
+        can_enroll=service in {"", *_WITH_PAGES},
+        can_forward=service in {"", "radius"} and application not in OWN_APPLICATIONS,
+        without_passkeys=service in _WITHOUT_PAGES,
+    )
 
 
 def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: str, roles: frozenset[Role]) -> FrontEnd:
@@ -95,11 +112,13 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
         place.key,
         place.password,
         needs_factor=command.needs_factor or service == "entra",
-        can_enroll=service in {"entra", "oidc"} if is_managed else Role.PORTAL in roles,
+        can_enroll=service in _WITH_PAGES if is_managed else Role.PORTAL in roles,
         can_forward=command.can_forward and (service == "radius" or not is_managed),
         in_directory=command.in_directory,
         forward_unknown=command.forward_unknown,
         other_names=command.other_names,
+        without_passkeys=command.without_passkeys or service in _WITHOUT_PAGES,
+        only_by_rule=command.only_by_rule,
     )
 
 
@@ -108,15 +127,14 @@ def requirement_of(reads: Reads, rule: Rule | None, user_id: str, asks: FrontEnd
     key = user_id.encode()
     if rule is not None and _is_forwarded(reads, rule, user_id, asks, now_ms):
         return Requirement(Outcome.FORWARD)
-    if not asks.password or _is_barred(reads, key, now_ms):
-        # Such a user is rejected after the second factor, whatever it is.
-        is_denied = asks.password and rule is not None and rule.action is Action.DENY
-        return Requirement(Outcome.DENY) if is_denied else ANY_FACTOR
-    if rule is not None and rule.action is Action.DENY:
+    if asks.password and rule is not None and rule.action is Action.DENY:
         return Requirement(Outcome.DENY)
+    # A disabled or blocked user is rejected after the second factor, whatever it is.
+    if not asks.password or _is_barred(reads, key, now_ms) or (rule is None and asks.only_by_rule):
+        return ANY_FACTOR
     if reads.packed(USERS, key) is None:
         return Requirement(Outcome.NO_FACTOR)
-    methods = usable_methods(reads, rule, key, now_ms)
+    methods = usable_methods(reads, rule, key, now_ms) - ({Proof.PASSKEY} if asks.without_passkeys else set())
     locked_until_ms = attempts.lockout_of(reads, key).locked_until_ms
     if now_ms < locked_until_ms:  # a lockout does not apply to passkeys
         outcome = Outcome.SECOND_FACTOR if Proof.PASSKEY in methods else Outcome.LOCKED
@@ -219,7 +237,7 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
     if required.outcome is Outcome.SECOND_FACTOR:
         return RESULT_OK
     exists = transaction.packed(USERS, key) is not None
-    kind, reason = _recorded_as(transaction, required.outcome, key, context.now_ms)
+    kind, reason = _recorded_as(transaction, required.outcome, verdict.rule, key, context.now_ms)
     if required.outcome is Outcome.FORWARD:
         # Other names may be anything that was typed, even a password.
         if (exists or command.in_directory) and transaction.count(FORWARDED) < FORWARDED_MAX:
@@ -241,7 +259,7 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
     return Result(Code.OK, reason, f"{int(required.outcome)} {required.token_id}", events=tuple(events))
 
 
-def _recorded_as(reads: Reads, outcome: Outcome, key: bytes, now_ms: int) -> tuple[str, Reason]:
+def _recorded_as(reads: Reads, outcome: Outcome, rule: Rule | None, key: bytes, now_ms: int) -> tuple[str, Reason]:
     """The kind of event and the reason for an outcome."""
     fixed = {
         Outcome.ACCEPT: ("exempted", Reason.ACCEPTED),
@@ -253,7 +271,8 @@ def _recorded_as(reads: Reads, outcome: Outcome, key: bytes, now_ms: int) -> tup
         return fixed[outcome]
     if reads.packed(USERS, key) is None:
         return "verify", Reason.UNKNOWN_USER
-    return "verify", Reason.RULE_METHOD if usable_methods(reads, None, key, now_ms) else Reason.NO_TOKEN
+    is_refused = usable_methods(reads, None, key, now_ms) != usable_methods(reads, rule, key, now_ms)
+    return "verify", Reason.RULE_METHOD if is_refused else Reason.NO_TOKEN
 
 
 def _word_of(required: Requirement) -> str:

@@ -84,6 +84,8 @@ class Kind(IntEnum):
     CLIENT_ENDED = 47
     NOT_SEEN = 48
     REPORTED = 49
+    RULE_DENIED = 60
+    RULE_METHOD = 61
 
 
 class Remedy(IntEnum):
@@ -383,6 +385,8 @@ _SHOWN: Final = {
     Reason.RESTORED: (Kind.CODE_RESTORED, (Remedy.TRY_AGAIN,)),
     Reason.DENIED: (Kind.CALL_DENIED, (Remedy.TRY_AGAIN,)),
     Reason.NOT_REACHED: (Kind.CALL_NOT_REACHED, (Remedy.CHANGE_PERSON, Remedy.TRY_AGAIN, Remedy.BYPASS)),
+    Reason.RULE_DENIED: (Kind.RULE_DENIED, ()),
+    Reason.RULE_METHOD: (Kind.RULE_METHOD, ()),
     Reason.CONTESTED: (Kind.CONTESTED, (Remedy.TRY_AGAIN,)),
     Reason.METHOD_NOT_ALLOWED: (Kind.METHOD_NOT_ALLOWED, (Remedy.CHANGE_PERSON,)),
 }

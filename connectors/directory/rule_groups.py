@@ -1,0 +1,116 @@
+"""Follows the directory groups that access rules name, with the groups nested in them.
+
+The cluster stores these memberships apart from its users, so the items need not select the groups.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from connectors.directory.cluster import known_people
+from connectors.directory.configuration import Configuration
+from connectors.directory.connection import Connection, read_from_any
+from connectors.directory.people import NAME_BYTES_MAX, Entry
+from connectors.directory.reading import Reader, groups_named, reader_of
+from connectors.errors import DirectoryRefused, DirectoryUnavailable
+from watchword.client import Client
+from watchword.errors import FailedPrecondition
+from watchword.names import is_visible, normalised_name
+from watchword.v1.people_pb2 import HeldLease
+from watchword.v1.rules_pb2 import GetWantedGroupsResponse, RuleGroup
+
+PROBLEM_CHARACTERS_MAX: Final = 200
+PROBLEMS_MAX: Final = 20  # that are reported in full, so that the report fits into one request
+
+Found = list[Entry] | str | None
+"""A group's members; or why it can't be read; or None if the directory has no such group."""
+
+
+async def wanted_groups(client: Client, lease: str) -> GetWantedGroupsResponse | None:
+    """The groups that the rules name. None if the cluster is too old to have rules."""
+    try:
+        return await client.get_wanted_groups(lease)
+    except FailedPrecondition as error:
+        if error.reason != "CLUSTER_VERSION":
+            raise
+        return None
+
+
+async def follow_groups(client: Client, configuration: Configuration, lease: HeldLease) -> None:
+    """Store the members of each group that a rule names. A group that can't be read keeps its last members."""
+    wanted = await wanted_groups(client, lease.name)
+    if wanted is None:
+        return
+    before = {each.name: each for each in wanted.reported}
+    found = await _read(configuration, wanted.names) if wanted.names else {}
+    for name, members in found.items():
+        if members is None and name in before and before[name].exists:
+            found[name] = "it was renamed or deleted, or the account may no longer read it"
+    if found or before:
+        stored = await client.list_memberships(lease.name)
+        attribute = configuration.options.attributes.user_name
+        desired = memberships_of(found, stored, attribute, {})
+        if desired != stored:
+            users = {each.id: each.user_id for each in await known_people(client, lease.name)}
+            desired = memberships_of(found, stored, attribute, users)
+        changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
+        await client.put_memberships(lease.name, lease.epoch, changed)
+    await client.report_groups(lease.name, lease.epoch, _report(found, before))
+
+
+def memberships_of(
+    found: Mapping[str, Found], stored: Mapping[str, frozenset[str]], attribute: Iterable[str], users: Mapping[str, str]
+) -> dict[str, frozenset[str]]:
+    """The groups of each account. `users` has the names of the synchronized users, by the ids of their entries.
+
+    An entry that only has the same name as a user gives that user no group.
+    """
+    unread = {name for name, members in found.items() if isinstance(members, str)}
+    groups = {account: set(own & unread) for account, own in stored.items()}
+    owners = {name: entry_id for entry_id, name in users.items()}
+    for group, members in found.items():
+        for entry in members if isinstance(members, list) else ():
+            # A renamed user has the former name until the rename is applied.
+            for name in {normalised_name(entry.first(attribute).strip()), users.get(entry.id, "")}:
+                if (
+                    0 < len(name.encode()) <= NAME_BYTES_MAX
+                    and is_visible(name)
+                    and owners.get(name, entry.id) == entry.id
+                ):
+                    groups.setdefault(name, set()).add(group)
+    return {account: frozenset(own) for account, own in groups.items() if own}
+
+
+async def _read(configuration: Configuration, names: Sequence[str]) -> dict[str, Found]:
+    async def read(connection: Connection) -> dict[str, Found]:
+        reader = reader_of(connection, configuration.options)
+        return {name: await _members(reader, name) for name in names}
+
+    try:
+        return await read_from_any(configuration.access, read)
+    except (DirectoryRefused, DirectoryUnavailable) as error:
+        return dict.fromkeys(names, error.message)
+
+
+async def _members(reader: Reader, name: str) -> Found:
+    try:
+        groups = [name] if "=" in name else await groups_named(reader, name)
+        if len(groups) > 1:
+            return f"{len(groups)} groups have this name; write the distinguished name of one in the rule"
+        return await reader.members(groups[0]) if groups else None
+    except DirectoryRefused as error:
+        return error.message
+
+
+def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list[RuleGroup]:
+    report, problems = [], 0
+    for name, members in found.items():
+        if isinstance(members, str):
+            last, problems = before.get(name, RuleGroup()), problems + 1
+            text = members.encode("ascii", "replace").decode()[:PROBLEM_CHARACTERS_MAX]
+            problem = text if problems <= PROBLEMS_MAX and text.isprintable() else "failed"
+            report.append(
+                RuleGroup(name=name, known=last.known, exists=last.exists, members=last.members, problem=problem)
+            )
+        else:
+            report.append(RuleGroup(name=name, known=True, exists=members is not None, members=len(members or ())))
+    return report

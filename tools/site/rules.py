@@ -1,0 +1,265 @@
+"""`watchword rules …`: shows, changes and explains the access rules."""
+
+import asyncio
+import re
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from tools.output import ExitCode, Output
+from tools.prompt import confirmed
+from tools.session import Session, command, group
+from tools.site.files import edited, read_file
+from tools.times import duration, moment
+from watchword.errors import FailedPrecondition, InvalidArgument
+
+if TYPE_CHECKING:
+    from watchword.client import Client
+    from watchword.v1.rules_pb2 import ExplainRulesResponse, RuleWarning
+
+rules = group("rules", "Access rules: who needs which factor, in which application and from which network.")
+
+YesOption = Annotated[bool, typer.Option("--yes", help="Don't ask for confirmation.")]
+POLL_S: Final = 0.3
+GROUPS_S: Final = 60.0  # how long `apply` waits for the directory connector
+_HEAD: Final = "# Keep this line: it protects changes that others make meanwhile.\nrevision = {}\n\n"
+_REVISION: Final = re.compile(r"^(?:# Keep this line.*\n)?revision *= *([0-9]{1,15})[ \t\r]*$\n{0,2}", re.MULTILINE)
+_METHODS: Final = {"PHONE_CALL": "call", "TEXT_MESSAGE": "text"}
+_OUTCOMES: Final = {
+    "ACCEPT": "is accepted without a second factor",
+    "DENY": "is denied",
+    "NO_FACTOR": "has no method that works here, and is told to contact the helpdesk",
+    "EMAIL_LINK": "has never had a factor; a web page offers a setup link by email",
+    "ENROLL": "has never had a factor, and can set one up during the sign-in",
+    "FORWARD": "has never had a factor, and is forwarded to the previous RADIUS server",
+}
+
+
+def register(app: typer.Typer) -> None:
+    app.add_typer(rules)
+
+
+@command(rules, "show")
+async def show(session: Session) -> ExitCode:
+    """Print the rule file.
+
+    docs/rules.md explains it.
+
+    With --json: {"revision", "active_revision", "file", "groups": [{"name", "directory", "exists", "members",
+    "problem"}], "warnings": [{"kind", "rule", "subject", "users", "from_ms", "text"}]}
+
+    For example: watchword rules show > rules.toml
+    """
+    async with session.client() as client:
+        found = await client.get_rules()
+    text = _HEAD.format(found.revision) + found.file.decode(errors="replace")
+    if session.output.as_json:
+        fields = ("name", "directory", "exists", "members", "problem")
+        groups = [{name: getattr(each, name) for name in fields} for each in found.groups]
+        document = {"revision": found.revision, "active_revision": found.active_revision, "file": text}
+        session.output.answer(document | {"groups": groups, "warnings": list(map(_warning, found.warnings))})
+    else:
+        print(text, end="")
+    for each in found.warnings:
+        session.output.note(f"warning: {each.text}")
+    return ExitCode.OK
+
+
+@command(rules, "apply")
+async def apply(
+    session: Session,
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="The whole list of rules.", show_default=False)],
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only check it, and show what would change.")] = False,
+    yes: YesOption = False,
+    now: Annotated[bool, typer.Option("--now", help="Don't wait until directory groups are synchronized.")] = False,
+) -> ExitCode:
+    """Check a rule file, show what changes, and replace all rules with it.
+
+    It warns of rules that can never match, of unknown groups and applications, of applications that escape the rules by
+    their own options, and of users who would have no usable method. Rules that name a new directory group take effect
+    once the directory connector has read it. A file from `rules show` is refused if the rules have changed since.
+
+    Exit codes: 1 if you decline, if another operator was first, or if no operator could open the console; 2 if the
+    file is wrong.
+
+    With --json: {"revision", "changed", "in_effect", "diff", "warnings"}; warnings are as in `rules show`
+
+    For example: watchword rules apply rules.toml --dry-run
+    """
+    data = read_file(file)
+    async with session.client() as client:
+        return await _apply(client, data, session.output, dry_run=dry_run, yes=yes, at_once=now)
+
+
+@command(rules, "edit")
+def edit(session: Session, yes: YesOption = False) -> ExitCode:
+    """Open the rule file in $VISUAL or $EDITOR, and then apply it.
+
+    If it isn't applied, your text is kept in a file.
+    """
+
+    async def get() -> str:
+        async with session.client() as client:
+            found = await client.get_rules()
+        return _HEAD.format(found.revision) + found.file.decode(errors="replace")
+
+    async def put(data: bytes) -> ExitCode:
+        async with session.client() as client:
+            return await _apply(client, data, session.output, yes=yes)
+
+    return edited("rules", get, put)
+
+
+async def _apply(
+    client: "Client", data: bytes, output: Output, *, yes: bool, dry_run: bool = False, at_once: bool = False
+) -> ExitCode:
+    from frontends.site.texts import difference
+    from watchword.text_files import UnusableFile
+    from watchword.toml_files import settings_in
+
+    try:
+        text = settings_in(data).replace("\r\n", "\n")
+    except UnusableFile as error:
+        raise InvalidArgument(f"the rule file can't be read: {error}", advice=error.advice) from error
+    stamp, present = _REVISION.search(text), await client.get_rules()
+    text = _REVISION.sub("", text, 1)
+    checked = await client.replace_rules(text.encode(), dry_run=True, at_once=at_once)
+    diff = difference(present.file.decode(errors="replace"), text)
+    if diff and stamp and int(stamp[1]) != present.revision:
+        advice = "get the present file with `watchword rules show`, and make your change there"
+        raise FailedPrecondition(
+            "the rules have changed since this file was shown", reason="RULES_CHANGED", advice=advice
+        )
+    if not output.as_json:
+        output.answer({}, *(f" {line}" for line in diff))
+    for each in checked.warnings:
+        output.note(f"warning: {each.text}")
+    revision, in_effect = present.revision, present.active_revision == present.revision
+    changes = not dry_run and (bool(diff) or (at_once and not in_effect))
+    if changes:
+        if not confirmed("Replace the access rules?", yes):
+            output.answer({"revision": revision, "changed": False}, "Nothing was changed.")
+            return ExitCode.REJECTED
+        revision, in_effect = await replaced(client, text, present.revision, output, at_once=at_once)
+    document = {"revision": revision, "changed": changes, "in_effect": in_effect, "diff": diff}
+    verdict = f"Revision {revision} is in effect." if in_effect else f"Revision {revision} is stored, and waits."
+    if not changes:
+        verdict = "The file is valid. Nothing was changed." if dry_run else "There is nothing to change."
+    output.answer(document | {"warnings": list(map(_warning, checked.warnings))}, verdict)
+    return ExitCode.OK
+
+
+async def replaced(
+    client: "Client", text: str, replaces: int, output: Output, *, at_once: bool = False
+) -> tuple[int, bool]:
+    """Replace the rules, and wait a while for their groups. Returns the revision, and whether it is in effect."""
+    stored = await client.replace_rules(text.encode(), replaces, at_once=at_once)
+    deadline = time.monotonic() + GROUPS_S
+    while (found := await client.get_rules()).active_revision < stored.revision:
+        if time.monotonic() > deadline or any(
+            each.kind in {"shuts_out", "group_unreadable"} for each in found.warnings
+        ):
+            break
+        await asyncio.sleep(POLL_S)
+    known = {each.name for each in found.groups if each.exists}
+    for name in stored.awaited_groups if found.active_revision >= stored.revision else ():
+        if name not in known:
+            output.note(f'warning: no directory has the group "{name}", so it matches only users with this label')
+    for each in found.warnings:
+        output.note(f"warning: {each.text}")
+    return stored.revision, found.active_revision >= stored.revision
+
+
+def _warning(warning: "RuleWarning") -> dict[str, Any]:
+    return {name: getattr(warning, name) or None for name in ("kind", "rule", "subject", "users", "from_ms", "text")}
+
+
+@command(rules, "explain")
+async def explain(
+    session: Session,
+    user: Annotated[str, typer.Argument(metavar="USER", help="The user's name.", show_default=False)],
+    application: Annotated[
+        str, typer.Option(metavar="NAME", help="The application, or portal or console.", show_default=False)
+    ],
+    address: Annotated[str, typer.Option(metavar="IP", help="The user's IP address.", show_default="unknown")] = "",
+) -> ExitCode:
+    """Show which rule decides a user's sign-in after a correct password, and why the others don't.
+
+    With --json: {"action", "rule", "revision", "outcome", "methods", "remember_ms", "locked_until_ms", "groups",
+    "rules": [{"name", "hit", "missed", "report_only"}]}; "rule" is null if none matches
+
+    For example: watchword rules explain alice --application vpn --address 192.0.2.7
+    """
+    from watchword.rule_calls import requirement_of
+    from watchword.v1.rules_pb2 import RuleAction
+
+    async with session.client() as client:
+        found = await client.explain_rules(user, application, address)
+    required = requirement_of(found.requirement)
+    methods = [] if found.user_barred else sorted(_METHODS.get(each, _word(each)) for each in required.methods)
+    document = {
+        "action": _word(RuleAction.Name(found.action).removeprefix("RULE_ACTION_")),
+        "rule": found.rule or None,
+        "revision": found.revision,
+        "outcome": "deny" if found.user_barred else _word(required.kind),
+        "methods": methods,
+        "remember_ms": required.remember_ms or None,
+        "locked_until_ms": required.locked_until_ms or None,
+        "groups": list(found.groups),
+        "rules": [
+            {"name": each.rule, "hit": not each.missed, "missed": list(each.missed), "report_only": each.report_only}
+            for each in found.matches
+        ],
+    }
+    decides = f'The rule "{found.rule}" decides (revision {found.revision})' if found.rule else "No rule matches"
+    lines = [f"Groups: {', '.join(found.groups) or 'none'}", *_matches(found), f"{decides}: {document['action']}."]
+    session.output.answer(document, *lines, f"The user {_outcome(found, required.kind, methods)}.")
+    return ExitCode.OK
+
+
+def _matches(found: "ExplainRulesResponse") -> list[str]:
+    lines, is_decided = [], False
+    for each in found.matches:
+        why = "not reached" if is_decided else "report only" if each.report_only else "decides"
+        lines.append(f"miss  {each.rule} ({', '.join(each.missed)})" if each.missed else f"hit   {each.rule} ({why})")
+        is_decided = is_decided or each.rule == found.rule
+    return lines
+
+
+def _outcome(found: "ExplainRulesResponse", kind: str, methods: list[str]) -> str:
+    required = found.requirement
+    if found.user_barred or not (found.user_exists or kind in {"DENY", "FORWARD"}):
+        return "is disabled or blocked, and can't sign in" if found.user_barred else "does not exist"
+    if required.locked_until_ms:
+        return f"is locked out until {moment(required.locked_until_ms)}{', except for passkeys' if methods else ''}"
+    remembered = f"; a browser is remembered for {duration(required.remember_ms)}" if required.remember_ms else ""
+    return _OUTCOMES.get(kind, f"needs a second factor: {', '.join(methods)}{remembered}")
+
+
+def _word(name: str) -> str:
+    return name.lower().replace("_", "-")
+
+
+@command(rules, "forwarded", has_table=True)
+async def forwarded(session: Session) -> ExitCode:
+    """List the users who are still forwarded to the previous RADIUS server.
+
+    These have signed in through `unenrolled = "forward"`, and have no factor yet.
+
+    With --json: {"users": [{"user", "last_ms", "application", "exists"}]}
+    """
+    async with session.client() as client:
+        found = await client.list_forwarded()
+    if session.output.as_json:
+        users = [
+            {"user": each.user_id, "last_ms": each.at_ms, "application": each.application, "exists": each.exists}
+            for each in found
+        ]
+        session.output.answer({"users": users})
+    else:
+        rows = [(e.user_id, moment(e.at_ms), e.application, "yes" if e.exists else "no") for e in found]
+        columns = ("USER", "LAST FORWARDED", "APPLICATION", "IN WATCHWORD")
+        session.output.table(columns, rows, empty="No user is still forwarded.")
+    return ExitCode.OK
