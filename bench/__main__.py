@@ -8,6 +8,7 @@ headline         a busy minute behind HAProxy, with data files written and the l
 calls            fdatasync, an empty gRPC call, sign-ins
 streams          sign-ins on streams
 pin              sign-ins with PIN and code, compared with the PIN's hash alone
+rules            the nodes' processor time for a sign-in with 200 access rules, compared with none
 start-up         a node's start and memory, by number of users
 leader-killed    the time without answers
 follower-killed  the delay of calls
@@ -56,6 +57,7 @@ from bench import (
     pin,
     quick,
     report,
+    rules,
     sign_ins,
     slow_disk,
     start_up,
@@ -70,6 +72,7 @@ PARTS = (
     "calls",
     "streams",
     "pin",
+    "rules",
     "start-up",
     "leader-killed",
     "follower-killed",
@@ -168,6 +171,13 @@ async def measure_pin(directory: Path, rounds: int) -> dict[str, Any]:
     return {"pin": medians(found)}
 
 
+async def measure_rules(directory: Path) -> dict[str, Any]:
+    print(f"  {rules.RULES} access rules, {rules.PAIRS} periods with and without", flush=True)
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "rules", sign_ins.PEOPLE)
+    async with running(cluster):
+        return {"rules": await rules.measure(cluster)}
+
+
 async def measure_follower_killed(directory: Path) -> dict[str, Any]:
     print(f"  a follower is killed {follower_killed.TIMES} times", flush=True)
     return {"follower_killed": await follower_killed.measure_new(directory / "follower-killed")}
@@ -256,6 +266,8 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await measure_streams(directory, options.rounds)
     if "pin" in parts:
         results |= await measure_pin(directory, options.rounds)
+    if "rules" in parts:
+        results |= await measure_rules(directory)
     if "start-up" in parts:
         results |= await measure_start_up(directory)
     if "leader-killed" in parts:

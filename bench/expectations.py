@@ -12,6 +12,7 @@ LEADER_KILLED_S_MAX = 2.5
 FOLLOWER_KILLED_MS_MAX = 250.0
 PIN_RATIO_MIN = 0.7
 KNOWN_PIN_RATIO_MIN = 10.0
+RULES_RATIO_MAX = 1.1
 BACKUP_MIB_MAX = 64.0
 P99_RATIO_MAX = 1.5
 TOLD_MS_MAX = 500.0
@@ -68,6 +69,8 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
         ]
     if minute := results.get("headline"):
         found.append(Expectation("headline: failed calls", minute["failed"], 0))
+    if rules := results.get("rules"):
+        found.append(Expectation("200 access rules: processor time, of that without", rules["ratio"], RULES_RATIO_MAX))
     if pins := results.get("pin"):
         found += [
             Expectation(

@@ -32,6 +32,8 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
             f"\nPIN and code: {pins['pin_sign_ins_a_second']:.1f} a second beside {pins['bare_hashes_a_second']:.1f}"
             f" bare hashes ({pins['ratio']:.2f}); p50 {pins['p50_ms']:.0f} ms"
         )
+    if rules := results.get("rules"):
+        yield f"\naccess rules: {rules['with_us']:.0f} µs for a sign-in, and {rules['without_us']:.0f} µs without rules"
     if killed := results.get("leader_killed"):
         times = len(killed["times_s"])
         yield (

@@ -24,7 +24,7 @@ class Written(NamedTuple):
     """A file as an operator gives it. `text` is what is stored, without the revision, settings and rules.
 
     `revision`, `settings_digest` and `rules_revision` say what the operator has edited, if the file came from
-    `site show`. `rules` is None if the file neither has access rules nor was shown with any: they then stay as they are.
+    `site show`. `rules` is None if the file has no access rules and was shown without any, so they stay.
     """
 
     text: str

@@ -1,10 +1,11 @@
 """A node without Raft behind the real services, with users and clients of the library for each role."""
 
+import asyncio
 import json
 import secrets
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any
 
@@ -14,8 +15,9 @@ from cluster.state.site.records import SERVICE_ROLES
 from factors.otp import Algorithm, Otp, code_at
 from tests.services.certificates import client_uri
 from tests.services.running_server import run_server
-from tests.services.test_clients import ClusterAuthority
+from tests.services.test_clients import ROOT, ClusterAuthority
 from tests.services.test_site import RecordingNode, Site
+from tools.main import run
 from tools.telephones.passkey import Browser
 from watchword.access import AccessContext, Requirement
 from watchword.client import Client
@@ -43,6 +45,22 @@ class Organization(Site):
             self._roles[name] = self.client(self.server.authority.leaf(client_uri(name)))
         return self._roles[name]
 
+    def profile(self, role: str) -> Path:
+        """Write the profile of a client with this role, for a program that reads its own files."""
+        leaf, path = self.server.authority.leaf(client_uri(role)), self._folder / f"{role}.toml"
+        lines = [f'endpoints = ["{self.server.address}"]']
+        for name, data in (("ca", ROOT.chain_pem), ("certificate", leaf.certificate_pem), ("key", leaf.key_pem)):
+            file = self._folder / f"{role}.{name}"
+            file.touch(0o600)
+            file.write_bytes(data)
+            lines.append(f'{name}_file = "{file.name}"')
+        path.write_text("\n".join(lines))
+        return path
+
+    async def command(self, *words: str) -> int:
+        """Run `watchword` as an operator, and return the exit code."""
+        return await asyncio.to_thread(run, [*words, "--profile", str(self.profile("operator"))])
+
     @property
     def frontend(self) -> Client:
         return self.role("frontend")
@@ -61,9 +79,9 @@ class Organization(Site):
         if token:
             await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=self._secret(user_id))
 
-    def day(self, days: int) -> str:
+    def date(self, days: int) -> date:
         """The date so many days after the node's time."""
-        return f"{datetime.fromtimestamp((self.node.now_ms + days * DAY_MS) // 1000, UTC):%F}"
+        return datetime.fromtimestamp((self.node.now_ms + days * DAY_MS) // 1000, UTC).date()
 
     def _secret(self, user_id: str) -> bytes:
         return user_id.encode().ljust(20, b".")

@@ -178,7 +178,7 @@ async def test_an_unknown_address_matches_only_a_network_that_is_denied(org: Org
 
 async def test_a_rule_ends_after_its_day_by_the_time_of_the_log(org: Organization) -> None:
     await org.add("new", token=False)
-    await org.apply(rule('unenrolled = "allow"', f"until = {org.day(30)}"))
+    await org.apply(rule('unenrolled = "allow"', f"until = {org.date(30)}"))
     assert not (await org.operator.get_rules()).warnings
     end_ms = (org.node.now_ms // DAY_MS + 31) * DAY_MS
     org.node.now_ms = end_ms - 14 * DAY_MS

@@ -77,7 +77,7 @@ async def test_a_list_must_leave_the_console_to_an_operator(org: Organization) -
     await org.operator.set_user_role("anna", administration.ROLE_OPERATOR)
     console = 'applications = ["console"]'
     denial = rule(console, 'action = "deny"', name="Others")
-    for text in (denial, rule(console, 'methods = ["passkey"]'), rule(console, f"until = {org.day(30)}") + denial):
+    for text in (denial, rule(console, 'methods = ["passkey"]'), rule(console, f"until = {org.date(30)}") + denial):
         assert await reason(org.apply(text)) == await reason(org.apply(text, dry_run=True)) == "RULES_SHUT_OUT"
     await org.apply(rule(console, 'networks = ["192.0.2.0/24"]') + denial)
 
@@ -91,7 +91,7 @@ async def test_the_dry_run_names_what_is_probably_a_mistake(org: Organization) -
     text = (
         rule(vpn, 'networks = ["10.0.0.0/8"]', 'action = "skip"', name="Office")
         + rule(vpn, 'networks = ["10.1.0.0/16"]', 'users = ["anna", "nobody"]', name="Hidden")
-        + rule(vpn, 'unenrolled = "allow"', f"until = {org.day(30)}", name="Rollout")
+        + rule(vpn, 'unenrolled = "allow"', f"until = {org.date(30)}", name="Rollout")
         + rule(vpn, 'groups = ["vpn", "vnp"]', 'methods = ["passkey"]', name="Passkeys")
         + rule('applications = ["wkii", "portal"]', 'action = "skip"', "until = 2020-01-01", name="Ended")
     )
@@ -110,7 +110,7 @@ async def test_the_dry_run_names_what_is_probably_a_mistake(org: Organization) -
         ("no_usable_method", "", "portal", 1),
         ("no_usable_method", "", "vpn", 2),
     ]
-    assert found[-2].text == f"2 users would have no usable method for vpn after {org.day(30)}"
+    assert found[-2].text == f"2 users would have no usable method for vpn after {org.date(30)}"
     assert "nobody" not in str(found)
 
 

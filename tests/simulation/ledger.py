@@ -18,7 +18,7 @@ from cluster.state.core.results import Code, Decision, Result
 from cluster.state.members.commands import FinishKeyExchange, Invite, Join, RaiseVersion
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.records import Settings
-from cluster.state.sign_in.commands import WithPin
+from cluster.state.sign_in.commands import Verify, WithPin
 from tests.simulation.accounts import PEOPLE, Accounts
 from tests.simulation.checks import Applied, Results
 from tests.simulation.clients import Answer, Call, answer_of
@@ -138,6 +138,10 @@ class Ledger:
         match command:
             case AcquireLease() | RenewLease() | ReleaseLease():
                 self.leases.take(stamp_ms, command, envelope.client, result)
+            case Verify() | WithPin() if result.code is Code.OK and self.site.is_refused_by_rule(
+                command.user_id, result
+            ):
+                pass  # it counts no failure and uses up no code, so the model of the accounts stays as it is
             case _ if isinstance(command, PEOPLE):
                 call = self._calls.get((envelope.client, envelope.request_id))
                 self.accounts.take(stamp_ms, command, envelope.generated, result, call)

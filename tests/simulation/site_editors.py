@@ -1,12 +1,21 @@
-"""Operators who change the site file, its secrets and its machines at the same time, and agents that report."""
+"""Operators who change the site file, its secrets and its machines at the same time, and agents that report.
+
+One more operator keeps changing the access rules, while users sign in.
+"""
 
 import json
 from collections.abc import Callable, Sequence
 from hashlib import sha256
 
+import msgspec
+
 from cluster.state.core.commands import Command
 from cluster.state.core.names import MACHINE, client_prefix
 from cluster.state.core.results import Code
+from cluster.state.rules.commands import ReplaceRules
+from cluster.state.rules.records import Action, Rule
+from cluster.state.rules.revisions import latest
+from cluster.state.sessions.records import Proof
 from cluster.state.site.commands import ActivateSite, AddMachine, PutPart, RemoveMachine, ReportMachine, SetSecret
 from cluster.state.site.records import SECRETS, MachineReport, Parts
 from cluster.state.site.revisions import head_of
@@ -81,9 +90,31 @@ class Editor:
         self._next()
 
 
+class RuleEditor(Editor):
+    """Replaces the rules with random ones for the users of the workload."""
+
+    def _act(self) -> None:
+        process, random = self._random.choice(self._cluster.machines).process, self._random
+        if self._stopped or process is None:
+            return None if self._stopped else self._next()
+        rules = [
+            Rule(
+                f"rule {random.getrandbits(64)}",
+                users=tuple(f"user-{each}" for each in random.sample(range(6), random.randint(1, 2))),
+                action=random.choice((Action.DENY, Action.REQUIRE, Action.SKIP)),
+                methods=tuple(random.sample((Proof.CODE, Proof.RECOVERY_CODE, Proof.BYPASS), random.randint(0, 2))),
+                report_only=random.random() < 0.2,
+            )
+            for _ in range(random.randint(1, 3))
+        ]
+        parts = [msgspec.msgpack.encode(rules)]
+        return self._send(parts, ReplaceRules(latest(process.current_state).revision, (), _digests(parts)))
+
+
 def _digests(parts: Sequence[bytes]) -> Parts:
     return tuple(sha256(part).digest() for part in parts)
 
 
 def begin_site(clients: Callable[[str], Client], cluster: Cluster, world: World) -> list[Editor]:
-    return [Editor(f"editor-{number}", clients, cluster, world) for number in range(EDITORS)]
+    editors = [Editor(f"editor-{number}", clients, cluster, world) for number in range(EDITORS)]
+    return [*editors, RuleEditor(f"editor-{EDITORS}", clients, cluster, world)]

@@ -4,10 +4,15 @@ from collections import Counter
 from collections.abc import Iterable
 from hashlib import sha256
 
+import msgspec
+
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
-from cluster.state.core.results import Code, Result
+from cluster.state.core.results import Code, Decision, Reason, Result
 from cluster.state.invariants import violations
+from cluster.state.rules.commands import ReplaceRules
+from cluster.state.rules.records import Action, Rule
+from cluster.state.sessions.records import Proof
 from cluster.state.site import records
 from cluster.state.site.commands import ActivateSite, AddMachine, PutPart, RemoveMachine, ReportMachine, SetSecret
 from cluster.state.site.contents import content_of
@@ -15,7 +20,7 @@ from tests.simulation.clients import Call
 from tests.simulation.requests import PlainRequest
 from tests.simulation.world import Violation
 
-SITE = (PutPart, ActivateSite, SetSecret, AddMachine, RemoveMachine, ReportMachine)
+SITE = (ReplaceRules, PutPart, ActivateSite, SetSecret, AddMachine, RemoveMachine, ReportMachine)
 
 
 class SiteModel:
@@ -27,6 +32,7 @@ class SiteModel:
         self._files: list[records.Parts] = []  # of all revisions
         self._values: dict[str, list[records.Parts]] = {}  # of all versions of each secret
         self._agents: dict[str, str] = {}  # the enrollment of each machine
+        self._lists: list[records.Parts] = []  # of all revisions of the access rules
         self._enrolled: set[str] = set()
         self._reports: dict[str, records.MachineReport] = {}
 
@@ -47,6 +53,8 @@ class SiteModel:
                     raise Violation(f"revision {len(self._files)} got the number {result.token_id}")
             case SetSecret(name, value, replaces):
                 expected = self._replace(self._values.setdefault(name, []), replaces, value, (), "secret values")
+            case ReplaceRules(replaces, _, rules):
+                expected = self._replace(self._lists, replaces, rules, (), "rule lists")
             case AddMachine(name):
                 if result.token_id in self._enrolled:
                     raise Violation(f"an identity of {name} was issued twice")
@@ -61,6 +69,23 @@ class SiteModel:
                 self.counts["machine reports"] += 1
         if expected != (result.code is Code.OK):
             raise Violation(f"{type(command).__name__} was answered {result.code.name} {result.field}")
+
+    def is_refused_by_rule(self, user_id: str, result: Result) -> bool:
+        """Checks a sign-in against the rules of the latest committed list, by trying one rule after another."""
+        rules = msgspec.msgpack.decode(self._content(self._lists[-1]), type=list[Rule]) if self._lists else []
+        rule = next((each for each in rules if user_id in each.users and not each.report_only), Rule(""))
+        is_denied, is_refused = rule.action is Action.DENY, result.reason in {Reason.RULE_DENIED, Reason.RULE_METHOD}
+        method = {"recovery-code": Proof.RECOVERY_CODE, "bypass": Proof.BYPASS}.get(result.token_id, Proof.CODE)
+        is_listed = not rule.methods or method in rule.methods
+        if (
+            (is_denied != (result.reason is Reason.RULE_DENIED) and result.reason is not Reason.UNKNOWN_USER)
+            or (result.reason is Reason.RULE_METHOD and (is_listed and (result.token_id or not rule.methods)))
+            or (result.decision is Decision.ACCEPT and not is_listed)
+            or getattr(result.events[0], "rule", "") != rule.name
+        ):
+            raise Violation(f"{user_id} got {result.reason.name} against the rules of revision {len(self._lists)}")
+        self.counts["sign-ins refused by rules"] += is_refused
+        return is_refused
 
     def _replace(
         self, versions: list[records.Parts], replaces: int, parts: records.Parts, others: records.Parts, what: str
@@ -89,6 +114,8 @@ class SiteModel:
             self._agents,
             self._reports,
         )
+        if state.access_rules.revision != len(self._lists):
+            raise Violation("the state has other access rules than the committed commands made")
         damage = next((each for each in violations(state) if each.table.startswith(("site", "machine"))), None)
         if damage is not None or _site_of(state) != wanted:
             raise Violation(f"the state has another site than the committed commands made: {damage}")

@@ -63,7 +63,7 @@ class Founding:
             named |= {"phones": both, **{f"caller-{number}": (Role.CALLER,) for number in range(CALLERS)}}
             named |= {"app": both, **{f"relay-{number}": (Role.RELAY,) for number in range(RELAYS)}}
         if odds.site:
-            named |= {f"editor-{number}": (Role.OPERATOR,) for number in range(EDITORS)}
+            named |= {f"editor-{number}": (Role.OPERATOR,) for number in range(EDITORS + 1)}  # one more changes rules
         self.clients = {f"{self.prefix}{name}": roles for name, roles in named.items()}
         self.state = genesis(
             cluster=ClusterIdentity(

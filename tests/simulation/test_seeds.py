@@ -53,5 +53,12 @@ def test_nobody_is_accepted_by_a_phone_that_said_nothing_or_rings_twice(seed: in
 def test_revisions_secrets_and_machines_survive_faults_and_restores(seed: int, source: str | None) -> None:
     outcome = run_seed(seed, nodes=3, severity=0.7, source=source, site=True)
     assert outcome.failure is None, report(outcome)
-    for done in ("revisions", "revisions refused", "secret values", "machine reports"):
+    for done in (
+        "revisions",
+        "revisions refused",
+        "secret values",
+        "machine reports",
+        "rule lists",
+        "sign-ins refused by rules",
+    ):
         assert outcome.counts.get(done), done
