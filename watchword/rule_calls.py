@@ -9,6 +9,7 @@ import grpc.aio
 from watchword import errors
 from watchword.access import AccessContext, Requirement
 from watchword.calls import Calls, newer_call
+from watchword.names import is_visible
 from watchword.site_calls import CONTENT_BYTES_MAX, PART_BYTES
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
@@ -16,6 +17,8 @@ from watchword.v1 import rules_pb2 as rules
 from watchword.verification import describe_client, name_of, text
 
 MEMBERSHIPS_MAX: Final = 200  # in one request
+OTHER_NAMES_MAX: Final = 200
+NAME_BYTES_MAX: Final = 256
 CHECK_S: Final = 20.0  # a dry run examines every user
 
 
@@ -51,7 +54,7 @@ class RuleCalls(Calls):
         request = challenges.AssessRequest(
             request_id=self._request_id(request_id),
             user_id=text("user_id", user_id),
-            other_names=[text("other_names", each) for each in other_names],
+            other_names=[each for each in other_names if _may_be_user(each)][:OTHER_NAMES_MAX],
             needs_factor=needs_factor,
             can_forward=can_forward,
             in_directory=in_directory,
@@ -158,6 +161,11 @@ class RuleCalls(Calls):
         """Report the groups whose members are stored."""
         request = rules.ReportGroupsRequest(request_id=self._request_id(None), lease=lease, epoch=epoch, groups=groups)
         await self._call(lambda stubs: stubs.rules.ReportGroups, request)
+
+
+def _may_be_user(name: str) -> bool:
+    """A directory may list names that no user can have. They must not make the request fail."""
+    return is_visible(name) and len(name.encode(errors="replace")) <= NAME_BYTES_MAX
 
 
 def requirement_of(message: challenges.Requirement) -> Requirement:

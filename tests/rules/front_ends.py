@@ -36,7 +36,7 @@ async def asked(port: int, user: str, typed: str, address: str = "", after: Auth
 
 
 def message_of(answer: AuthPacket) -> str:
-    return b"".join(dict(answer).get(REPLY_MESSAGE, ())).decode()
+    return b"".join(dict.get(answer, REPLY_MESSAGE, ())).decode()
 
 
 class Plugin:

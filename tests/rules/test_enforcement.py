@@ -143,6 +143,7 @@ async def test_a_user_who_has_had_a_factor_is_never_unenrolled_again(org: Organi
     await org.add("änna", token=False)
     await org.apply(rule('unenrolled = "allow"'))
     assert not (await org.assess("änna", "vpn", other_names=["anna"])).accepted
+    assert (await org.assess("änna", "vpn", other_names=["no\tuser", "x" * 300, *map(str, range(300))])).accepted
     await org.operator.delete_token((await org.operator.list_tokens("anna"))[0].token_id)
     assert (await org.assess("anna", "vpn")).kind == "NO_FACTOR"
 
@@ -202,11 +203,15 @@ async def test_a_rule_that_only_reports_decides_nothing(org: Organization) -> No
 
 
 async def test_the_options_of_a_front_end_exempt_only_where_no_rule_matches(org: Organization) -> None:
-    await org.add("anna")
+    leases, place = await org.open_phones(), {"application": "vpn", "address": "192.0.2.7"}
+    await org.add("anna", **BY_PHONE)
     await org.operator.set_settings(settings_pb2.Settings(frontends_exempt=True))
-    await org.apply(rule('applications = ["wiki"]'))
-    assert (await org.frontend.exempt("anna", network=True, application="vpn")).accepted
-    assert not (await org.frontend.exempt("anna", network=True, application="wiki")).accepted
+    call = errands.Errand(challenge_id=(await org.frontend.begin("anna", SESSION, **place)).challenge_id, attempt=1)
+    await org.role("caller").report(leases["voice"], call, challenges.OUTCOME_PRESSED)
+    for application, is_exempt in (("wiki", True), ("vpn", False)):
+        await org.apply(rule(f'applications = ["{application}"]'))
+        assert (await org.frontend.exempt("anna", network=True, **place)).accepted is is_exempt
+        assert (await org.frontend.exempt("anna", remembered_s=600, **place)).accepted is is_exempt
 
 
 async def test_a_rule_for_passkeys_accepts_none_that_weaker_proofs_have_added(org: Organization) -> None:

@@ -333,7 +333,7 @@ def test_show_edit_and_apply_keep_comments(encoding, line_end):
     settings = {"lockout": 5, "table": {"a": 1}}
     edited = texts.shown(COMMENTED, 7, settings).replace("Example Ltd", "Other Ltd").replace("\n", line_end)
     expected = (COMMENTED.replace("Example Ltd", "Other Ltd"), settings, 7, texts.digest_of(settings))
-    assert texts.written(edited.encode(encoding)) == expected
+    assert texts.written(edited.encode(encoding)) == texts.Written(*expected)
 
 
 def test_adding_and_removing_applications_keeps_the_other_comments():

@@ -52,6 +52,8 @@ async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> No
     name = f"drill-canary-{secrets.token_hex(8)}"
     otp = Otp(secrets.token_bytes(SECRET_BYTES), Algorithm.SHA1, 6)
     async with node.client(operator) as client:
+        if state.access_rules.rules:  # they may deny the test user, who is in no group
+            await client.replace_rules(b"", (await client.get_rules()).revision)
         await client.add_user(name)
         await client.add_token(name, administration.TOKEN_TYPE_HOTP, secret=otp.secret, counter=FIRST_COUNTER)
         pin = await _pin(client, name, state)

@@ -208,7 +208,7 @@ class AssessRequest(_message.Message):
     def client(self) -> _authentication_pb2.ClientInfo: ...
     @_builtins.property
     def other_names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Up to 64 other spellings and names of the account whose password was checked. If one of them belongs to a user who
+        """Up to 200 other spellings and names of the account whose password was checked. If one of them belongs to a user who
         needs a second factor, the user does not count as unenrolled.
         """
 

@@ -4,6 +4,7 @@ from typing import Any
 
 from grpc import aio
 
+from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import check
@@ -16,6 +17,7 @@ from cluster.state.rules.commands import Assess
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
 from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
 from cluster.state.users.reads import get_person
+from watchword.names import normalised_name
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as messages
 
@@ -30,7 +32,10 @@ async def assessed(
     command = Assess(
         fields.user_id(request.user_id),
         *client_info(request.client),
-        tuple(fields.name_part("other_names", each) for each in request.other_names),
+        tuple(
+            normalised_name(fields.bounded("other_names", each, limits.USER_ID_BYTES_MAX))
+            for each in request.other_names
+        ),
         request.needs_factor,
         request.can_forward,
         request.in_directory,

@@ -37,7 +37,7 @@ from cluster.state.users import blocks
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import FORMER_USERS, NOBODY, PEOPLE, USERS, Method
 
-OTHER_NAMES_MAX: Final = 64
+OTHER_NAMES_MAX: Final = 200
 # These values replace the token id if a rule admits a user without a second factor.
 SKIPPED: Final = "rule-skip"
 ALLOWED: Final = "rule-unenrolled"

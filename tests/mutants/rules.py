@@ -1,0 +1,224 @@
+"""Mutants for the guards of access rules."""
+
+import asyncio
+import inspect
+import tempfile
+from importlib import import_module
+from pathlib import Path
+
+from cluster.services.rules import assessing
+from cluster.state.challenges import challenges
+from cluster.state.rules import deciding, enforcement, memberships, requirements, revisions
+from cluster.state.sessions import portal_sign_ins
+from cluster.state.sign_in import authentication, exemptions
+from cluster.state.tokens import passkeys
+from connectors.directory import rule_groups
+from frontends.plugins.service import Calls
+from frontends.radius.attempt import Attempt
+from frontends.radius.forwarding import Forwarding
+from frontends.radius.sign_in import SignIn
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Scenario, Simulation, Test
+
+BINDS = "deny and methods bind every front end"
+EXEMPTS = "an exemption reaches only those whom the rule means"
+CLAIMS = "a client names only its own applications"
+PASSKEYS = "a rule for passkeys accepts none that weaker proofs have added"
+LIST = "a change of the rules is neither lost nor harmful"
+SILENT = "before a first factor, nothing tells who exists"
+
+
+def _row(name, guards, patch, test, *arguments):
+    """`test` is a module of tests/rules and the beginning of a test's name. It runs in this process."""
+    module, _, start = test.partition(":")
+
+    async def in_organization(folder):
+        from tests.rules.organization import organization
+
+        found = vars(import_module(f"tests.rules.test_{module}"))
+        (function,) = (each for key, each in found.items() if key.startswith(f"test_{start}"))
+        async with organization(folder) as org:
+            await function(org, *[folder] * ("tmp_path" in inspect.signature(function).parameters), *arguments)
+
+    def run():
+        with tempfile.TemporaryDirectory() as folder:
+            asyncio.run(in_organization(Path(folder)))
+
+    run.__name__, run.__module__ = f"test_{start}", f"rules/test_{module}"
+    return Mutant(f"rules_{name}", guards, patch, Scenario(run), "^AssertionError")
+
+
+def _process(name, guards, patch, test):
+    """For a test that needs a FreeRADIUS."""
+    return Mutant(
+        f"rules_{name}", guards, patch, Test(f"tests/rules/test_front_ends.py::test_{test}"), "AssertionError|assert "
+    )
+
+
+def _never(function, condition):
+    return editing(function, condition, "False")
+
+
+def _always(function, condition):
+    return editing(function, condition, "True")
+
+
+_codes_ignore_rules = _always(authentication._attempt, "verdict.rule is None")
+_DENIAL = "enforcement:a_denial"
+_CALLS = "enforcement:calls_and_texts"
+_LISTED = "enforcement:a_code_that_is_not_listed"
+_OWN = "enforcement:the_portal_and_the_console"
+_MANAGED = "enforcement:a_managed_service"
+_BARRED = "enforcement:no_exemption_reaches"
+_OPTIONS = "enforcement:the_options_of_a_front_end"
+_PASSKEYS = "enforcement:a_rule_for_passkeys"
+_ADDRESS = "enforcement:an_unknown_address"
+_TRUST = "front_ends:an_address_counts"
+_SKIP, _FORWARD = 'action = "skip"', 'unenrolled = "forward"'
+_admitted, _required = requirements._of_admitted_user, requirements.requirement_of
+
+RULES = (
+    _row("codes_ignore_them", BINDS, _codes_ignore_rules, _DENIAL),
+    Mutant("rules_simulated_ignored", BINDS, _codes_ignore_rules, Simulation(site=True), "against the rules"),
+    _row("any_code", BINDS, _never(authentication._decide_by_rule, "found.reason is Reason.ACCEPTED"), _LISTED),
+    _row(
+        "any_open_bypass", BINDS, _always(exemptions._exemption, "not enforcement.refusal(rule, Proof.BYPASS)"), _LISTED
+    ),
+    _row("any_challenge", BINDS, _never(challenges._begun, "method in LEASE_OF"), _CALLS),
+    _row(
+        "old_verdict_on_phone",
+        BINDS,
+        editing(challenges.objection, "verdict_of(reads, challenge, context).rule", "None"),
+        _CALLS,
+    ),
+    _row("any_link", BINDS, editing(portal_sign_ins.open_by_link, "refusal(verdict.rule)", "refusal(None)"), _OWN),
+    _row("any_passkey", BINDS, editing(passkeys.verify_passkey, "context, refused)", "context)"), _PASSKEYS),
+    _row(
+        "report_only_decides",
+        BINDS,
+        editing(deciding.decide, "matching & ~index.reporting", "matching"),
+        "enforcement:a_rule_that_only",
+    ),
+    _row("never_end", BINDS, editing(deciding.decide, " & holds[4]", ""), "enforcement:a_rule_ends"),
+    _row(
+        "cover_the_portal", BINDS, _never(deciding.RuleIndex.for_application, "application in OWN_APPLICATIONS"), _OWN
+    ),
+    _row("anyone_is_the_portal", CLAIMS, _never(enforcement.place_of, "application in OWN_APPLICATIONS"), _OWN),
+    _row(
+        "any_application", CLAIMS, _never(enforcement.verdict_for, "context.client_short.startswith(SERVICE)"), _MANAGED
+    ),
+    _row("anyone_enrolls", CLAIMS, _always(requirements._offer, "asks.can_enroll"), _MANAGED),
+    _row("skip_at_entra", EXEMPTS, _never(requirements.front_end_of, 'service == "entra"'), _MANAGED),
+    _row("exempt_the_disabled", EXEMPTS, _never(_required, "_is_barred(reads, key, now_ms)"), _BARRED, _SKIP),
+    _row("exempt_the_locked", EXEMPTS, _never(_required, "now_ms < locked_until_ms"), _BARRED, _SKIP),
+    _row(
+        "forward_the_disabled",
+        EXEMPTS,
+        _never(requirements._are_unenrolled, "_is_barred(reads, key, now_ms)"),
+        _BARRED,
+        _FORWARD,
+    ),
+    _row("exempt_without_password", EXEMPTS, _never(_required, "not asks.password"), "enforcement:without_a_password"),
+    _row(
+        "name_without_password",
+        SILENT,
+        editing(assessing.assessed, "if access.password else", "if True else"),
+        "enforcement:without_a_password",
+    ),
+    _row(
+        "allow_another_spelling", EXEMPTS, editing(_admitted, "*asks.other_names", ""), "enforcement:a_user_who_has_had"
+    ),
+    _row(
+        "allow_after_a_token",
+        EXEMPTS,
+        _never(requirements.is_unenrolled, "working_factors.has_enrolled(reads, key)"),
+        "enforcement:a_user_who_has_had",
+    ),
+    _row(
+        "staff_enroll",
+        EXEMPTS,
+        _never(requirements._offer, "staff_protection.is_protected(reads, user_id)"),
+        "enforcement:staff_get",
+    ),
+    _row("remember_at_entra", EXEMPTS, _always(_admitted, "bool(rule.applications)"), "enforcement:entra_is"),
+    _row(
+        "unknown_address_escapes",
+        EXEMPTS,
+        editing(deciding.RuleIndex.for_address, "_of_unknown_address", "_without_networks"),
+        _ADDRESS,
+    ),
+    _row(
+        "address_of_a_proxy",
+        EXEMPTS,
+        editing(
+            enforcement.place_of,
+            "access.key, access.user_address",
+            "access.key, access.user_address or command.address",
+        ),
+        _ADDRESS,
+    ),
+    _row(
+        "network_option_wins",
+        EXEMPTS,
+        editing(exemptions._exemption, "command.network and rule is None", "command.network"),
+        _OPTIONS,
+    ),
+    _row("remembered_call_wins", EXEMPTS, editing(exemptions._exemption, "        and rule is None\n", ""), _OPTIONS),
+    _row("any_calling_station", EXEMPTS, _always(Attempt.origin, "options.trust_address"), _TRUST),
+    _row("any_plugin_address", EXEMPTS, _always(Calls._answer, "client.options.trust_address"), _TRUST),
+    _row("phished_passkey", PASSKEYS, _always(enforcement.counts_for, "not passkey.unvouched"), _PASSKEYS),
+    _row(
+        "passkey_by_a_phished_one",
+        PASSKEYS,
+        _always(passkeys.add_passkey, "not session.by_unvouched_passkey"),
+        _PASSKEYS,
+    ),
+    _row(
+        "replace_any_revision",
+        LIST,
+        _never(revisions.replace_rules, "command.replaces != latest(transaction).revision"),
+        "rule_list:a_refused_file",
+    ),
+    _row(
+        "shut_out_operators",
+        LIST,
+        _never(revisions.replace_rules, "shuts_out_operators(transaction, index, context.now_ms)"),
+        "rule_list:a_list_must_leave",
+    ),
+    _row(
+        "do_not_wait_for_groups",
+        LIST,
+        _never(revisions.replace_rules, "not command.at_once"),
+        "rule_list:new_rules_wait",
+    ),
+    _row(
+        "groups_of_any_directory",
+        LIST,
+        _always(memberships.groups_of, 'person.source in ("", lease)'),
+        "groups:the_groups_of_another",
+    ),
+    _row(
+        "unreadable_group_empties",
+        LIST,
+        editing(rule_groups.memberships_of, "own & unread", "()"),
+        "groups:groups_are_followed",
+    ),
+    _process(
+        "token_option_wins",
+        EXEMPTS,
+        _always(SignIn._ask_for_code, "not required.rule"),
+        "the_options_of_a_radius_client_exempt_only_where_no_rule_matches",
+    ),
+    _process(
+        "forward_to_the_end",
+        EXEMPTS,
+        editing(Forwarding.answer, 'if required.kind == "FORWARD"', 'if required.kind == "FORWARD" or progress'),
+        "a_user_signs_in_at_the_previous_server_until_enrolled",
+    ),
+    _process(
+        "forward_deleted_users",
+        EXEMPTS,
+        editing(requirements._is_forwarded, "if is_deleted or", "if"),
+        "unknown_names_are_forwarded_by_an_option_but_not_deleted_users_or_during_an_outage",
+    ),
+)
