@@ -20,6 +20,7 @@ users            sign-ins while an import adds users
 phones           50 calls at once, and sign-ins by code meanwhile
 peers            etcd and privacyIDEA beside our sign-ins
 pages            portal, console and Entra pages with 100,000 people, and sign-ins by code meanwhile
+ldap             a search through the LDAP proxy, and directly
 overload         twice the rate that the cluster can take
 slow-disk        half that rate, with slower syncs
 endurance        half that rate for twenty minutes, with backups; runs only if it is named
@@ -48,6 +49,7 @@ from bench import (
     endurance,
     follower_killed,
     headline,
+    ldap_proxy,
     leader_killed,
     overload,
     pages,
@@ -83,6 +85,7 @@ PARTS = (
     "users",
     "phones",
     "pages",
+    "ldap",
     "peers",
     "overload",
     "slow-disk",
@@ -235,6 +238,11 @@ async def measure_pages(directory: Path) -> dict[str, Any]:
     return {"pages": await pages.measure_new(directory / "pages")}
 
 
+async def measure_ldap(directory: Path) -> dict[str, Any]:
+    print(f"  {ldap_proxy.SEARCHES} searches through the LDAP proxy, and directly", flush=True)
+    return {"ldap": await asyncio.to_thread(ldap_proxy.measure, directory / "ldap")}
+
+
 async def measure_peers(directory: Path) -> dict[str, Any]:
     print("  etcd, privacyIDEA and our sign-ins", flush=True)
     return {"peers": await peers.measure_new(directory / "peers")}
@@ -281,12 +289,9 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
     if "people" in parts:
         results |= await measure_people(directory)
     results |= {what: await measure_import(directory, what) for what in people.IMPORTS if what in parts}
-    if "phones" in parts:
-        results |= await measure_phones(directory)
-    if "pages" in parts:
-        results |= await measure_pages(directory)
-    if "peers" in parts:
-        results |= await measure_peers(directory)
+    others = {"phones": measure_phones, "pages": measure_pages, "ldap": measure_ldap, "peers": measure_peers}
+    for part in filter(parts.__contains__, others):
+        results |= await others[part](directory)
     if "overload" in parts:
         results |= await measure_overload(directory, options.overload_seconds)
     if "slow-disk" in parts:

@@ -16,6 +16,7 @@ RULES_RATIO_MAX = 1.1
 BACKUP_MIB_MAX = 64.0
 P99_RATIO_MAX = 1.5
 TOLD_MS_MAX = 500.0
+LDAP_ADDED_MS_MAX = 2.0
 PAGE_MS_MAX = 150.0
 CONSOLE_PAGE_MS_MAX = 200.0
 PAGES_P99_RATIO_MAX = 1.2
@@ -98,6 +99,8 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
             Expectation("calls: from # to the answer, p95, ms", calls["told_p95_ms"], TOLD_MS_MAX),
             Expectation("calls: p99 of sign-ins by code, of that without", calls["p99_ratio"], P99_RATIO_MAX),
         ]
+    if ldap := results.get("ldap"):
+        found.append(Expectation("the LDAP proxy adds to a search's median, ms", ldap["added_ms"], LDAP_ADDED_MS_MAX))
     if pages := results.get("pages"):
         found += [
             Expectation("100,000 people: the portal's pages, p95, ms", pages["portal_p95_ms"], PAGE_MS_MAX),

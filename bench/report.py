@@ -52,6 +52,8 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
     yield from _added(results.get("users", {}), "a file's users")
     yield from _phones(results.get("phones", {}))
     yield from _pages(results.get("pages", {}))
+    if ldap := results.get("ldap"):
+        yield f"\nLDAP search, p50: {ldap['direct_ms']:.2f} ms directly, {ldap['proxied_ms']:.2f} ms through the proxy"
     yield from _overload(results.get("overload", {}))
     yield from _slow_disk(results.get("slow_disk", {}))
     yield from _endurance(results.get("endurance", {}))

@@ -144,6 +144,19 @@ def endpoint_of(server: str) -> tuple[str, str, int]:
 async def connected(
     server: str, *, ca_file: Path | None, allow_plain: bool, timeout_s: float
 ) -> AsyncIterator[Session]:
+    """Connect to a server, as `open_connection` does, until the block ends."""
+    reader, writer = await open_connection(server, ca_file=ca_file, allow_plain=allow_plain, timeout_s=timeout_s)
+    try:
+        yield Session(reader, writer, timeout_s)
+    finally:
+        if not writer.is_closing():
+            writer.write(UNBIND)
+        writer.transport.abort()  # an orderly TLS shutdown would wait for the server
+
+
+async def open_connection(
+    server: str, *, ca_file: Path | None, allow_plain: bool, timeout_s: float
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Connect to a server. An ldap:// URL uses StartTLS unless `allow_plain`. Raises ServerFailed or OSError."""
     try:
         scheme, host, port = endpoint_of(server)
@@ -161,13 +174,7 @@ async def connected(
         except BaseException:
             plain.close()
             raise
-        reader, writer = await asyncio.open_connection(sock=plain, ssl=tls, server_hostname=host if tls else None)
-    try:
-        yield Session(reader, writer, timeout_s)
-    finally:
-        if not writer.is_closing():
-            writer.write(UNBIND)
-        writer.transport.abort()  # an orderly TLS shutdown would wait for the server
+        return await asyncio.open_connection(sock=plain, ssl=tls, server_hostname=host if tls else None)
 
 
 def _tls(ca_file: Path | None) -> ssl.SSLContext:

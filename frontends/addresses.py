@@ -1,5 +1,6 @@
-"""Parses the IP addresses and networks in the configurations of front ends."""
+"""Parses the IP addresses and networks in the configurations of front ends, and listens on them."""
 
+import socket
 from collections.abc import Iterable
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
@@ -56,3 +57,20 @@ def parse_listen(texts: Iterable[str]) -> tuple[Address, ...]:
         if is_alike and (one.host.is_unspecified or one.host == other.host):
             raise ConfigurationError(f"listen: {one.host} includes {other.host} at port {one.port}; name only one")
     return addresses
+
+
+def listen(address: Address) -> socket.socket:
+    """Open a socket. Raises ConfigurationError if it can't listen on the address."""
+    family = socket.AF_INET6 if address.host.version == 6 else socket.AF_INET
+    try:
+        listener = socket.create_server((str(address.host), address.port), family=family, backlog=512)
+    except OSError as error:
+        raise ConfigurationError(
+            f"{address.host} port {address.port}: can't listen ({error.strerror}); correct `listen`, or stop the"
+            " program that uses this port"
+        ) from error
+    # Connections inherit this option. asyncio sets it only on sockets that were created with an explicit protocol
+    # number. Without it, a response takes 40 ms longer, because its second packet waits for the client to acknowledge
+    # the first.
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return listener

@@ -35,6 +35,8 @@ def check(command: list[str], file: Path) -> int:
             from frontends.radius.running import first_factors_of
 
             first_factors_of(load_configuration(file))
+        elif command == ["ldap"]:
+            import_module("frontends.ldap_proxy.configuration").load_configuration(file)
         else:
             import_module(f"connectors.{_PACKAGES.get(command[1], command[1])}.configuration").load_configuration(file)
     except ConfigurationError as error:

@@ -76,6 +76,7 @@ MODULES: Final = {
     "backup.archives": {"archive"},
     "restore.drill": {"drill"},
     "radius": {"radius"},
+    "ldap": {"ldap"},
     "web.commands": {"web"},
     "connectors": {"connector"},
     "people.directory": {"directory"},
@@ -101,7 +102,7 @@ SECTIONS: Final = {
     "Machines": ("setup", "join", "restart", "leave"),
     "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),
     "Backup and restore": ("backup", "archive", "restore", "drill", "kit"),
-    "Services": ("connector", "radius", "web"),
+    "Services": ("connector", "radius", "ldap", "web"),
     "Help": ("help", "version"),
 }
 

@@ -69,7 +69,7 @@ def _merge(fields: dict[str, Any], message: Message, place: str) -> None:
     """Parse one field at a time, to name the wrong one. protobuf's own errors quote values, which may be passcodes."""
     seen = set()
     for name, value in fields.items():
-        field = next((each for each in message.DESCRIPTOR.fields if name in {each.name, each.json_name}), None)
+        field: Any = next((each for each in message.DESCRIPTOR.fields if name in {each.name, each.json_name}), None)
         if field is None:
             raise _invalid(place + ascii(name)[1:-1][:NAME_SHOWN_MAX], "there is no such field", _SEE)
         slot, path = field.containing_oneof or field, place + field.name

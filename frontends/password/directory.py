@@ -3,12 +3,13 @@
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import TypeVar
 from unicodedata import normalize
 
 from structlog.typing import FilteringBoundLogger
 
-from connectors.ldap import Code, LdapError, Scope, Session, connected
+from connectors.ldap import Code, LdapError, Scope, Session, connected, open_connection
 from connectors.ldap_entries import LdapEntry, domain_of, escaped, escaped_in_name
 from connectors.outgoing import Failover, NoServerAnswered
 from frontends.errors import AmbiguousName, NoDecision
@@ -71,6 +72,41 @@ class Directory:
             return next(map(self._name_in, found.values()), "")
 
         return await self._ask(find) if user.isprintable() and self._options.bind_name else ""
+
+    async def find_account(self, name: str) -> tuple[str, RightPassword] | None:
+        """Find the entry for the name in a bind, which may be a DN. Returns its DN, and the user's names.
+
+        Raises NoDecision if no server answers, and AmbiguousName if another entry has the same name in the cluster: its
+        password would then go with this user's second factor.
+        """
+
+        async def find(server: str) -> tuple[str, RightPassword] | None:
+            async with self._service_session(server) as session:
+                entry = await (self._read(session, name) if "=" in name else self._find(session, _searchable([name])))
+                if entry is None or not (own := self._name_in(entry)):
+                    return None
+                matches, _ = await self._matches(session, own)
+            namesakes = [each.name for each in matches if normalised_name(self._name_in(each)) == normalised_name(own)]
+            if len(namesakes) > 1:
+                raise AmbiguousName
+            return (entry.name, self._right(entry)) if namesakes == [entry.name] else None  # None: outside of `base`
+
+        return await self._ask(find)
+
+    async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Open a connection to the first server that responds. Raises NoDecision if none does."""
+        options, ca_file = self._options, self._access.ca_file
+        return await self._ask(
+            partial(open_connection, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s)
+        )
+
+    async def _read(self, session: Session, name: str) -> LdapEntry | None:
+        try:
+            return next(iter(await session.find(name, Scope.BASE, "(objectClass=*)", self._attributes)), None)
+        except LdapError as error:
+            if error.code in {Code.BUSY, Code.UNAVAILABLE}:
+                raise
+            return None  # servers have several codes for a name that they don't understand
 
     async def _ask(self, question: Callable[[str], Awaitable[T]]) -> T:
         """Return the result from the first server that responds. Raises NoDecision if none does."""

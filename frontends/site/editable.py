@@ -48,7 +48,8 @@ def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
             offers[kind] = found[0]
             uses |= found[1]
     labels = {each[option].lower() for each in fixed.values() for option in ("id", "application") if option in each}
-    addresses = {str(parse_network(text)) for each in fixed.values() for text in each.get("addresses", ())}
+    gateways = (each for each in fixed.values() if each["kind"] == "radius")
+    addresses = {str(parse_network(text)) for each in gateways for text in each["addresses"]}
     names = {*fixed, *labels, *(uses_in(tables).keys() - editable.keys())}
     return ApplicationIndex(editable, offers, uses, tuple(sorted(names)), tuple(sorted(addresses)))
 

@@ -21,6 +21,7 @@ class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     host: Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{0,253}\Z")] = ""
     node: str = ""
     radius_listen: Listen = ("0.0.0.0:1812", "0.0.0.0:1813")
+    ldap_listen: Listen = ("0.0.0.0:636", "0.0.0.0:389")
     web_listen: Listen = ()
     app_listen: Listen = ()
     http_listen: Listen = ("0.0.0.0:80",)

@@ -1,6 +1,7 @@
 """Where the site's services run, and how applications reach them. It is pure."""
 
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from watchword.v1.site_pb2 import ListMachinesResponse, Machine
 
@@ -47,10 +48,13 @@ def connection_details(
 ) -> dict[str, Any]:
     """What an administrator enters on the application's side. `tables` are those of the site file, as written."""
     options, base = tables["applications"][name], tables.get("web", {}).get("address", "").removesuffix(":443")
-    running = [each for each in (services_of(found) if found else ()) if each["service"] == "radius"]
+    running = [each for each in (services_of(found) if found else ()) if each["service"] == options["kind"]]
+    servers = [each["addresses"][0] for each in running if each["addresses"]]
+    has_own = tables.get("ldap", {}).get("certificate_file")
     well_known = ".well-known/openid-configuration"
-    of_kind = {
-        "radius": {"servers": [each["addresses"][0] for each in running if each["addresses"]]},
+    of_kind: dict[str, dict[str, Any]] = {
+        "radius": {"servers": servers},
+        "ldap": {"servers": servers, "certificate_name": None if has_own else urlsplit(base).hostname},
         "oidc": {
             "issuer": f"{base}/oidc",
             "discovery": f"{base}/oidc/{well_known}",

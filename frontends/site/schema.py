@@ -24,6 +24,7 @@ from frontends.api.options import PRIVATE, ApiOptions
 from frontends.app.options import AppOptions
 from frontends.console.options import ConsoleOptions
 from frontends.entra.options import EntraOptions
+from frontends.ldap_proxy import options as ldap
 from frontends.oidc.options import OidcClientOptions, OidcOptions
 from frontends.options import Seconds
 from frontends.password.options import LdapOptions
@@ -115,6 +116,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "api": _table("api", *_of(ApiOptions, optional={"networks"})),
     "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),
     "radius": _table("radius", *_of(radius.Options, but={"listen", "state_key", "clients", "ldap"})),
+    "ldap": _table("ldap", *_of(ldap.Options, but={"listen", "state_key", "clients", "ldap"})),
     "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients"})),
     "plugins": _table("plugins", *_of(PluginsOptions, but={"clients"})),
     "mail": _table("mail", *_of(mail.Options, but={"organisation", *LOOK})),
@@ -128,6 +130,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
 # `[applications.NAME]`, by its option `kind`.
 APPLICATIONS: Final[dict[str, type[Struct]]] = {
     "radius": _table("radius", *_of(radius.ClientOptions, but={"name"})),
+    "ldap": _table("ldap", *_of(ldap.ClientOptions, but={"name"})),
     "oidc": _table("oidc", *_of(OidcClientOptions, optional={"id", "name"})),
     "plugin": _table("plugin", *_of(PluginClientOptions, but={"name"})),
     "entra": _table("entra", *_of(EntraOptions, but={"signing_keys"})),

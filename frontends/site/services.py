@@ -20,6 +20,7 @@ from connectors.voice import options as calls
 from frontends.addresses import parse_network
 from frontends.api.options import PRIVATE
 from frontends.errors import ConfigurationError
+from frontends.ldap_proxy import options as ldap
 from frontends.password.access import GLOBAL_CATALOG_PORTS
 from frontends.radius import options as radius
 from frontends.site import schema
@@ -30,10 +31,12 @@ from frontends.site.reading import Reference, SiteError, Tables, check_as, plain
 from frontends.web_server.options import UNIX, WebOptions
 
 PROFILE: Final = "client.toml"
-SERVICE_OF: Final = {"radius": "radius", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}  # by application kind
+# By the kind of an application.
+SERVICE_OF: Final = {"radius": "radius", "ldap": "ldap", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}
 PAGES: Final = tuple(sorted(ROUTES))  # they share the address of [web]
 HAPROXY: Final = "haproxy"  # a program's name and command; it is no client of the cluster
 RADIUS_STATE: Final = f"{GENERATED}radius-state"
+LDAP_STATE: Final = f"{GENERATED}ldap-state"
 WEB_STATE: Final = f"{GENERATED}web-state"
 APP_STATE: Final = f"{GENERATED}app-state"
 SIGNING_STATE: Final = f"{GENERATED}signing-state"
@@ -41,6 +44,7 @@ SIGNING_STATE: Final = f"{GENERATED}signing-state"
 # By the words of each program's command.
 OPTIONS: Final[dict[str, type[Struct]]] = {
     "radius": radius.Options,
+    "ldap": ldap.Options,
     "web": WebOptions,
     HAPROXY: HaproxyOptions,
     "connector directory": directory.Options,
@@ -76,6 +80,7 @@ def validated(data: bytes) -> Tables:
         check_as(program.options, OPTIONS[program.command], program.name)
         if len(msgspec.json.encode(plain(program.options))) > CONTENT_BYTES_MAX - 4096:
             raise SiteError(f"{program.name}: its options are larger than 1 MiB", advice="shorten them")
+    _check_ldap_proxy(tables)
     return tables
 
 
@@ -114,19 +119,21 @@ def _check_applications(tables: Tables) -> None:
                     problem, advice = error.problem_and_advice()
                     raise SiteError(problem[:300], advice=advice) from error
                 if option == "addresses":
-                    claims[network] = f"addresses: {network} is taken"
+                    claims[each["kind"], network] = f"addresses: {network} is taken"
         for claim, problem in claims.items():
             if taken.setdefault(claim, name) != name:
                 raise SiteError(f"{place}.{problem}", advice=f"change it, or remove applications.{taken[claim]}")
         if each.get("password") == "ldap" and not _password_checks(tables):
             raise SiteError(f'{place}.password: "ldap" needs a directory', advice="add the table [directory]")
+        if each["kind"] == "ldap" and not _password_checks(tables):
+            raise SiteError(f"{place}: the LDAP proxy needs a directory", advice="add the table [directory]")
         if each.get("password") in {"radius", "relay"} and "upstream" not in tables.get("radius", {}):
             raise SiteError(f"{place}.password: this needs upstream servers", advice="add the table [radius.upstream]")
 
 
 def _check_directories(tables: Tables) -> None:
     """Which options a directory needs depends on whether it is synchronized, and whether it checks passwords."""
-    is_asked = any(each.get("password") == "ldap" for each in tables["applications"].values()) or any(
+    is_asked = any("ldap" in {each.get("password"), each["kind"]} for each in tables["applications"].values()) or any(
         tables[each].get("ask_password", True) for each in ("portal", "console") if each in tables
     )
     taken: dict[str, str] = {}
@@ -148,6 +155,21 @@ def _check_directories(tables: Tables) -> None:
                 problem = f"{other} also has {domain}" if domain else f"missing here and in {other}"
                 advice = "give each domain to one directory, or write check_passwords = false"
                 raise SiteError(f"{place}.domains: {problem}", advice=advice)
+
+
+def _check_ldap_proxy(tables: Tables) -> None:
+    if "ldap" not in services_in(tables):
+        return
+    options = msgspec.convert(plain(_ldap(tables, MachineOptions()) | {"profile": PROFILE}), ldap.Options)
+    for each in options.clients:
+        if bool(options.certificate_file) != bool(options.key) or not (options.key or each.allow_plain):
+            advice = "add the table [ldap] with certificate_file and key, or the table [web]"
+            raise SiteError(f"applications.{each.name}: the LDAP proxy needs a certificate and its key", advice=advice)
+        try:
+            ldap.directory_of(each, options.ldap)
+        except ConfigurationError as error:
+            problem, advice = error.problem_and_advice()
+            raise SiteError(problem, advice=advice) from error
 
 
 def services_in(tables: Tables) -> list[str]:
@@ -200,6 +222,8 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
     programs = []
     if "radius" in services:
         programs.append(Program("radius", "radius", ("radius",), _radius(tables, machine)))
+    if "ldap" in services:
+        programs.append(Program("ldap", "ldap", ("ldap",), _ldap(tables, machine)))
     if "directory" in services:
         programs += _synchronizations(tables)
     if "mail" in services:
@@ -242,6 +266,20 @@ def _radius(tables: Tables, machine: MachineOptions) -> Tables:
         "state_key": Reference(RADIUS_STATE, "secret", (RADIUS_STATE,)),
         "clients": clients,
         **({"ldap": _password_checks(tables)} if any(each.get("password") == "ldap" for each in clients) else {}),
+    }
+
+
+def _ldap(tables: Tables, machine: MachineOptions) -> Tables:
+    """Without a certificate of its own, the proxy gets the one of `[web]`."""
+    own = tables.get("ldap", {})
+    borrows = "web" in tables and not (own.get("certificate_file") or own.get("key"))
+    return {
+        **own,
+        **(entrances_of(tables, ["portal"], MachineOptions())[0].tls_options() if borrows else {}),
+        "listen": list(machine.ldap_listen),
+        "state_key": Reference(LDAP_STATE, "secret", (LDAP_STATE,)),
+        "clients": [{"name": name, **each} for name, each in _applications(tables, "ldap")],
+        "ldap": _password_checks(tables),
     }
 
 

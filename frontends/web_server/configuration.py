@@ -7,7 +7,7 @@ from connectors.configuration import errors_in, load_options, private_path, read
 from connectors.look import Look, look_of
 from frontends.addresses import Address, Network, parse_listen, parse_network
 from frontends.errors import ConfigurationError
-from frontends.web_server.certificate import load_certificate
+from frontends.server_certificate import load_certificate
 from frontends.web_server.options import UNIX, WebOptions
 
 MANUAL = "docs/web.md"

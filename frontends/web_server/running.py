@@ -12,7 +12,7 @@ from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
 from connectors.reporting import reporting
-from frontends.addresses import Address
+from frontends.addresses import listen
 from frontends.errors import ConfigurationError
 from frontends.web.forms import FormSealer
 from frontends.web.look import template_values
@@ -160,21 +160,4 @@ def listen_for_proxy(path: Path) -> socket.socket:
     except OSError as error:
         listener.close()
         raise ConfigurationError(f"{path}: can't listen ({error.strerror}); correct `listen`") from error
-    return listener
-
-
-def listen(address: Address) -> socket.socket:
-    """Open a socket. Raises ConfigurationError if it can't listen on the address."""
-    family = socket.AF_INET6 if address.host.version == 6 else socket.AF_INET
-    try:
-        listener = socket.create_server((str(address.host), address.port), family=family, backlog=512)
-    except OSError as error:
-        raise ConfigurationError(
-            f"{address.host} port {address.port}: can't listen ({error.strerror}); correct `listen`, or stop the"
-            " program that uses this port"
-        ) from error
-    # Connections inherit this option. asyncio sets it only on sockets that were created with an explicit protocol
-    # number. Without it, a response takes 40 ms longer, because its second packet waits for the browser to acknowledge
-    # the first.
-    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return listener

@@ -4,7 +4,7 @@ import ssl
 from datetime import datetime
 
 from connectors.certificates import expiry_of
-from frontends.web_server.certificate import load_certificate
+from frontends.server_certificate import load_certificate
 from frontends.web_server.configuration import Configuration
 from watchword.reloading import on_reload, warn_before_expiry
 

@@ -20,6 +20,7 @@ TARGETS = (
     "join_token",
     "journal",
     "key_texts",
+    "ldap_proxy",
     "radius",
     "sealed",
     "smpp",

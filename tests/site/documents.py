@@ -56,6 +56,7 @@ app = {address = "https://app.example.org:8443", certificate_file = "secret:app.
 portal = {}
 console = {}
 api = {}
+ldap = {}
 oidc = {}
 plugins = {}
 push = {contact = "mailto:it@example.org", ca_file = "secret:ca.pem"}
@@ -113,6 +114,7 @@ key = "secret:syslog-key.pem"
 vpn = {kind = "radius", addresses = ["192.0.2.10"], secret = "secret:vpn", password = "ldap"}
 wiki = {kind = "oidc", redirect_uris = ["https://wiki.example/back"], secret = "secret:wiki"}
 adfs = {kind = "plugin", networks = ["192.0.2.0/24"], secret = "secret:adfs"}
+git = {kind = "ldap", addresses = ["192.0.2.10"]}
 
 [applications.microsoft]
 kind = "entra"
@@ -121,7 +123,12 @@ client_id = "watchword"
 people_file = "secret:people"
 """)
 
-_PACKAGES = {"radius": "frontends.radius", "web": "frontends.web_server", "connector texts": "connectors.sms"}
+_PACKAGES = {
+    "ldap": "frontends.ldap_proxy",
+    "radius": "frontends.radius",
+    "web": "frontends.web_server",
+    "connector texts": "connectors.sms",
+}
 
 
 def changed(changes, tables=WHOLE):

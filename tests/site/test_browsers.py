@@ -62,6 +62,7 @@ def test_haproxy_gets_the_accounts_thumbprint_and_not_its_key():
 
 def test_only_a_program_with_a_low_port_may_open_one():
     assert unit_of(plans(delivery(WHOLE))["web"]) == "watchword-lowport@web.service"
+    assert unit_of(plans(delivery(WHOLE))["ldap"]) == "watchword-lowport@ldap.service"
     found = behind_haproxy(delivery(WHOLE))
     assert [unit_of(found[each]) for each in ("radius", "portal", "haproxy")] == [
         "watchword-service@radius.service",

@@ -40,6 +40,7 @@ PLAIN_TEXTS = (
     # Sent to the configured server.
     "directory.bind_name",
     "directory.base",
+    "applications.ldap.service_accounts",
     "directory.items.base",
     "directory.items.groups",
     "directory.items.filter",
@@ -48,6 +49,7 @@ PLAIN_TEXTS = (
     # Parsed as addresses, ports, regular expressions, RADIUS attributes, public keys, or the name of an encoding.
     "web.proxies",
     "api.networks",
+    "applications.ldap.addresses",
     "console.networks",
     "radius.upstream.servers",
     "radius.accounting.servers",
@@ -126,6 +128,9 @@ def test_a_global_catalog_is_searched_without_a_base(tmp_path):
         ({"directory.domains": ["EMEA.example"]}, "directories.emea.domains: directory also has", "one directory"),
         ({"directories.emea.servers": ["dc1"]}, "directories.emea.servers[0]:", "ldaps://"),
         ({"directories.servers": ["ldaps://dc1"]}, "directories:", "[directories.NAME]"),
+        ({"applications.git.domain": "other.example"}, "applications.git.domain:", "`domains`"),
+        ({"directory.bind_as": "{user}@corp.example"}, "applications.git:", "no bind_as"),
+        ({"ldap.key": "secret:key"}, "applications.git:", "certificate_file and key"),
         ({"applications.vpn.kind": "vpn"}, "applications.vpn.kind:", '"radius"'),
         ({"applications.vpn.addresses": ["gateway"]}, "applications.vpn.addresses:", "192.0.2.0/24"),
         ({"directory": None, "directories": None}, "applications.vpn.password:", "add the table [directory]"),
@@ -147,6 +152,7 @@ PASSWORD_CHECKS = {"directory", "emea", "ca.pem"}
 OF_PAGES = {"web.pem", "web-key.pem", "logo.svg"}
 SECRETS = {
     "radius": {*PASSWORD_CHECKS, "vpn", "upstream", "accounting", "dictionary", "watchword.radius-state"},
+    "ldap": {*PASSWORD_CHECKS, "web.pem", "web-key.pem", "watchword.ldap-state"},
     "portal": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
     "api": {*OF_PAGES, "watchword.api-state"},
     "console": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.console-state"},
@@ -182,7 +188,7 @@ def test_each_service_gets_only_its_own_roles():
 
 
 def test_a_password_check_with_bind_as_gets_no_account():
-    site = changed({"directory.bind_as": "{user}@corp.example", "directories": None})
+    site = changed({"directory.bind_as": "{user}@corp.example", "directories": None, "applications.git": None})
     assert "directory" not in needs(site)["secrets"]["portal"]
     assert "password" not in options_of(plans(delivery(site))["radius"])["ldap"][0]
 

@@ -13,12 +13,11 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse
 from starlette.routing import Route
 
-from frontends.addresses import Address
+from frontends.addresses import Address, listen
 from frontends.web.forms import FIELDS_MAX, form_of
 from frontends.web.site import Service, address_of
 from frontends.web_server.guard import BODY_BYTES_MAX, HEADERS, Guard
 from frontends.web_server.limits import ADDRESSES_MAX, RateLimit
-from frontends.web_server.running import listen
 from tests.web.in_process import BASE, OTHER_SITE, OWN, Browser, web
 
 FORM = {"a": "1"}

@@ -14,11 +14,11 @@ import uvloop
 from starlette.responses import PlainTextResponse
 from starlette.types import Receive, Scope, Send
 
-from frontends.addresses import Address
+from frontends.addresses import Address, listen
 from frontends.web.signing import new_key_file
 from frontends.web_server import connections
 from frontends.web_server.configuration import load_configuration
-from frontends.web_server.running import STOPPING_S_MAX, Server, listen, server_of
+from frontends.web_server.running import STOPPING_S_MAX, Server, server_of
 from tests.web.in_process import web
 
 HERE = Address(ip_address("127.0.0.1"), 0)

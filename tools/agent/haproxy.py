@@ -11,8 +11,8 @@ import msgspec
 from connectors.configuration import load_options, private_path
 from frontends.addresses import parse_listen
 from frontends.errors import ConfigurationError
+from frontends.server_certificate import load_certificate
 from frontends.site.haproxy import HaproxyOptions, Thumbprint, configuration_of, pem_name
-from frontends.web_server.certificate import load_certificate
 from tools.agent.program_files import HAPROXY_PATH
 from watchword.pem_files import pem_of
 

@@ -72,7 +72,7 @@ async def _run(probe: Probe) -> None:
 def probes_of(program: str, file: Path) -> Iterator[Probe]:
     """`program`: the last word of its command."""
     options = json.loads(file.read_bytes())
-    if program in {"radius", "web"}:
+    if program in {"radius", "ldap", "web"}:
         for table in (options, options.get("portal", {}), options.get("console", {})):
             for each in table.get("ldap", ()):
                 yield from _password_checks(each, file.parent)

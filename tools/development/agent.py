@@ -109,6 +109,7 @@ class DevelopmentAgent(DevelopmentProgram):
         layout = self.place.layout
         options = {
             "radius_listen": [f"{LOOPBACK}:{port}" for port in layout.radius_ports],
+            "ldap_listen": [str(layout.ldap_proxy)],
             "web_listen": _listened(layout.web_port),
             "app_listen": _listened(layout.app_port),
             "calls_address": LOOPBACK,

@@ -89,6 +89,10 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return Address(SIMULATORS, self.web_port + 1)
 
     @property
+    def ldap_proxy(self) -> Address:
+        return Address(SIMULATORS, self.app_port)
+
+    @property
     def sip_trunk(self) -> Address:
         """A UDP port."""
         return Address(LOOPBACK, self.app_port)

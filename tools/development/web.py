@@ -41,7 +41,7 @@ from frontends.site import reading, services
 from tools.agent.certificates import is_due
 from tools.agent.directory import profile_path
 from tools.development import agent
-from tools.development.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
+from tools.development.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, SIMULATORS, DevelopmentDirectory
 from tools.development.mail import BOX
 from tools.development.site import add_missing
 from tools.development.users import prepare_people
@@ -175,7 +175,7 @@ class DevelopmentWeb:
         except OSError as error:
             problem = f"{error.filename} can't be read, and --web needs it"
             raise InvalidArgument(problem, advice="put it back, or omit --web") from error
-        return issue_server(root, (LOOPBACK, NAME, agent.LOOPBACK_V6), system_wall_ms())
+        return issue_server(root, (LOOPBACK, NAME, agent.LOOPBACK_V6, SIMULATORS), system_wall_ms())
 
     def _needs_renewal(self, chain: bytes) -> bool:
         """Whether the certificate is due, and the cluster's root has issued it and can do so again."""

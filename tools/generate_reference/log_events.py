@@ -19,6 +19,7 @@ PACKAGES: Final = {
     "Nodes": ("cluster",),
     "Connectors and agents": ("connectors", "tools", "cluster/node/signals.py"),
     "RADIUS servers": ("frontends/radius", "frontends/password", "cluster/node/signals.py"),
+    "LDAP proxies": ("frontends/ldap_proxy", "frontends/password", "cluster/node/signals.py"),
     "Web programs": (
         "cluster/node/signals.py",
         "frontends/web",

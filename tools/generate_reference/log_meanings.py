@@ -158,6 +158,15 @@ OF_PASSWORD_CHECKS: Final = {
     "directory_server_failed": "A server of `[ldap]` gave no usable answer, and is now asked last. `problem` says why.",
     "directory_server_recovered": "A server of `[ldap]` that had failed has answered.",
 }
+OF_LDAP_PROXIES: Final = {
+    "ldap_bind": "A bind was accepted or refused. docs/ldap.md explains `because`.",
+    "ldap_connection_closed": "A message was malformed or too large, or the TLS handshake failed.",
+    "ldap_connection_failed": "A connection ended because of a defect: report it.",
+    "ldap_connection_refused": "No application has this address, or it has too many connections. Logged once in 10 s.",
+    "ldap_request_refused": "A request was not passed on to the directory, such as a SASL bind or a write.",
+    "listening": "The proxy is ready.",
+    "no_decision": "The directory or the cluster did not answer. The application was told that it is unavailable.",
+}
 OF_RADIUS_SERVERS: Final = {
     "accounting": "An accounting record was acknowledged. `session` is a digest of its Acct-Session-Id.",
     "answered": "A request was answered.",
@@ -204,6 +213,7 @@ OF_WEB_PROGRAMS: Final = {
 MEANINGS: Final = {
     "Nodes": OF_ALL_SERVERS | OF_NODES,
     "Connectors and agents": OF_ALL_SERVERS | OF_CONNECTORS,
+    "LDAP proxies": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_LDAP_PROXIES,
     "RADIUS servers": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_RADIUS_SERVERS,
     "Web programs": OF_ALL_SERVERS | OF_PASSWORD_CHECKS | OF_WEB_PROGRAMS,
 }

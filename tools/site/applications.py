@@ -18,9 +18,16 @@ application = group("application", "VPNs, Entra ID and other programs that ask f
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="The application's name.", show_default=False)]
 TRIES: Final = 8  # when other operators change the site at the same time
 # Of each kind, the option that says which program it is.
-PEERS: Final = {"radius": "addresses", "oidc": "redirect_uris", "plugin": "networks", "entra": "tenant_id"}
+PEERS: Final = {
+    "radius": "addresses",
+    "oidc": "redirect_uris",
+    "plugin": "networks",
+    "entra": "tenant_id",
+    "ldap": "addresses",
+}
 LABELS: Final = {
-    "servers": "RADIUS servers",
+    "servers": "{} servers",
+    "certificate_name": "Name in the certificate",
     "secret": "Secret",
     "issuer": "Issuer",
     "discovery": "Discovery URL",
@@ -45,25 +52,35 @@ async def add(
     oidc: Annotated[list[str] | None, _repeated("REDIRECT_URI", "An OpenID Connect client's redirect URI.")] = None,
     plugin: Annotated[list[str] | None, _repeated("NETWORK", "The network of a program with a plug-in.")] = None,
     entra: Annotated[list[str] | None, _repeated("TENANT", "The tenant ID of Microsoft Entra ID.")] = None,
+    ldap: Annotated[list[str] | None, _repeated("ADDRESS", "The IP address or network of an LDAP application.")] = None,
+    service_account: Annotated[
+        list[str] | None, _repeated("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
+    ] = None,
 ) -> ExitCode:
     """Add an application, and print what to enter on its side.
 
     Its secret is generated, and shown only now. Repeat an option for several addresses. A RADIUS client asks for the
     directory password if the site has a directory. `watchword site edit` changes this and all other options.
 
-    With --json: {"name", "kind", "secret"}, and "servers" as HOST:PORT for RADIUS, "issuer", "discovery" and
-    "client_id" for OpenID Connect, "url" for a plug-in, "discovery" and "client_id" for Entra ID
+    With --json: {"name", "kind", "secret"}, and "servers" as HOST:PORT for RADIUS and LDAP, "certificate_name" for
+    LDAP, "issuer", "discovery" and "client_id" for OpenID Connect, "url" for a plug-in, "discovery" and
+    "client_id" for Entra ID
 
     For example: watchword application add vpn --radius 192.0.2.10
     """
     from frontends.site import reading, services, texts
     from tools.site import changes
 
-    given = {kind: each for kind, each in zip(PEERS, (radius, oidc, plugin, entra), strict=True) if each}
+    given = {kind: each for kind, each in zip(PEERS, (radius, oidc, plugin, entra, ldap), strict=True) if each}
     if len(given) != 1 or len(entra or ()) > 1:
-        raise InvalidArgument("an application has one kind", advice="give one of --radius, --oidc, --plugin, --entra")
+        raise InvalidArgument(
+            "an application has one kind", advice="give one of --radius, --ldap, --oidc, --plugin, --entra"
+        )
+    if service_account and not ldap:
+        raise InvalidArgument("--service-account is for LDAP applications", advice="add --ldap, or remove it")
+    further = {"service_accounts": service_account} if service_account else {}
     ((kind, peers),) = given.items()
-    secret = None if kind == "entra" else changes.new_value(name).decode()
+    secret = None if kind in {"entra", "ldap"} else changes.new_value(name).decode()
     is_stored = secret is None
 
     async def add_to(client: "Client", text: str, revision: int) -> str:
@@ -71,7 +88,7 @@ async def add(
         tables = reading.parsed(text.encode())
         if name in tables.get("applications", {}):
             raise AlreadyExists(f"there is an application {name} already", advice="choose another name")
-        text = texts.with_application(text, name, _new_options(name, kind, peers, tables))
+        text = texts.with_application(text, name, _new_options(name, kind, peers, tables) | further)
         await changes.check_secrets(client, services.validated(text.encode()), coming={name})
         if secret is not None and not is_stored:
             await _store_new(client, name, secret)
@@ -87,7 +104,8 @@ async def add(
         except WatchwordError as error:  # the secret must be shown all the same
             failure, found = error, None
     document = _details(name, reading.parsed(text.encode()), found, secret)
-    session.output.answer(document, f"Enter this in {name}. The secret is not shown again.", *_lines(document))
+    once = " The secret is not shown again." if secret else ""
+    session.output.answer(document, f"Enter this in {name}.{once}", *_lines(document))
     if failure is not None:
         raise failure
     return ExitCode.OK
@@ -96,6 +114,8 @@ async def add(
 def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any]) -> dict[str, Any]:
     if kind == "entra":
         return {"kind": kind, "tenant_id": peers[0], "client_id": name}
+    if kind == "ldap":
+        return {"kind": kind, "addresses": peers}
     options = {"kind": kind, PEERS[kind]: peers, "secret": f"secret:{name}"}
     directories = [tables["directory"]] if "directory" in tables else []
     directories += tables.get("directories", {}).values()
@@ -143,9 +163,11 @@ def _details(
 
 
 def _lines(document: dict[str, Any]) -> list[str]:
-    values = {label: document[key] for key, label in LABELS.items() if document.get(key)}
+    values = {
+        label.format(document["kind"].upper()): document[key] for key, label in LABELS.items() if document.get(key)
+    }
     return [
-        f"  {label + ':':16}{', '.join(each) if isinstance(each, list) else each}" for label, each in values.items()
+        f"  {label + ':':15} {', '.join(each) if isinstance(each, list) else each}" for label, each in values.items()
     ]
 
 

@@ -124,6 +124,6 @@ async def taken(client: Client, output: Output) -> ListMachinesResponse:
 
 def single_servers(found: ListMachinesResponse) -> Iterator[str]:
     """The services that only one machine runs, and that users notice while they restart."""
-    for service in ("radius", *services.PAGES, "app"):
+    for service in ("radius", "ldap", *services.PAGES, "app"):
         if sum(service in each.services and not is_silent(each) for each in found.machines) == 1:
             yield service

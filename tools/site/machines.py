@@ -18,8 +18,8 @@ machine = group("machine", "The machines that run the site's services.")
 CLIENT: Final = "client"  # in an agent's directory, the folder with its profile
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="The machine's name.", show_default=False)]
 SERVICES_HELP: Final = (
-    "The services that it may run, separated by commas: radius, portal, console, oidc, plugins, entra, app, directory,"
-    " mail, texts, calls, push, syslog, backups. Or all, or none."
+    "The services that it may run, separated by commas: radius, ldap, portal, console, oidc, plugins, entra, api, app,"
+    " directory, mail, texts, calls, push, syslog, backups. Or all, or none."
 )
 
 

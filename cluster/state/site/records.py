@@ -36,6 +36,7 @@ SINGLY: Final = "syslog"  # this service has no lease, so only the first of its 
 # The services, and the most that a certificate for each may do.
 SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
     "radius": frozenset({Role.FRONTEND, Role.EXEMPTIONS}),
+    "ldap": frozenset({Role.FRONTEND}),
     "portal": frozenset({Role.PORTAL}),
     "console": frozenset({Role.CONSOLE}),
     "oidc": frozenset({Role.FRONTEND}),

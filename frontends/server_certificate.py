@@ -1,4 +1,4 @@
-"""Loads the certificate that browsers see, for the web program or for the HAProxy in front of it."""
+"""Loads a server's TLS certificate, for the web program, the HAProxy in front of it, or the LDAP proxy."""
 
 import ssl
 from pathlib import Path

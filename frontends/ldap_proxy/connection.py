@@ -1,0 +1,213 @@
+"""Serves one connection of an application, with at most one connection to the directory.
+
+Each bind closes the directory's connection and opens a new one. That one is used for other requests only after the
+second factor was accepted. So nothing that the application sends before, during or after a refused bind runs with the
+user's rights. Requests are handled in turn, so those that follow a bind wait for its result.
+"""
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final
+
+from structlog.typing import FilteringBoundLogger
+
+from connectors.ldap import UNBIND, Code
+from frontends.errors import AmbiguousName, NoDecision
+from frontends.ldap_proxy import frames, requests
+from frontends.ldap_proxy.configuration import Application
+from frontends.ldap_proxy.frames import Malformed, Message, Operation
+from frontends.ldap_proxy.requests import Action, Bind, Refusal
+from frontends.ldap_proxy.second_factor import Attempt, SecondFactor
+from frontends.ldap_proxy.streams import ApplicationStream, Stream
+from frontends.password.directory import Directory
+from frontends.radius.errors import Discarded
+from frontends.radius.typed import Typed
+from watchword import errors
+
+REQUEST_BYTES_MAX: Final = 256 << 10
+RESPONSE_BYTES_MAX: Final = 16 << 20  # of one entry
+BIND_S: Final = 10.0  # for the directory's response
+UNAVAILABLE: Final = "the directory or Watchword's cluster is unavailable; try again, with a new code"
+
+
+class Refused(Exception):
+    """A bind fails as it does with a wrong password. The argument is the reason for the log."""
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """What the connections of one application share. `owns`: whether its directory is trusted for a user's name."""
+
+    application: Application
+    directory: Directory
+    owns: Callable[[str], bool]
+    second_factor: SecondFactor
+    tls: ssl.SSLContext | None
+    idle_s: float
+    log: FilteringBoundLogger
+
+
+async def serve(context: Context, accepted: socket.socket) -> None:
+    """Serve until either side ends the connection, or it is idle, or the application sends a malformed frame."""
+    try:
+        async with asyncio.timeout(context.idle_s) as idle:
+            client = await ApplicationStream.accept(accepted, context.tls, REQUEST_BYTES_MAX)
+            await Connection(context, client, idle).serve()
+    except Malformed as error:
+        context.log.warning("ldap_connection_closed", why=str(error))
+    except ssl.SSLError as error:
+        context.log.warning("ldap_connection_closed", why=f"TLS failed: {error.reason}")
+    except OSError:
+        return
+
+
+class Connection:
+    def __init__(self, context: Context, client: ApplicationStream, idle: asyncio.Timeout) -> None:
+        self._context, self._client, self._idle, self._log = context, client, idle, context.log
+        self._upstream: Stream | None = None
+        self._relaying: asyncio.Task[None] | None = None
+        self._is_bound = False
+
+    async def serve(self) -> None:
+        try:
+            while await self._handle(await self._client.read()):
+                self._note_activity()
+                await asyncio.sleep(0)  # a full buffer must not keep other connections waiting
+        finally:
+            self._close_upstream()
+            self._client.close()
+
+    def _note_activity(self, extra_s: float = 0.0) -> None:
+        if not self._idle.expired():
+            self._idle.reschedule(asyncio.get_running_loop().time() + self._context.idle_s + extra_s)
+
+    async def _handle(self, frame: bytes) -> bool:
+        """Handle one request. Returns False if the connection is to end."""
+        request = frames.message_of(frame)
+        is_private = self._client.has_tls or self._context.application.options.allow_plain
+        decided = requests.decide(request, is_private=is_private, is_bound=self._is_bound)
+        if request.tag == Operation.BIND:
+            self._close_upstream()  # even a refused bind makes the connection anonymous (RFC 4511, section 4.2.1)
+        try:
+            if isinstance(decided, Bind):
+                await self._client.write(await self._bind(request, decided))
+            elif isinstance(decided, Refusal):
+                await self._refuse(request, decided)
+            elif decided is Action.START_TLS:
+                await self._start_tls(request)
+            elif decided is Action.PASS_ON and (self._upstream or request.tag != Operation.ABANDON):
+                await (self._upstream or self._use(await self._connect())).write(frame)
+        except (NoDecision, errors.WatchwordError) as error:
+            self._log.warning("no_decision", why=getattr(error, "reason", str(error)))
+            await self._client.write(frames.response_frame(request, Code.UNAVAILABLE, UNAVAILABLE))
+        return decided is not Action.CLOSE
+
+    async def _refuse(self, request: Message, refusal: Refusal) -> None:
+        self._log.info("ldap_request_refused", why=refusal.why)
+        await self._client.write(frames.response_frame(request, refusal.code, refusal.text))
+
+    async def _start_tls(self, request: Message) -> None:
+        if self._context.tls is None or self._client.has_tls:
+            text = "TLS is already in use" if self._client.has_tls else "the proxy has no certificate"
+            await self._refuse(request, Refusal(Code.OPERATIONS_ERROR, "start_tls", text))
+            return
+        self._close_upstream()
+        response = frames.response_frame(request, Code.SUCCESS, oid=requests.START_TLS)
+        self._client = await self._client.start_tls(response, self._context.tls)
+
+    # Binds
+
+    async def _bind(self, request: Message, bind: Bind) -> bytes:
+        """Return the response: the directory's own, with its controls and text, unless the proxy refuses."""
+        self._note_activity(self._context.application.options.timeout_s)
+        try:
+            listed = self._context.application.service_account(bind.name)
+            if bind.name and not listed:
+                return await self._bind_user(request, bind)
+            upstream, code, response = await self._try_password(request, listed, bind.password)
+        except Refused as refused:
+            self._log.info("ldap_bind", accepted=False, because=str(refused))
+            return frames.response_frame(request, Code.INVALID_CREDENTIALS)
+        self._log.info("ldap_bind", accepted=not code, because="service_account" if listed else "anonymous")
+        self._use(upstream, is_bound=bool(listed) and not code)
+        return response
+
+    async def _bind_user(self, request: Message, bind: Bind) -> bytes:
+        """Bind as the entry whose second factor is checked, so that the two can't belong to different users."""
+        options, loop = self._context.application.options, asyncio.get_running_loop()
+        until = loop.time() + options.timeout_s
+        fields = requests.fields_of(bind.password, options.code_digits)
+        if not fields.password:
+            raise Refused("empty_password")
+        try:
+            passcode = None if fields.code is None else Typed(fields.code).passcode
+            found = await self._context.directory.find_account(bind.name)
+        except (AmbiguousName, Discarded) as error:
+            raise Refused("ambiguous_name" if isinstance(error, AmbiguousName) else "unusable_code") from None
+        if found is None or not self._context.owns(found[1].name):
+            raise Refused("not_in_directory" if found is None else "name_outside_domains")
+        upstream, code, response = await self._try_password(request, found[0], fields.password)
+        try:
+            if code:
+                self._log.info("ldap_bind", accepted=False, because="directory_refused", result=code)
+                return response
+            attempt = Attempt(
+                options, found[1], bind.password, passcode, lambda: loop.time() < until and not self._client.has_ended
+            )
+            outcome = await self._context.second_factor.check(attempt)
+            if not outcome.accepted:
+                raise Refused(outcome.because)
+            self._log.info("ldap_bind", accepted=True, because=outcome.because)
+            self._use(upstream, is_bound=True)
+        except errors.InvalidArgument:
+            raise Refused("unusable_name_or_code") from None
+        finally:
+            if upstream is not self._upstream:
+                upstream.close()
+        return response
+
+    async def _try_password(self, request: Message, name: str, password: bytes) -> tuple[Stream, int, bytes]:
+        """Bind on a new connection. The password goes to only one server, since each would count a failure."""
+        upstream = await self._connect()
+        try:
+            async with asyncio.timeout(BIND_S):
+                await upstream.write(frames.bind_frame(request, name, password))
+                response = await upstream.read()
+            return upstream, frames.bind_result(request, response), response
+        except BaseException as error:
+            upstream.close()
+            if isinstance(error, OSError | Malformed):
+                raise NoDecision("the directory did not respond to a bind") from None
+            raise
+
+    # The directory's side
+
+    async def _connect(self) -> Stream:
+        return Stream(*await self._context.directory.connect(), RESPONSE_BYTES_MAX)
+
+    def _use(self, upstream: Stream, *, is_bound: bool = False) -> Stream:
+        self._upstream, self._is_bound = upstream, is_bound
+        self._relaying = asyncio.create_task(self._relay(upstream))
+        return upstream
+
+    async def _relay(self, upstream: Stream) -> None:
+        """Pass on whole frames, so that the proxy's own responses never land inside one."""
+        try:
+            while True:
+                await self._client.write(await upstream.read(several=True))
+                self._note_activity()
+        except Malformed as error:
+            self._log.warning("ldap_connection_closed", why=f"from the directory: {error}")
+        except OSError:
+            pass
+        self._client.close()  # the bind is lost with the directory's connection
+
+    def _close_upstream(self) -> None:
+        if self._relaying is not None:
+            self._relaying.cancel()
+        if self._upstream is not None:
+            self._upstream.close(UNBIND)
+        self._upstream, self._relaying, self._is_bound = None, None, False

@@ -1,0 +1,118 @@
+"""Runs the LDAP proxy: opens the sockets and the connection to the cluster, and admits the applications."""
+
+import asyncio
+import socket
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Callable
+from contextlib import ExitStack, asynccontextmanager
+from functools import partial
+from ipaddress import ip_address
+from typing import Final
+
+from msgspec.structs import replace
+from structlog.typing import FilteringBoundLogger
+
+from connectors.certificates import cluster_client
+from connectors.reporting import reporting
+from frontends.addresses import listen
+from frontends.ldap_proxy.configuration import Application, Configuration
+from frontends.ldap_proxy.connection import Context, serve
+from frontends.ldap_proxy.second_factor import SecondFactor
+from frontends.password.directory import Directory
+from frontends.password.domains import responsible
+from watchword.client import Client
+
+CONNECTIONS_MAX: Final = 4_000  # of all applications
+WARNING_PAUSE_S: Final = 10.0
+ACCEPT_PAUSE_S: Final = 0.1
+# The names with which a directory lets a user bind. Users can often edit their email address, and an application may
+# take the name of a successful bind for the user's identity.
+BIND_ATTRIBUTES: Final = ("sAMAccountName", "userPrincipalName", "uid")
+
+
+async def run(
+    configuration: Configuration, log: FilteringBoundLogger, stop: asyncio.Event, ready: Callable[[], object]
+) -> None:
+    """Serve until `stop` is set. Raises ConfigurationError or watchword.errors.ProfileError."""
+    async with cluster_client(configuration.profile) as client, reporting(client), serving(configuration, client, log):
+        log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.applications))
+        ready()
+        await stop.wait()
+
+
+@asynccontextmanager
+async def serving(
+    configuration: Configuration, cluster: Client, log: FilteringBoundLogger, now_s: Callable[[], float] = time.time
+) -> AsyncIterator[None]:
+    """Listen and serve until the block ends, which closes all connections."""
+    server = _Server(configuration, SecondFactor(cluster, configuration.state_key, now_s), log)
+    with ExitStack() as stack:
+        listeners = [stack.enter_context(listen(address)) for address in configuration.listen]
+        accepting = [asyncio.create_task(server.accept(each)) for each in listeners]
+        try:
+            yield
+        finally:
+            tasks = [*accepting, *server.connections]
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+
+class _Server:
+    def __init__(self, configuration: Configuration, second_factor: SecondFactor, log: FilteringBoundLogger) -> None:
+        self._configuration, self._second_factor, self._log = configuration, second_factor, log
+        tables = (replace(each, login_attributes=BIND_ATTRIBUTES) for each in configuration.options.ldap)
+        self._directories = [Directory(*each, log) for each in zip(tables, configuration.accesses, strict=True)]
+        self._open: Counter[str] = Counter()
+        self._warned_s = float("-inf")
+        self.connections: set[asyncio.Task[None]] = set()
+
+    async def accept(self, listener: socket.socket) -> None:
+        listener.setblocking(False)
+        while True:
+            try:
+                accepted, (host, *_) = await asyncio.get_running_loop().sock_accept(listener)
+            except OSError as error:
+                self._warn(error.strerror or "accept failed", "")
+                await asyncio.sleep(ACCEPT_PAUSE_S)
+                continue
+            application = self._configuration.application_at(ip_address(host))
+            if application is None or self._is_full(application):
+                self._warn("unknown_address" if application is None else "too_many_connections", host)
+                accepted.close()
+            else:
+                self._open[application.options.name] += 1
+                self.connections.add(task := asyncio.create_task(self._serve(application, accepted, host)))
+                task.add_done_callback(partial(self._ended, application, accepted))
+            await asyncio.sleep(0)  # a flood of connections must not starve those that are open
+
+    def _is_full(self, application: Application) -> bool:
+        options = application.options
+        return self._open[options.name] >= options.connections_max or len(self.connections) >= CONNECTIONS_MAX
+
+    def _warn(self, why: str, address: str) -> None:
+        """Anyone can connect, so this is logged only now and then."""
+        if (now_s := asyncio.get_running_loop().time()) - self._warned_s >= WARNING_PAUSE_S:
+            self._warned_s = now_s
+            self._log.warning("ldap_connection_refused", why=why, address=address)
+
+    async def _serve(self, application: Application, accepted: socket.socket, host: str) -> None:
+        options, index = self._configuration.options, application.directory
+        log = self._log.bind(client=application.options.name, address=host)
+
+        def owns(name: str) -> bool:
+            return responsible(options.ldap, name) == index
+
+        tls, directory = self._configuration.tls, self._directories[index]
+        context = Context(application, directory, owns, self._second_factor, tls, options.idle_s, log)
+        try:
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            await serve(context, accepted)
+        except Exception:  # a defect must end only this connection
+            log.exception("ldap_connection_failed")
+
+    def _ended(self, application: Application, accepted: socket.socket, task: asyncio.Task[None]) -> None:
+        self._open[application.options.name] -= 1
+        self.connections.discard(task)
+        accepted.close()  # if no transport has taken it yet

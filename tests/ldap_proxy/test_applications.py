@@ -1,0 +1,161 @@
+"""Real applications sign in through the agent's LDAP proxy, to Samba and to OpenLDAP, while a node is killed."""
+
+import asyncio
+import base64
+import os
+import subprocess
+import tempfile
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import httpx
+import pytest
+import tomli_w
+
+from tests.api.test_up import watchword
+from tests.connectors.directory import openldap, samba
+from tests.connectors.directory.servers import ldif, modification
+from tests.debian_packages import packages, program
+from tests.end_to_end.conftest import start
+from tests.end_to_end.running import WAIT_S, Process, code, enrol, free_ports
+from watchword.v1.people_pb2 import METHOD_PHONE_CALL, Person, PersonChange
+
+__all__ = ["start"]
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+PASSWORD = "Correct-horse"
+PHONES = {"alice": "+493023125001", "bob": "+493023126001", "carol": "+493023125002"}  # carol hangs up
+APACHE = """
+ServerName localhost
+Listen 127.0.0.1:{port}
+PidFile {directory}/pid
+ErrorLog /dev/stderr
+User nobody
+Group nogroup
+DocumentRoot {directory}
+{modules}
+LDAPTrustedGlobalCert CA_BASE64 {directory}/ca.pem
+LDAPSharedCacheSize 0
+LDAPCacheEntries 0
+<Location />
+AuthType Basic
+AuthName test
+AuthBasicProvider ldap
+AuthLDAPURL "{url}/{base}?{attribute}"
+AuthLDAPBindDN "{reader}"
+AuthLDAPBindPassword "{password}"
+LDAPReferrals Off
+Require valid-user
+</Location>
+"""
+
+
+@dataclass
+class Directory:
+    """`names`: the forms in which alice can bind. `attribute` has the logon name, which is the name in Watchword."""
+
+    url: str
+    ca_file: Path
+    base: str
+    reader: str
+    password: str
+    attribute: str
+    names: tuple[str, ...]
+
+
+@pytest.fixture(params=["samba", "slapd"])
+def directory(request, tmp_path):
+    if request.param == "slapd":
+        dn = {name: f"uid={name},{openldap.BASE}" for name in PHONES}
+        people = "".join(ldif(dn[name], "inetOrgPerson", cn=name, sn=name, userPassword=PASSWORD) for name in PHONES)
+        with closing(openldap.Slapd(tmp_path / "slapd", people)) as server:
+            account = (openldap.READER, openldap.READER_PASSWORD)
+            yield Directory(server.url, server.ca_file, openldap.BASE, *account, "uid", (dn["alice"],))
+        return
+    dn = {name: f"CN={name},CN=Users,{samba.BASE}" for name in PHONES}
+    people = "".join(ldif(dn[name], "user", sAMAccountName=name, userAccountControl="544") for name in PHONES)
+    with closing(samba.Domain(tmp_path / "samba", people)) as server:
+        encoded = base64.b64encode(f'"{PASSWORD}"'.encode("utf-16-le")).decode()
+        server.change(
+            "".join(modification(each, "unicodePwd", f": {encoded}") for each in dn.values()).replace(": : ", ":: ")
+        )
+        names = (dn["alice"], "alice@example.test", "EXAMPLE\\alice")
+        yield Directory(
+            server.url, server.ca_file, samba.BASE, samba.READER, samba.READER_PASSWORD, "sAMAccountName", names
+        )
+
+
+def add_application(cluster, directory, scratch):
+    """Returns the URL that `application add` prints."""
+    (scratch / "password").write_text(directory.password)
+    watchword(cluster, "secret", "set", "directory", "--file", str(scratch / "password"))
+    watchword(cluster, "secret", "set", "directory-ca", "--file", str(directory.ca_file))
+    table = {"servers": [directory.url], "base": directory.base, "bind_name": directory.reader}
+    table |= {"password": "secret:directory", "ca_file": "secret:directory-ca", "password_timeout_s": 30}
+
+    async def prepare():
+        async with cluster.client(timeout_s=30) as client:
+            for name, phone in PHONES.items():
+                await enrol(client, name)
+                await client.put_people(
+                    [PersonChange(user_id=name, person=Person(phone=phone, method=METHOD_PHONE_CALL))]
+                )
+            return (await client.get_site()).file.decode()
+
+    (scratch / "site.toml").write_text(f"{asyncio.run(prepare())}\n{tomli_w.dumps({'directory': table})}")
+    watchword(cluster, "site", "apply", str(scratch / "site.toml"))
+    added = watchword(
+        cluster, "application", "add", "wiki", "--ldap", "127.0.0.1", "--service-account", directory.reader
+    )
+    return f"ldaps://{added['servers'][0]}"
+
+
+@contextmanager
+def apache(url, directory, ca_file):
+    """Yields a function that returns the status of a request with this name and password."""
+    names = ("mpm_prefork", "authn_core", "authz_core", "authz_user", "auth_basic", "ldap", "authnz_ldap")
+    modules = "\n".join(f"LoadModule {each}_module /usr/lib/apache2/modules/mod_{each}.so" for each in names)
+    with tempfile.TemporaryDirectory() as name:  # Apache's own user can't enter pytest's directories
+        folder, port = Path(name), free_ports()
+        folder.chmod(0o755)
+        (folder / "page").write_text("signed in")
+        (folder / "ca.pem").write_bytes(ca_file.read_bytes())
+        values = vars(directory) | {"url": url, "directory": folder, "port": port, "modules": modules}
+        (folder / "apache.conf").write_text(APACHE.format(**values).replace("/dev/stderr", "|/bin/cat"))
+        with closing(Process("-X", "-f", str(folder / "apache.conf"), program=[program("apache2", "apache2-bin")])):
+            transport = httpx.HTTPTransport(retries=10)
+            with httpx.Client(transport=transport, timeout=WAIT_S, trust_env=False) as browser:
+                yield lambda *auth: browser.get(f"http://127.0.0.1:{port}/page", auth=auth).status_code
+
+
+def test_ldapsearch_and_apache_sign_in_while_a_node_is_killed(directory, start, tmp_path):
+    packages("libsasl2-modules")
+    cluster = start("--web", "--phones")
+    url, ca_file = add_application(cluster, directory, tmp_path), cluster.directory / "ca.pem"
+
+    def ldapsearch(*options):
+        command = [program("ldapsearch", "ldap-utils"), "-H", url, *options, "-b", directory.base, "(cn=alice)", "cn"]
+        environment = os.environ | {"LDAPTLS_CACERT": str(ca_file)}
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=WAIT_S, check=False)
+        assert done.returncode or "cn: alice" in done.stdout
+        return done.returncode, done.stderr
+
+    def bind(password, name=directory.names[0]):
+        return ldapsearch("-x", "-D", name, "-w", password)[0]
+
+    with apache(url, directory, ca_file) as sign_in:
+        assert sign_in("alice", f"{PASSWORD},{code(0)}") == 200
+        cluster.kill(asyncio.run(cluster.leader()))
+        for counter, name in enumerate(directory.names, 1):
+            assert bind(f"{PASSWORD},{code(counter)}", name) == 0
+        assert sign_in("bob", f"{PASSWORD},{code(0)}") == 200
+        assert bind(f"{PASSWORD},{code(1)}") == 49, "a used code"
+        assert sign_in("bob", f"{PASSWORD},{code(0)}") == 401, "a used code"
+        assert bind(PASSWORD) == 0, "a call"
+        assert sign_in("bob", PASSWORD) == 200, "a call"
+        assert sign_in("carol", PASSWORD) == 401, "the password alone"
+        assert bind(PASSWORD, directory.names[0].replace("alice", "carol")) == 49, "the password alone"
+    assert ldapsearch("-Y", "PLAIN", "-O", "none", "-U", "alice", "-w", PASSWORD)[0] == 7, "SASL"
+    result, text = ldapsearch("-x", "-D", directory.names[0], "-w", f"wrong,{code(5)}")
+    assert (result, "data 52e" in text) == (49, directory.attribute == "sAMAccountName")

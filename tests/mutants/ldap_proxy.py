@@ -1,0 +1,69 @@
+"""Mutants for the LDAP proxy."""
+
+from frontends.ldap_proxy import connection, frames, requests, running
+from frontends.ldap_proxy.configuration import Application, Configuration
+from frontends.ldap_proxy.connection import Connection
+from frontends.ldap_proxy.second_factor import SecondFactor
+from frontends.ldap_proxy.streams import ApplicationStream
+from frontends.password.directory import Directory
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+
+GUARDS = "no LDAP bind succeeds without the user's password and second factor, and the proxy has limits"
+
+
+def _of(test, *rows):
+    caught_by = Test(f"tests/ldap_proxy/test_proxy.py::test_{test}")
+    return [Mutant(f"ldap-{name}", GUARDS, editing(*edit), caught_by, complaint) for name, *edit, complaint in rows]
+
+
+_bind_user, _check, _find = Connection._bind_user, SecondFactor.check, Directory.find_account
+
+# fmt: off
+LDAP_PROXY = (
+    *_of("ldapsearch_needs_the_password_and_a_new_code",
+         ("no-factor", _bind_user, "if not outcome.accepted", "if False", "the password alone was accepted"),
+         ("any-code", _check, 'isinstance(step, steps.Accept), "code"', 'True, "code"', "a used code was accepted"),
+         ("factor-first", _bind_user, "if code:", "if False:", "a wrong password used up the code")),
+    *_of("a_refused_bind_leaves_the_connection_anonymous",
+         ("stays-bound", Connection._handle, "request.tag == Operation.BIND", "False", "left the connection bound"),
+         ("used-early", _bind_user, "attempt = Attempt(", "self._use(upstream); attempt = Attempt(",
+          "left the connection bound")),
+    *_of("only_listed_service_accounts_need_no_factor",
+         ("any-service", Application.service_account, "_comparable(each) == _comparable(name)", "True",
+          "became the service account")),
+    *_of("only_simple_binds_with_name_password_and_tls_are_taken",
+         ("sasl", requests._bind, "method != frames.SIMPLE", "False", "SASL or NTLM was taken"),
+         ("empty-field", requests._bind, "bool(name) != bool(password)", "False", "an empty field was passed on"),
+         ("only-code", _bind_user, "if not fields.password", "if False", "an empty password was passed on"),
+         ("plain", requests._bind, "password and not is_private", "False", "without TLS was taken")),
+    *_of("nothing_sent_before_start_tls_counts_as_encrypted",
+         ("injected", ApplicationStream.start_tls, "encrypted._below = self",
+          "encrypted._below, encrypted._buffer = self, self._buffer", "from before TLS")),
+    *_of("no_other_request_checks_a_password_or_writes",
+         ("anonymous-change", requests._password_change, "if is_bound", "if True", "an anonymous change"),
+         ("compare", requests.decide, "_COMPARED.fullmatch(attribute)", "True", "a password was compared"),
+         ("extended", requests._extended, "name in HARMLESS", "True", "an unknown operation"),
+         ("write", requests._is_of_passwords, "attributes <= PASS", "attributes & PASS", "a write was passed on")),
+    *_of("a_name_must_lead_to_exactly_one_user_of_this_directory",
+         ("namesake", _find, "len(namesakes) > 1", "False", "a namesake"),
+         ("by-email", running._Server.__init__, "login_attributes=BIND_ATTRIBUTES", "", "an email address"),
+         ("outside-base", _find, "if namesakes == [entry.name]", "if True", "outside of base"),
+         ("other-domain", _bind_user, "not self._context.owns(found[1].name)", "False", "another domain")),
+    *_of("bad_frames_and_other_addresses_end_only_their_connection",
+         ("frame-size", frames.frame_end, "end - at > bytes_max", "False", "beyond its limit"),
+         ("any-address", Configuration.application_at, "if host in net", "", "an unknown address"),
+         ("connections", running._Server._is_full, ">= options.connections_max", "< 0", "no limit on connections")),
+    *_of("an_idle_connection_is_closed",
+         ("idle", connection.serve, "timeout(context.idle_s)", "timeout(None)", "stayed open")),
+    *_of("access_rules_apply_by_the_applications_name",
+         ("denied", _check, "Outcome(False, step.obstacle", "Outcome(True, step.obstacle", "a denied user")),
+    *_of("a_bind_is_remembered_briefly_for_its_application_and_password_field",
+         ("remember-field", SecondFactor._memory_id, " + attempt.typed", "", "another password field"),
+         ("remember-application", SecondFactor._memory_id, "{attempt.application.name}", "", "another application"),
+         ("remember-refused", _check, "if outcome.accepted", "if True", "a refused bind was remembered"),
+         ("remember-long", SecondFactor._is_remembered, "at and abs", "at or at and abs", "for too long")),
+    *_of("a_call_follows_the_right_password_and_ends_with_its_bind",
+         ("call-goes-on", SecondFactor._wait, "not attempt.is_waiting()", "False", "outlasted its bind")),
+)
+# fmt: on
