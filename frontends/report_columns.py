@@ -12,5 +12,5 @@ def for_reading(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> tuple[
     for name in columns:
         wanted = (name, "display_name") if name in {"user", "who"} else (_SUPERSEDED.get(name, name),)
         order += [each for each in wanted if each in columns] or [name]
-    places = [columns.index(name) for name in dict.fromkeys(order)]
+    places = [list(columns).index(name) for name in dict.fromkeys(order)]
     return tuple(columns[place] for place in places), [tuple(row[place] for place in places) for row in rows]

@@ -1,5 +1,6 @@
 """Computes the data for the overview's charts, which the templates draw."""
 
+import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
@@ -15,7 +16,7 @@ LABELS: Final = 4  # the number of labels below the bars, in addition to the cur
 
 
 class Bar(NamedTuple):
-    """The bar for one hour. Heights are percentages of the tallest bar; `before_height` is for a day earlier."""
+    """The bar for one hour. Heights are percentages of the scale; `before_height` is for a day earlier."""
 
     at: str
     accepted: int
@@ -33,14 +34,14 @@ class Row(NamedTuple):
     share: float
 
 
-def day_of(hours: Iterable[HourOfSignIns], clock: Clock, now_ms: int) -> Sequence[Bar]:
-    """Return the bars for the last 24 hours, oldest first."""
+def day_of(hours: Iterable[HourOfSignIns], clock: Clock, now_ms: int) -> tuple[Sequence[Bar], int]:
+    """Return the bars for the last 24 hours, oldest first, and the number at the top of their scale."""
     known = {each.hour_ms: each for each in hours}
     last = now_ms - now_ms % HOUR_MS
     starts = [last - HOUR_MS * ago for ago in reversed(range(HOURS))]
     none = HourOfSignIns()
     counted = [(at, known.get(at, none), known.get(at - HOURS * HOUR_MS, none)) for at in starts]
-    most = max(1, *(each.accepted + each.rejected for _, now, before in counted for each in (now, before)))
+    most = _round_above(max(each.accepted + each.rejected for _, now, before in counted for each in (now, before)))
     return [
         Bar(
             at=f"{clock.at(at):%H:%M}",
@@ -51,7 +52,13 @@ def day_of(hours: Iterable[HourOfSignIns], clock: Clock, now_ms: int) -> Sequenc
             before_height=HEIGHT * (before.accepted + before.rejected) / most,
         )
         for at, now, before in counted
-    ]
+    ], most
+
+
+def _round_above(number: int) -> int:
+    """Return a round, even number that is at least as large."""
+    step = 2 * 10 ** max(0, len(str(number)) - 2)
+    return max(1, math.ceil(number / step)) * int(step)
 
 
 def rows_of(counts: Mapping[str, int], most_rows: int = 8) -> Sequence[Row]:

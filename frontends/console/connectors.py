@@ -20,20 +20,20 @@ PHONES: Final = "/console/phones"
 DIRECTORY: Final = "/console/directory"
 MAILS: Final = {
     people.MAIL_KIND_NEW_USER: said("Welcome"),
-    people.MAIL_KIND_ENROLMENT: said("Link to set up a device"),
-    people.MAIL_KIND_UPDATED_USER: said("News of a change"),
-    people.MAIL_KIND_INITIAL_PIN: said("First PIN"),
+    people.MAIL_KIND_ENROLMENT: said("Setup link"),
+    people.MAIL_KIND_UPDATED_USER: said("Change notification"),
+    people.MAIL_KIND_INITIAL_PIN: said("Initial PIN"),
     people.MAIL_KIND_CHOOSE_PIN: said("Link to choose a PIN"),
 }
 TROUBLES: Final = {
-    "no_id": said("is left out, since the directory gives no permanent number"),
+    "no_id": said("was skipped, because it has no permanent ID"),
     "no_name": said("has no name"),
     "name_taken": said("has the same name as another entry"),
     "no_number": said("has no valid phone number"),
-    "no_address": said("has no valid mail address"),
+    "no_address": said("has no valid email address"),
     "many_groups": said("is in too many groups, so only the first one counts"),
-    "refused": said("is refused by the servers"),
-    "stays": said("has left the directory, and can still sign in"),
+    "refused": said("was rejected by the cluster"),
+    "stays": said("has left the directory, but can still sign in"),
 }
 
 

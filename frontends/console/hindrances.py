@@ -24,123 +24,134 @@ PREFIX: Final = "HINDRANCE_KIND_"
 # Keyed by the kind's name in console.proto, which documents the details.
 KINDS: Final[Mapping[str, Plain]] = {
     "CLUSTER": Plain(
-        said("Nobody can sign in at the moment."), said("Most servers are away. Tell an operator at once.")
+        said("No user can sign in right now."), said("Most servers are offline. Contact an operator immediately.")
     ),
     "UNKNOWN": Plain(
-        said("Nobody has this name."),
-        said("It may be mistyped, or the person is new and was not copied from the directory yet."),
+        said("No user has this name."),
+        said("The name may be misspelled, or the user may not have been synchronized from the directory yet."),
     ),
     "DELETED": Plain(
         said("Deleted %(since)s."),
-        said("The directory or an operator can add the account again. Then the person sets up new devices."),
+        said("The directory or an operator can add the account again. The user must then enroll again."),
     ),
     "DISABLED": Plain(said("Disabled.")),
     "LEFT_DIRECTORY": Plain(
         said("No longer in the directory since %(since)s."),
-        said("Is the person still with you? Then look why the directory no longer lists the account."),
+        said("If the user still works here, find out why the directory no longer lists the account."),
     ),
     "BLOCKED": Plain(said("Blocked until %(until)s."), said("Reason: “%(detail)s”.")),
-    "LOCKED": Plain(said("Locked until %(until)s."), said("Wrong codes: %(count)s.")),
+    "LOCKED": Plain(said("Locked until %(until)s."), said("Failed attempts: %(count)s.")),
     "NO_PIN": Plain(
         said("No PIN."),
-        said("Codes and calls count only after a PIN. An operator can set the first one: watchword pin set."),
+        said("A PIN is required with codes and calls. An operator can set one with “watchword pin set”."),
     ),
-    "NO_FACTOR": Plain(said("Nothing to sign in with."), said("There is neither a device nor a phone that works.")),
+    "NO_FACTOR": Plain(said("No sign-in method."), said("The user has no working device or phone number.")),
     "TOKEN_DISABLED": Plain(
-        said("%(device)s is switched off."), said("Was it lost? Then send a link for another one instead.")
+        said("%(device)s is disabled."), said("If it was lost, send a setup link for a new device instead.")
     ),
     "TOKEN_PENDING": Plain(
-        said("%(device)s was never confirmed."), said("It was added, but its first code was not typed.")
+        said("%(device)s was never confirmed."), said("It was added, but its first code was never entered.")
     ),
     "ONLY_PASSKEY": Plain(
         said("Only a passkey."),
         said(
-            "It works in browsers, and not where a code is typed, as in most VPNs. With the passkey the person can "
-            "sign in to the portal, and add an app with codes there."
+            "Passkeys work in browsers, but not in most VPNs. The user can sign in to the portal with the passkey and"
+            " add an authenticator app."
         ),
     ),
-    "NO_PHONE": Plain(said("No phone number."), said("The person shall be called or texted, and we know no number.")),
+    "NO_PHONE": Plain(said("No phone number."), said("The user’s method is a call or text message, which needs one.")),
     "PHONE_BARRED": Plain(
         said("The phone was reported lost."),
         said(
-            "Its number gets no calls or text messages. Release it when the phone was found, or the number has a new "
-            "SIM card."
+            "Its number gets no calls or text messages. Release the number once the phone is found or has a new SIM "
+            "card."
         ),
     ),
     "PHONE_CHANGED": Plain(
-        said("The directory has brought another phone number."),
-        said("Until %(until)s we still call the former one: %(detail)s."),
+        said("The phone number was changed in the directory."),
+        said("The previous number is used until %(until)s: %(detail)s."),
     ),
     "NO_CONNECTOR": Plain(
-        said("Calls or texts don’t work at the moment."), said("That concerns everybody. Codes and passkeys work.")
+        said("Calls or text messages are currently unavailable."),
+        said("This affects all users. Codes and passkeys still work."),
     ),
     "COUNTRY_CLOSED": Plain(
-        said("No calls and texts to this country: %(detail)s."), said("Operators open each country.")
+        said("Calls and text messages to this country are not allowed: %(detail)s."),
+        said("An operator must allow each country."),
     ),
     "REACH_LIMITED": Plain(
-        said("Too many calls and texts in this hour."), said("More are possible in the next hour. Codes work.")
+        said("The hourly limit for calls and text messages was reached."),
+        said("The limit resets in the next hour. Codes still work."),
     ),
     "CALLS_PAUSED": Plain(
-        said("No calls and texts until %(until)s."), said("Too many were refused or ignored. Codes work.")
+        said("Calls, text messages and approval requests are paused until %(until)s."),
+        said("Too many were denied or ignored. Codes still work."),
     ),
     "METHOD_NOT_ALLOWED": Plain(
-        said("This way to sign in is not allowed."), said("The person asked for one that is not allowed here.")
+        said("This sign-in method is not allowed."), said("The user chose a method that is not allowed for them.")
     ),
     "LINK_UNUSED": Plain(
-        said("The link in our mail was not used yet."),
-        said("It works until %(until)s. The mail may be in the spam folder."),
+        said("The setup link has not been used yet."),
+        said("It is valid until %(until)s. The email may be in the spam folder."),
     ),
-    "LINK_OVER": Plain(said("There is no link that still works.")),
+    "LINK_OVER": Plain(said("There is no valid setup link.")),
     "SAME_MAIL": Plain(
-        said("Another account has the same mail address: %(detail)s."),
-        said("Perhaps the person means that one, or the device belongs to it."),
+        said("Another account has the same email address: %(detail)s."),
+        said("The user may be using that account, or the device may belong to it."),
     ),
-    "MAIL_WAITS": Plain(said("Our mail is not sent yet."), said("It waits since %(since)s. %(detail)s")),
-    "MAIL_FAILED": Plain(said("Our mail did not arrive."), said("Reason: “%(detail)s”.")),
+    "MAIL_WAITS": Plain(
+        said("An email has not been sent yet."), said("It has been queued since %(since)s. %(detail)s")
+    ),
+    "MAIL_FAILED": Plain(said("An email could not be delivered."), said("Reason: “%(detail)s”.")),
     "NO_MAIL": Plain(
-        said("No mail address."), said("So no link can be sent. An operator or the directory can add one.")
+        said("No email address."), said("A setup link can’t be sent until an operator or the directory adds one.")
     ),
-    "BYPASS_OVER": Plain(said("The bypass has ended."), said("It was good until %(until)s, and was not used.")),
+    "BYPASS_OVER": Plain(said("The bypass code has expired."), said("It was valid until %(until)s, and was not used.")),
     "LOCKED_APART": Plain(
         said("Locked out of the portal until %(until)s."),
-        said("Too many wrong codes there. Applications that ask for a password first still work."),
+        said("There were too many failed attempts. Applications that check a password first still work."),
     ),
     "PIN_DUE": Plain(
         said("The PIN must be changed."),
-        said("The next sign-in asks for a new one. Some VPNs can’t do that: then the portal takes it."),
+        said(
+            "The next sign-in asks for a new one. If the VPN doesn’t support that, the user can change it in the "
+            "portal."
+        ),
     ),
     "CODE_WRONG": Plain(
-        said("The last code was wrong."),
-        said("Wait for the next one, and look whether it is the right entry in the app."),
+        said("The last code was incorrect."),
+        said("Ask the user to wait for the next one, and to check that they use the right account in the app."),
     ),
     "CODE_REPEATED": Plain(
-        said("The last code was used before."), said("Each code works once. Wait until the app shows the next one.")
+        said("The last code had already been used."),
+        said("Each code works only once. Ask the user to wait for the next one."),
     ),
     "TOKEN_OUT_OF_STEP": Plain(
-        said("The clock of the device seems to be wrong."),
-        said("Its codes are right, but for another time. On a phone, let the clock be set automatically."),
+        said("The device’s clock seems to be wrong."),
+        said("Its codes are valid for a different time. On a phone, turn on automatic date and time."),
     ),
     "CODE_RESTORED": Plain(
         said("The last code may have been used before a restore."),
         said("Codes work again three minutes after the restore."),
     ),
     "CALL_DENIED": Plain(
-        said("The last call was refused."),
-        said("The person hung up. Was it somebody else who signed in? Then have the password changed at once."),
+        said("The last call or approval request was denied."),
+        said("If someone else tried to sign in, have the password changed immediately."),
     ),
     "CALL_NOT_REACHED": Plain(
-        said("The last call was not answered."), said("Check the number, and that the phone is on. %(detail)s")
+        said("The last call was not answered."), said("Check the number, and that the phone is turned on. %(detail)s")
     ),
     "CONTESTED": Plain(
-        said("Two sign-ins began at the same time."), said("Only one can ring. Let the person begin again.")
+        said("Two sign-ins started at the same time."),
+        said("Only one call is possible at a time. Ask the user to try again."),
     ),
     "CLIENT_ENDED": Plain(
-        said("An application can’t ask us any more: %(detail)s."),
-        said("Its certificate has ended or was revoked. That concerns everybody. Tell an operator."),
+        said("An application can no longer connect: %(detail)s."),
+        said("Its certificate has expired or was revoked. This affects all users. Contact an operator."),
     ),
     "NOT_SEEN": Plain(
-        said("No sign-in of this person has reached us."),
-        said("So the trouble comes before the second factor: a wrong password, or another user name there."),
+        said("No sign-in attempts were received."),
+        said("The problem occurs before the second factor. Check the password and the user name in the application."),
     ),
     "RULE_DENIED": Plain(
         said("An access rule denies this sign-in: %(detail)s."),
@@ -151,125 +162,134 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("The user needs another method here. A new passkey may need an operator’s approval."),
     ),
     "REPORTED": Plain(
-        said("The person reported a sign-in as somebody else’s."),
-        said("The password may be known to others: have it changed."),
+        said("The user reported a sign-in as fraud."),
+        said("The password may be compromised, so have it changed."),
     ),
 }
 PHONE_WRONG: Final = said("The directory or an operator can correct it.")
 # More specific wording for problems that have a detail, keyed by the kind or by the kind and the detail.
 WITH_DETAIL: Final[Mapping[str, Plain]] = {
-    "UNKNOWN": Plain(said("Nobody has this name."), said("But there is %(detail)s.")),
+    "UNKNOWN": Plain(said("No user has this name."), said("A similar account exists: %(detail)s.")),
     "NOT_SEEN": Plain(
-        said("The application sends another name: %(detail)s."),
-        said("Nobody has it here. Tell an operator that the application must send the name on this page."),
+        said("The application sends a different user name: %(detail)s."),
+        said("No user has that name. Ask an operator to make the application send the user name on this page."),
     ),
     "NO_FACTOR phone": Plain(
-        said("Nothing to sign in with."),
-        said("There is a phone, but this person may get neither calls nor texts. An operator can allow them."),
+        said("No sign-in method."),
+        said(
+            "The user has a phone number, but is not allowed to use calls or text messages. An operator can allow them."
+        ),
     ),
     "NO_PIN link": Plain(
         said("No PIN."),
         said(
-            "Codes and calls count only after a PIN. With a link by mail the person chooses one. Phone or token must "
-            "be at hand."
+            "A PIN is required with codes and calls. The user can choose one with an emailed link, and needs their "
+            "phone or token for that."
         ),
     ),
     "NO_PIN mail": Plain(
         said("No PIN."),
         said(
-            "Codes and calls count only after a PIN. The person could choose one with a link, but has no mail address. "
-            "Add the address, or set a PIN: watchword pin set."
+            "A PIN is required with codes and calls. Add an email address so that the user can get a link to choose "
+            "one, or set one with “watchword pin set”."
         ),
     ),
     "DISABLED": Plain(said("Disabled in the directory."), said("Enable the account there: %(detail)s.")),
     "BLOCKED fraud reported by phone": Plain(
         said("Blocked until %(until)s."),
         said(
-            "The person reported a call that somebody else had caused (%(since)s). The password may be known to "
-            "others: have it changed, then unblock."
+            "The user reported fraud during a call (%(since)s). The password may be compromised. Have it changed, "
+            "then unblock the user."
         ),
     ),
     "BLOCKED fraud reported in the app": Plain(
         said("Blocked until %(until)s."),
         said(
-            "The person reported a question in the app that somebody else had caused (%(since)s). The password may be "
-            "known to others: have it changed, then unblock."
+            "The user reported fraud in the app (%(since)s). The password may be compromised. Have it changed, then "
+            "unblock the user."
         ),
     ),
     "NO_PHONE extension": Plain(
-        said("This phone number gets no texts."),
-        said("It has an extension. Texts need a mobile number, or the person is called instead."),
+        said("This phone number can’t receive text messages."),
+        said("It has an extension. Add a mobile number, or use phone calls instead."),
     ),
     "CODE_WRONG text": Plain(
-        said("The last code was not the one in our text."),
-        said("Perhaps it came from an earlier text. Let the person begin again, and use the newest one."),
+        said("The last code didn’t match the text message."),
+        said("It may be from an earlier text message. Ask the user to try again with the newest one."),
     ),
     "CODE_WRONG serial": Plain(
         said("The codes don’t come from the token %(device)s."),
-        said("Compare the number on the token. If it is another one, the person has somebody else’s, or a new one."),
+        said("Check the serial number on the token. If it differs, the user has a new token or someone else’s."),
     ),
     "CODE_WRONG pin": Plain(
-        said("The last PIN or code was wrong."),
+        said("The last PIN or code was incorrect."),
         said(
-            "The PIN comes first, and right after it the code that the app shows now. Is the PIN forgotten? Then an "
-            "operator sets another one: watchword pin set."
+            "The user must enter the PIN, followed directly by the current code. An operator can reset a forgotten "
+            "PIN with “watchword pin set”."
         ),
     ),
     "CODE_WRONG once": Plain(
-        said("The last code was wrong."),
-        said("Before it came a recovery code or a bypass. These work once, so the person needs another one."),
+        said("The last code was incorrect."),
+        said(
+            "The previous sign-in used a recovery code or a bypass code. These work only once, so the user needs a "
+            "new one."
+        ),
     ),
     "CODE_WRONG again": Plain(
-        said("The last codes were wrong."),
+        said("The last codes were incorrect."),
         said(
-            "Let the phone set its clock automatically, and look whether it is the right entry in the app. If the "
-            "codes stay wrong, bring the device into step."
+            "Ask the user to turn on automatic date and time, and to check that they use the right account in the "
+            "app. If the codes are still incorrect, resync the device."
         ),
     ),
     "CALL_NOT_REACHED invalid number": Plain(said("The phone number does not exist."), PHONE_WRONG),
     "CALL_NOT_REACHED tritone": Plain(said("The phone number is not in service."), PHONE_WRONG),
     "CALL_NOT_REACHED voicemail": Plain(
-        said("A voicemail took the last call."), said("The phone was off, or without a network.")
+        said("The last call went to voicemail."), said("The phone was turned off or had no signal.")
     ),
-    "CALL_NOT_REACHED busy": Plain(said("The phone was busy."), said("Let the person end the other call first.")),
+    "CALL_NOT_REACHED busy": Plain(said("The phone was busy."), said("Ask the user to end the other call first.")),
     "CALL_NOT_REACHED no action": Plain(
-        said("The last call was answered, but # was not pressed."), said("The voice in the call says what to press.")
+        said("The last call was answered, but # was not pressed."), said("The call says which key to press.")
     ),
     "CODE_WRONG unused": Plain(
-        said("The codes don’t come from the device that we know."),
+        said("The codes don’t come from the registered device."),
         said(
-            "On a new phone, the app may still have the old entry: let the person use the newest one. If there is no "
-            "other, remove the device, and send a link."
+            "On a new phone, the app may still show the old account. Ask the user to try the newest one. If there is "
+            "no other, remove the device and send a setup link."
         ),
     ),
     "TOKEN_OUT_OF_STEP counter": Plain(
-        said("The token is out of step."),
-        said("Its button was pressed too often, or it is somebody else’s. This person’s is “%(device)s”."),
+        said("The token is out of sync."),
+        said("Its button was pressed too often, or it belongs to someone else. This user’s token is “%(device)s”."),
     ),
     "NO_CONNECTOR voice": Plain(
-        said("Calls don’t work at the moment."), said("That concerns everybody. Codes and passkeys work.")
+        said("Phone calls are currently unavailable."), said("This affects all users. Codes and passkeys still work.")
     ),
     "NO_CONNECTOR texts": Plain(
-        said("Texts don’t work at the moment."), said("That concerns everybody. Codes and passkeys work.")
+        said("Text messages are currently unavailable."), said("This affects all users. Codes and passkeys still work.")
     ),
     "NO_CONNECTOR push": Plain(
-        said("The app is not woken at the moment."), said("It asks all the same if the person opens it.")
+        said("Push notifications are currently unavailable."),
+        said("Approval requests still appear when the user opens the app."),
     ),
 }
 LINK_OPENED: Final = Plain(
-    said("The link in our mail was opened, but no device is set up."),
-    said("It works until %(until)s, in the browser in which it was opened."),
+    said("The setup link was opened, but no method was added."),
+    said("It is valid until %(until)s, in the browser where it was opened."),
 )
-MAIL_GOES: Final = Plain(said("Our mail is on its way."), said("It was written %(since)s."))
+MAIL_GOES: Final = Plain(said("An email is being sent."), said("Created: %(since)s."))
 NOT_SET_UP: Final = Plain(
-    said("The person shall be called or texted, and that is not set up here."), said("So a device is needed instead.")
+    said("The user’s method is a call or text message, but these are not set up."),
+    said("The user needs another method."),
 )
-SEEN_BEFORE: Final = Plain(said("No sign-in of this person has reached us since %(since)s."), KINDS["NOT_SEEN"].text)
-OTHER: Final = Plain(said("Something hinders this person."), said("This console is older than the servers. Update it."))
+SEEN_BEFORE: Final = Plain(said("No sign-in attempts since %(since)s."), KINDS["NOT_SEEN"].text)
+OTHER: Final = Plain(
+    said("An unknown sign-in problem was found."), said("This console is older than the servers. Update it.")
+)
 
-BOTH: Final = said("The last one came through %(application)s from %(address)s, %(since)s.")
-APPLICATION: Final = said("The last one came through %(application)s, %(since)s.")
-ADDRESS: Final = said("The last one came from %(address)s, %(since)s.")
+BOTH: Final = said("Last attempt: %(application)s, from %(address)s, %(since)s.")
+APPLICATION: Final = said("Last attempt: %(application)s, %(since)s.")
+ADDRESS: Final = said("Last attempt: from %(address)s, %(since)s.")
 LAST: Final = {(True, True): BOTH, (True, False): APPLICATION, (False, True): ADDRESS}
 BY: Final = said("By %(by)s, %(since)s.")
 

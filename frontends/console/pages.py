@@ -1,8 +1,9 @@
 """Code shared by all console pages: the cluster client, the staff session, and error handling."""
 
 import functools
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+import re
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, replace
 from typing import Any, Final, cast
 from urllib.parse import urlencode
 
@@ -15,7 +16,7 @@ from frontends.console.visit import Visit
 from frontends.console.words import ROLES
 from frontends.portal.password import Passwords
 from frontends.web.form_pages import FormPages
-from frontends.web.forms import form_of
+from frontends.web.forms import form_of, is_upload
 from frontends.web.languages import said
 from watchword import errors
 from watchword.client import Client
@@ -27,6 +28,7 @@ SIGN_IN: Final = "/console/sign-in"
 PASSWORD: Final = "/console/password"  # noqa: S105 - a page
 NEXT_MAX: Final = 1_000
 PROOF_GOOD_S: Final = 600  # for a bypass
+PASSKEY_GOOD_S: Final = 420  # to open a form; the cluster allows 10 minutes, so 3 remain to fill it in
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +42,14 @@ class Staff:
     @property
     def is_operator(self) -> bool:
         return self.visit.role == administration.ROLE_OPERATOR
+
+    @property
+    def reads_all(self) -> bool:
+        return self.visit.role != administration.ROLE_HELPDESK
+
+    def noting(self, notice: str) -> "Staff":
+        """Return a copy with a notice, for a page that is shown without a redirect."""
+        return replace(self, visit=self.visit.but(notice=notice))
 
 
 Page = Callable[[Any, Request, Staff], Awaitable[Response]]
@@ -64,11 +74,13 @@ class Console(FormPages[Visit]):
                 return self.go(PASSWORD, visit.but(password_due=True))
             case "PASSWORD_NEEDED":
                 return self.go(SIGN_IN, Visit(user=visit.user, next=visit.next, notice="code_alone"))
+            case "PASSKEY_NEEDED":
+                return self.go(SIGN_IN, visit.but(notice="passkey_needed"))
         if notice := REFUSED.get(error.reason):
             return self.back(visit, notice)
         self.site.log.warning("no_decision", why=error.reason)
-        text = said("Load this page again in a minute. If it stays like this, tell an operator.")
-        return self.site.pages.problem(503, said("The servers can’t answer that at the moment"), text)
+        text = said("Reload this page in a minute. If the problem persists, contact an operator.")
+        return self.site.pages.problem(503, said("The servers are not responding"), text)
 
     def back(self, visit: Visit, notice: str) -> Response:
         """Redirect back to the form's page, and show a notice there."""
@@ -76,7 +88,9 @@ class Console(FormPages[Visit]):
 
     def page(self, page: str, staff: Staff, **values: Any) -> Response:
         """Render a page for a signed-in staff member."""
-        return self.show(page, staff.visit, clock=staff.clock, roles=ROLES, is_operator=staff.is_operator, **values)
+        may_change = staff.visit.role != administration.ROLE_AUDITOR
+        rights = {"is_operator": staff.is_operator, "reads_all": staff.reads_all, "may_change": may_change}
+        return self.show(page, staff.visit, clock=staff.clock, roles=ROLES, **rights, **values)
 
     def staff(self, request: Request, visit: Visit) -> Staff:
         unattended = request.headers.get("x-unattended") == "1"
@@ -101,14 +115,15 @@ def signed_in(page: Page) -> Callable[[Any, Request, Visit], Awaitable[Response]
         try:
             return await page(self, request, console.staff(request, visit))
         except errors.WatchwordError as error:
-            return console.refused(error, visit)
+            is_dead_end = request.method == "GET" and error.reason in REFUSED  # going back would repeat the refusal
+            return console.refused(error, visit.but(next="") if is_dead_end else visit)
 
     return checked
 
 
 async def own_address(request: Request) -> str:
     """Return the current page's path, or for a form submission the path of the form's page."""
-    if request.method == "POST":
+    if request.method == "POST" and not is_upload(request):
         path = (await form_of(request)).get("back", "")
     else:
         path = address(request.url.path, **request.query_params)
@@ -129,7 +144,31 @@ def recently_proved(page: Page) -> Page:
     return checked
 
 
+def with_passkey(page: Page) -> Page:
+    """Decorate a form whose change needs an operator's recent passkey, so that the user learns it before typing.
+
+    The cluster enforces both. Apply this below `signed_in`.
+    """
+
+    @functools.wraps(page)
+    async def checked(self: Any, request: Request, staff: Staff) -> Response:
+        console, visit = cast("Console", self.console), staff.visit
+        if not staff.is_operator:
+            return console.back(visit.but(next=""), "not_allowed")
+        if not visit.by_passkey or console.site.now_s() - visit.proved_s > PASSKEY_GOOD_S:
+            return console.go(SIGN_IN, visit.but(notice="passkey_needed"))
+        return await page(self, request, staff)
+
+    return checked
+
+
 def address(path: str, **query: str | int) -> str:
     """Build a URL from a path and the nonempty query parameters."""
     given = {name: value for name, value in query.items() if value}
     return f"{path}?{urlencode(given)}" if given else path
+
+
+def number_in(form: Mapping[str, str], name: str) -> int:
+    """Return a field's number, or 0 if it has none."""
+    text = form.get(name, "")
+    return int(text) if re.fullmatch(r"[0-9]{1,15}", text) else 0

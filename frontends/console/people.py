@@ -21,7 +21,6 @@ from frontends.console.words import STATES
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
-from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 
 PEOPLE: Final = "/console/people"
@@ -36,22 +35,28 @@ TICK: Final = "+"  # the prefix of a checkbox's field name
 BARRED: Final = frozenset({console.PERSON_STATE_LOCKED, console.PERSON_STATE_DISABLED, console.PERSON_STATE_BLOCKED})
 # The bulk actions, each with its label and its confirmation question.
 TOGETHER: Final = {
-    "unlock": (said("Unlock"), said("Unlock these people?")),
+    "unlock": (said("Unlock"), said("Unlock these users?")),
     "send-link": (
-        said("Send an enrolment link"),
-        said("Mail these people a link to set up a device, or a PIN if only that is missing?"),
+        said("Send a setup link"),
+        said("Email these users a link to enroll, or to choose a missing PIN?"),
     ),
-    "enable": (said("Enable"), said("Enable these people?")),
-    "disable": (said("Disable"), said("Disable these people? They can’t sign in then.")),
+    "enable": (said("Enable"), said("Enable these users?")),
+    "disable": (said("Disable"), said("Disable these users? They will no longer be able to sign in.")),
+}
+OUTCOMES: Final = {
+    "unlock": said("Users unlocked: %(number)s"),
+    "send-link": said("Links sent: %(number)s"),
+    "enable": said("Users enabled: %(number)s"),
+    "disable": said("Users disabled: %(number)s"),
 }
 FAILURES: Final = {
-    "HAS_FACTOR": said("has a way to sign in already"),
-    "NO_MAIL_ADDRESS": said("has no mail address"),
+    "HAS_FACTOR": said("already has a sign-in method"),
+    "NO_MAIL_ADDRESS": said("has no email address"),
     "USER_DISABLED": said("is disabled"),
     "NO_SUCH_USER": said("no longer exists"),
     "NOT_ALLOWED": said("your role does not allow it"),
 }
-NOT_DONE: Final = said("the servers did not answer; try again")
+NOT_DONE: Final = said("the servers did not respond; try again")
 
 
 class Chosen(msgspec.Struct, frozen=True, array_like=True):
@@ -102,7 +107,6 @@ class PeoplePages:
             states=STATES,
             never=console.PERSON_STATE_NEVER_SIGNED_IN,
             barred=BARRED,
-            may_change=staff.visit.role != administration.ROLE_AUDITOR,
             together=TOGETHER,
             tick=TICK,
             not_found=problem,
@@ -170,6 +174,7 @@ class PeoplePages:
             "several-done",
             staff,
             label=TOGETHER[chosen.action][0],
+            outcome=OUTCOMES[chosen.action],
             changed=len(outcomes) - len(failed),
             failed=failed,
         )

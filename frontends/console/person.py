@@ -11,8 +11,9 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import hindrances, remedies
+from frontends.console.devices import device_of
 from frontends.console.pages import Console, Staff, signed_in
-from frontends.console.words import DEVICES, REASONS, ROLES, STATES
+from frontends.console.words import REASONS, ROLES, STATES
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web.method_labels import METHODS
@@ -21,7 +22,6 @@ from watchword.client import Client
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
-from watchword.v1.administration_pb2 import Token
 
 THE_DEVICE: Final = said("The device")  # without a name, at the beginning of a sentence
 SIMILAR_MAX: Final = 10
@@ -40,8 +40,6 @@ CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "send-link": (lambda client, user, _, id_: client.send_enrolment(user, request_id=id_), "link_sent"),
     "enable-device": (lambda client, _, token, id_: client.enable_token(token, request_id=id_), "device_enabled"),
     "disable-device": (lambda client, _, token, id_: client.disable_token(token, request_id=id_), "device_disabled"),
-    "take-token": (lambda client, _, serial, id_: client.unassign_token(serial, request_id=id_), "token_taken_back"),
-    "remove-device": (lambda client, _, token, id_: client.delete_token(token, request_id=id_), "device_removed"),
 }
 
 
@@ -72,7 +70,7 @@ class PersonPage:
             found = await staff.client.explain_person(user)
         except errors.InvalidArgument:  # too long, or with control characters
             found = console.ExplainPersonResponse(hindrances=[console.Hindrance(kind=console.HINDRANCE_KIND_UNKNOWN)])
-        devices = {token.token_id: device_name(token) for token in found.tokens}
+        devices = {token.token_id: device_of(token) for token in found.tokens}
         called = {token.token_id: token.name or token.serial for token in found.tokens}
         shown: list[Shown] = []
         offered: list[remedies.Button] = []
@@ -102,7 +100,7 @@ class PersonPage:
             page_of=remedies.page_of,
             accepted=authentication.DECISION_ACCEPT,
             last=next((each for each in found.attempts if each.decision == authentication.DECISION_ACCEPT), None),
-            words={"states": STATES, "devices": DEVICES, "reasons": REASONS, "methods": METHODS, "roles": ROLES},
+            words={"states": STATES, "reasons": REASONS, "methods": METHODS, "roles": ROLES},
             active=administration.TOKEN_STATE_ACTIVE,
             pending=administration.TOKEN_STATE_PENDING,
         )
@@ -117,12 +115,6 @@ class PersonPage:
         user, token = form.get("user", ""), form.get("token", "")
         await change(staff.client, user, token, self.console.request_id(form, form["do"], user, token))
         return self.console.back(staff.visit, notice)
-
-
-def device_name(token: Token) -> str:
-    """Return the device's name, or else its serial number, or else its type."""
-    kind = translated(DEVICES[token.type]) if token.type in DEVICES else token.token_id
-    return token.name or token.serial or kind
 
 
 async def is_explained(client: Client, name: str) -> bool:

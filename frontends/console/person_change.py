@@ -1,7 +1,7 @@
-"""The form for a user's phone numbers, email address, group and method. Suspicious values must be confirmed."""
+"""The forms that add a user, and change a user's details. Suspicious values must be confirmed."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from starlette.requests import Request
@@ -29,19 +29,20 @@ class Objections(NamedTuple):
 
 
 _PHONE: Final = Objections(
-    said("Type one whole number, and begin with + and the country. Before an extension, type x."),
-    said("This number does not seem to exist. If it is right, save again."),
+    said("Enter one complete number, starting with + and the country code. Put x before an extension."),
+    said("This number doesn’t seem to exist. If it is correct, save again."),
 )
 FIELDS: Final = {
+    "display_name": Objections("", ""),  # every text can be made into one
     "phone": _PHONE,
     "backup_phone": _PHONE,
     "mail": Objections(
-        said("Type one address, such as user@example.org."),
-        said("Mail may not arrive at this address. If it is right, save again."),
+        said("Enter one email address, such as user@example.org."),
+        said("This address may be undeliverable. If it is correct, save again."),
     ),
     "group": Objections(
-        said("A group can’t have this name."),
-        said("This name has unusual signs. Between two groups, type a semicolon. If it is right, save again."),
+        said("This is not a valid group name."),
+        said("This name has unusual characters. Separate groups with semicolons. If it is correct, save again."),
     ),
 }
 
@@ -79,7 +80,41 @@ class PersonChange:
     console: Console
 
     def routes(self) -> tuple[Route, ...]:
-        return (*self.console.route(f"{PERSON}/change", self.console_change_person, self.console_person_changed),)
+        return (
+            *self.console.route(f"{PERSON}/change", self.console_change_person, self.console_person_changed),
+            *self.console.route(f"{PERSON}/add", self.console_add_person, self.console_person_added),
+        )
+
+    @signed_in
+    async def console_add_person(self, _: Request, staff: Staff) -> Response:
+        entries = dict.fromkeys(("user", *FIELDS), Entry("", ""))
+        return self.console.page("change-person", staff, found=None, entries=entries, welcome=True)
+
+    @signed_in
+    async def console_person_added(self, request: Request, staff: Staff) -> Response:
+        form = await form_of(request)
+        entries = {name: entry_of(name, form, "") for name in FIELDS}
+        person = people.Person()
+        for name, entry in entries.items():
+            if entry.value:
+                setattr(person, name, entry.value)
+        user = entries["user"] = Entry(form.get("user", "").strip(), "")
+        notice, welcome = "not_saved", "welcome" in form
+        if not any(each.objection for each in entries.values()):
+            change = people.PersonChange(
+                user_id=user.value, presence=people.PRESENCE_NEW, person=person, welcome=welcome
+            )
+            request_id = self.console.request_id(form, "add", user.value)[:PUT_ID_MAX]
+            (refusal,) = await staff.client.put_people([change], request_id=request_id)
+            if refusal is None:
+                return self.console.go(
+                    address(PERSON, user=user.value), staff.visit.but(next="", notice="person_added")
+                )
+            if isinstance(refusal, errors.AlreadyExists):
+                notice = "user_exists"
+            elif not isinstance(refusal, errors.InvalidArgument):
+                raise refusal
+        return self.console.page("change-person", staff.noting(notice), found=None, entries=entries, welcome=welcome)
 
     @signed_in
     async def console_change_person(self, request: Request, staff: Staff) -> Response:
@@ -120,7 +155,7 @@ class PersonChange:
         self, staff: Staff, found: administration.User, entries: Mapping[str, Entry], notice: str = ""
     ) -> Response:
         """Render the form. After an error it is rendered without a redirect, so that it keeps the input."""
-        staff = replace(staff, visit=staff.visit.but(notice=notice or staff.visit.notice))
+        staff = staff.noting(notice or staff.visit.notice)
         return self.console.page(
             "change-person", staff, user=found.user_id, found=found, entries=entries, methods=METHODS
         )

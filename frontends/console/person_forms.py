@@ -9,6 +9,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from connectors.typed_values import typed_serial
+from frontends.console.devices import device_of
 from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
 from frontends.console.remedies import PERSON
 from frontends.pins import without_separators
@@ -43,25 +44,39 @@ class Asked(NamedTuple):
 CODE: Final = Field("code", said("Code"), is_digits=True)
 FORMS: Final[Mapping[str, Asked]] = {
     "resync": Asked(
-        said("Bring the device into step"),
-        said("Ask the person for two codes that the device shows one after the other."),
+        said("Resync the device"),
+        said("Ask the user for two consecutive codes from the device."),
         (Field("first", said("First code"), is_digits=True), Field("second", said("Second code"), is_digits=True)),
-        said("Bring into step"),
+        said("Resync"),
         "device_in_step",
     ),
     "confirm": Asked(
         said("Confirm the device"),
-        said("Ask the person for the code that the device shows now."),
+        said("Ask the user for the code that the device currently shows."),
         (CODE,),
         said("Confirm"),
         "device_confirmed",
     ),
     "give-token": Asked(
-        said("Give a token"),
-        said("The token must be in the cluster already, and must not be assigned to a person."),
-        (Field("serial", said("Number on the token")),),
-        said("Give the token"),
+        said("Assign a hardware token"),
+        said("Enter the serial number of a token that is in stock."),
+        (Field("serial", said("Serial number")),),
+        said("Assign"),
         "device_given",
+    ),
+    "remove-device": Asked(
+        said("Remove this device?"),
+        said("The user can no longer sign in with it. This can’t be undone."),
+        (),
+        said("Remove"),
+        "device_removed",
+    ),
+    "take-token": Asked(
+        said("Unassign this token?"),
+        said("The user can no longer sign in with it, and it returns to the stock."),
+        (),
+        said("Unassign"),
+        "token_taken_back",
     ),
 }
 # The notice to show if the cluster rejects the input.
@@ -120,9 +135,12 @@ class PersonForms:
         name, query = request.path_params["asked"], request.query_params
         if name not in FORMS:
             return self.console.back(staff.visit.but(next=""), "")
-        return self.console.page(
-            "ask", staff, asked=FORMS[name], name=name, user=query.get("user", ""), token=query.get("token", "")
-        )
+        user, token = query.get("user", ""), query.get("token", "")
+        tokens = (await staff.client.get_user(user)).tokens if token else ()
+        device = next((device_of(each) for each in tokens if each.token_id == token), None)
+        if token and device is None:
+            return self.to_person(staff, user, "device_gone")
+        return self.console.page("ask", staff, asked=FORMS[name], name=name, user=user, token=token, device=device)
 
     @signed_in
     async def console_answered(self, request: Request, staff: Staff) -> Response:
@@ -140,10 +158,14 @@ class PersonForms:
                     await client.confirm_token(token, typed["code"], request_id=request_id)
                 case "give-token":
                     await client.assign_token(typed_serial(form["serial"]), user, request_id=request_id)
+                case "remove-device":
+                    await client.delete_token(token, request_id=request_id)
+                case "take-token":
+                    await client.unassign_token(form.get("serial", ""), request_id=request_id)
         except (errors.InvalidArgument, errors.FailedPrecondition) as error:
             if error.reason not in {"INVALID_FIELD", "INVALID_ARGUMENT", "CODE_NOT_ACCEPTED"}:
                 raise
-            return self.console.back(staff.visit, WRONG[name])
+            return self.console.back(staff.visit, WRONG.get(name, "not_saved"))
         return self.to_person(staff, user, FORMS[name].done)
 
     def to_person(self, staff: Staff, user: str, notice: str) -> Response:

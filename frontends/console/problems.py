@@ -26,42 +26,43 @@ class Plain(NamedTuple):
 
 PROBLEMS: Final[Mapping[str, Plain]] = {
     "no_quorum": Plain(
-        said("Nobody can sign in: most servers are away."), said("Start them, or mend the network between them.")
+        said("No user can sign in, because most servers are offline."),
+        said("Start them, or repair the network between them."),
     ),
     "node_away": Plain(
-        said("The server %(subject)s is away."),
-        said("The others do its work. Start it again before another one fails."),
+        said("%(subject)s is offline."),
+        said("The other servers have taken over. Restart it before another one fails."),
     ),
     "connector_away": Plain(
-        said("The connector %(subject)s is not at work."), said("What it does waits meanwhile. Start it again.")
+        said("The connector %(subject)s is not running."), said("Its work is on hold until you restart it.")
     ),
     "mail_failed": Plain(
-        said("Mails that did not arrive: %(count)s."),
-        said("See why, and send them again."),
-        said("See the mail"),
+        said("Emails that could not be delivered: %(count)s."),
+        said("Check the reasons, then retry."),
+        said("View emails"),
         "/mail",
     ),
     "mail_waits": Plain(
-        said("Mails that wait for long: %(count)s."),
-        said("The mail connector or the mail server may be away."),
-        said("See the mail"),
+        said("Delayed emails: %(count)s."),
+        said("The email connector or the mail server may be offline."),
+        said("View emails"),
         "/mail",
     ),
     "run_waits": Plain(
-        said("The directory would disable or remove many people: %(count)s."),
+        said("A synchronization would disable or remove many users: %(count)s."),
         said("Nothing is changed until an operator approves it."),
-        said("Look at it"),
+        said("Review"),
         "/directory",
     ),
     "run_failed": Plain(
-        said("The directory %(subject)s can’t be compared."),
+        said("The directory %(subject)s can’t be synchronized."),
         said("Reason: “%(text)s”."),
-        said("Look at it"),
+        said("Review"),
         "/directory",
     ),
     "change_waits": Plain(
-        said("Directory changes of staff that wait for approval: %(count)s."),
-        said("An operator reviews them on the command line: watchword user approve."),
+        said("Directory changes to staff accounts that need approval: %(count)s."),
+        said("An operator can review them with “watchword user approve”."),
     ),
     "failure_budget": Plain(
         said("Too many sign-ins have failed at %(subject)s."),
@@ -73,23 +74,24 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "server_failed": Plain(said("%(subject)s can’t use one of its servers."), said("Reason: “%(text)s”.")),
     "unsafe_setting": Plain(said("The setting %(subject)s has an unsafe value."), "%(text)s"),
     "certificate_ends": Plain(
-        said("The certificate of %(subject)s ends %(until)s."), said("Renew it, or the program stops working then.")
+        said("The certificate of %(subject)s expires %(until)s."),
+        said("Renew it before then, or the program will stop working."),
     ),
     "archive_lags": Plain(
         said("The archive of %(subject)s is behind."),
         said("If all servers were lost now, the latest changes would be, too."),
     ),
-    "no_backup": Plain(said("There is no recent backup."), said("Make one: watchword backup create.")),
+    "no_backup": Plain(said("There is no recent backup."), said("Create one with “watchword backup create”.")),
     "route_failed": Plain(
-        said("Calls or texts fail over %(subject)s."),
+        said("Calls or text messages through %(subject)s are failing."),
         said("Reason: “%(text)s”."),
-        said("See the phones"),
+        said("View phone status"),
         "/phones",
     ),
     "country_closed_itself": Plain(
-        said("Calls and texts to %(subject)s have stopped by themselves."),
-        said("Hardly anybody there accepted, which may be fraud. Look before you open the country again."),
-        said("See the phones"),
+        said("Calls and text messages to %(subject)s were blocked automatically."),
+        said("Very few were confirmed, which may indicate toll fraud. Investigate before you allow the country again."),
+        said("View phone status"),
         "/phones",
     ),
 }

@@ -33,26 +33,28 @@ BUTTONS: Final[Mapping[int, Button]] = {
     console.REMEDY_ENABLE: Button(said("Enable"), action="enable"),
     console.REMEDY_UNBLOCK: Button(said("Unblock"), action="unblock"),
     console.REMEDY_RELEASE_PHONES: Button(said("Release the phone number"), action="release-phones"),
-    console.REMEDY_SEND_LINK: Button(said("Send an enrolment link"), action="send-link"),
+    console.REMEDY_SEND_LINK: Button(said("Send a setup link"), action="send-link"),
     console.REMEDY_SEND_PIN_LINK: Button(said("Send a link to choose a PIN"), action="send-link"),
-    console.REMEDY_BYPASS: Button(said("Give a bypass…"), page="bypass"),
-    console.REMEDY_ASSIGN_TOKEN: Button(said("Give a token…"), page="give-token"),
-    console.REMEDY_CHANGE_PERSON: Button(said("Change phone or mail…"), page="change"),
+    console.REMEDY_VERIFY_CALLER: Button(said("Verify caller…"), page="verify"),
+    console.REMEDY_REPORT_LOST: Button(said("Lost phone…"), page="lost"),
+    console.REMEDY_BYPASS: Button(said("Create a bypass code…"), page="bypass"),
+    console.REMEDY_ASSIGN_TOKEN: Button(said("Assign a token…"), page="give-token"),
+    console.REMEDY_CHANGE_PERSON: Button(said("Edit details…"), page="change"),
     console.REMEDY_BLOCK: Button(said("Block…"), page="block", is_bad=True),
     console.REMEDY_DISABLE: Button(said("Disable"), action="disable", is_bad=True),
 }
 FOR_DEVICE: Final[Mapping[int, Button]] = {
-    console.REMEDY_RESYNC_TOKEN: Button(said("Bring into step…"), page="resync"),
+    console.REMEDY_RESYNC_TOKEN: Button(said("Resync…"), page="resync"),
     console.REMEDY_CONFIRM_TOKEN: Button(said("Confirm…"), page="confirm"),
-    console.REMEDY_ENABLE_TOKEN: Button(said("Switch on"), action="enable-device"),
-    console.REMEDY_DISABLE_TOKEN: Button(said("Switch off"), action="disable-device", is_bad=True),
-    console.REMEDY_DELETE_TOKEN: Button(said("Remove"), action="remove-device", is_bad=True),
+    console.REMEDY_ENABLE_TOKEN: Button(said("Enable"), action="enable-device"),
+    console.REMEDY_DISABLE_TOKEN: Button(said("Disable"), action="disable-device", is_bad=True),
+    console.REMEDY_DELETE_TOKEN: Button(said("Remove…"), page="remove-device", is_bad=True),
 }
-TAKE_BACK: Final = Button(said("Take back"), action="take-token", is_bad=True)
+TAKE_BACK: Final = Button(said("Unassign…"), page="take-token", is_bad=True)
 ELSEWHERE: Final[Mapping[int, tuple[str, str]]] = {
-    console.REMEDY_SEE_OVERVIEW: (said("See what is wrong"), "/console"),
-    console.REMEDY_OPEN_COUNTRY: (said("Open the country"), "/console/phones"),
-    console.REMEDY_RETRY_MAIL: (said("Look at the mail"), "/console/mail"),
+    console.REMEDY_SEE_OVERVIEW: (said("View the dashboard"), "/console"),
+    console.REMEDY_OPEN_COUNTRY: (said("Allow the country"), "/console/phones"),
+    console.REMEDY_RETRY_MAIL: (said("View emails"), "/console/mail"),
 }
 # What only operators can do.
 FOR_OPERATORS: Final = frozenset(
@@ -69,7 +71,7 @@ def fixes_for(hindrance: Hindrance, may: Iterable[int]) -> list[Button]:
     allowed = frozenset(may)
     buttons = []
     if hindrance.kind in OTHER_ACCOUNTS and hindrance.detail:
-        buttons.append(Button(said("Show that account"), page=address(PERSON, user=hindrance.detail)))
+        buttons.append(Button(said("View that account"), page=address(PERSON, user=hindrance.detail)))
     for remedy in hindrance.remedies:
         if remedy in ELSEWHERE and (remedy in allowed or remedy not in FOR_OPERATORS):
             label, page = ELSEWHERE[remedy]
@@ -96,7 +98,7 @@ def for_device(token: Token, may: Iterable[int]) -> list[Button]:
     useful = {remedy for remedy in may if not idle.get(console.Remedy.ValueType(remedy), False)}
     found = [button._replace(token_id=token.token_id) for remedy, button in FOR_DEVICE.items() if remedy in useful]
     if token.serial and console.REMEDY_DELETE_TOKEN in useful:
-        found[-1] = TAKE_BACK._replace(token_id=token.serial)
+        found[-1] = TAKE_BACK._replace(token_id=token.token_id)
     return found
 
 
@@ -120,6 +122,7 @@ def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[But
         console.REMEDY_ENABLE: is_enabled,
         console.REMEDY_DISABLE: not is_enabled,
         console.REMEDY_SEND_LINK: user.token_count > 0,
+        console.REMEDY_REPORT_LOST: not user.token_count and not user.person.phone and not user.person.backup_phone,
     }
     useful = {remedy for remedy in may if not idle.get(console.Remedy.ValueType(remedy), False)}
     return [button for remedy, button in BUTTONS.items() if remedy in useful and button.label not in labels]

@@ -1,6 +1,7 @@
 """Reports for auditors and managers, as pages and as spreadsheets."""
 
 import asyncio
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
@@ -15,6 +16,7 @@ from frontends.console.clock import Clock
 from frontends.console.pages import Console, Staff, address, signed_in
 from frontends.console.sign_ins import download
 from frontends.console.workbook import ROWS_MAX, Cell, workbook
+from frontends.report_columns import for_reading
 from frontends.web.languages import said, translated
 from watchword import errors
 from watchword.v1 import console_pb2 as console
@@ -24,44 +26,58 @@ SHOWN: Final = 100
 PAGE_MAX: Final = 1_000
 DAYS: Final = 30  # the default period of a report
 KINDS: Final = {
-    "factors": (console.REPORT_KIND_FACTORS, said("Who has which factors")),
-    "without-factor": (console.REPORT_KIND_WITHOUT_FACTOR, said("Who has none")),
-    "bypasses": (console.REPORT_KIND_BYPASSES, said("Bypasses")),
-    "blocks": (console.REPORT_KIND_BLOCKS, said("Blocks")),
-    "staff": (console.REPORT_KIND_STAFF, said("Staff and their rights")),
-    "leavers": (console.REPORT_KIND_LEAVERS, said("Who has left")),
+    "factors": (console.REPORT_KIND_FACTORS, said("Registered methods")),
+    "without-factor": (console.REPORT_KIND_WITHOUT_FACTOR, said("Users without a method")),
+    "bypasses": (console.REPORT_KIND_BYPASSES, said("Bypass codes")),
+    "blocks": (console.REPORT_KIND_BLOCKS, said("Blocked users")),
+    "staff": (console.REPORT_KIND_STAFF, said("Staff and roles")),
+    "leavers": (console.REPORT_KIND_LEAVERS, said("Former users")),
 }
 OVER_TIME: Final = frozenset({"bypasses", "blocks", "leavers"})
 TIME: Final = "_ms"  # the end of the names of columns with times
 COLUMNS: Final = {
-    "at": said("When"),
+    "at": said("Time"),
     "by": said("By"),
     "change": said("Change"),
     "created": said("Added"),
+    "backup_phone": said("Backup phone"),
+    "display_name": said("Display name"),
+    "language": said("Language"),
+    "methods": said("Methods"),
+    "phone": said("Phone"),
+    "status": said("Status"),
     "devices": said("Devices"),
     "group": said("Group"),
-    "kind": said("Kind"),
-    "link_until": said("Link works until"),
-    "mail": said("Mail"),
+    "kind": said("Type"),
+    "link_until": said("Link expires"),
+    "mail": said("Email"),
     "phones": said("Phones"),
     "pin": said("PIN"),
     "reason": said("Reason"),
     "recovery_codes": said("Recovery codes"),
     "roles": said("Roles"),
-    "signed_in": said("Last signed in"),
+    "signed_in": said("Last sign-in"),
     "since": said("Since"),
-    "state": said("State"),
+    "state": said("Status"),
     "until": said("Until"),
-    "user": said("Person"),
-    "who": said("Who"),
+    "user": said("User"),
+    "who": said("Name"),
 }
 # The columns that contain our own keywords, which are translated, and those keywords. Other cells are shown as is.
-IN_WORDS: Final = frozenset({"change", "kind", "pin", "state"})
+IN_WORDS: Final = frozenset({"change", "kind", "pin", "state", "status"})
 WORDS: Final = (
     *(said("enabled"), said("disabled"), said("yes"), said("no"), said("person"), said("certificate")),
     *(said("valid"), said("ended"), said("revoked"), said("blocked"), said("unblocked")),
-    *(said("left"), said("deleted")),
+    *(said("left"), said("deleted"), said("locked")),
 )
+METHODS: Final = {
+    "passkey": said("Passkey"),
+    "Watchword app": said("Watchword app"),
+    "approval app": said("Approval app"),
+    "authenticator app": said("Authenticator app"),
+    "hardware token": said("Hardware token"),
+}
+_METHOD: Final = re.compile(f"(?:^|(?<=, ))(?:{'|'.join(METHODS)})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +103,7 @@ class Reports:
             found = await staff.client.get_report(wanted)
         except errors.NotAllowed:
             problem = "not_for_helpdesk"
+        columns, rows = for_reading(found.columns, (row.cells for row in found.rows))
         chosen = {"kind": kind, "first": first.isoformat(), "last": last.isoformat()}
         return self.console.page(
             "reports",
@@ -96,9 +113,9 @@ class Reports:
             over_time=OVER_TIME,
             first=first.isoformat(),
             last=last.isoformat(),
-            columns=[heading(each) for each in found.columns],
-            rows=[_shown(found.columns, row.cells, staff.clock) for row in found.rows],
-            people=[place for place, each in enumerate(found.columns) if each == "user"],
+            columns=[heading(each) for each in columns],
+            rows=[_shown(columns, row, staff.clock) for row in rows],
+            people=[place for place, each in enumerate(columns) if each == "user"],
             complete_since_ms=found.complete_since_ms,
             following=address(REPORTS, **chosen, page=found.next_page_token) if found.next_page_token else "",
             table=address(f"{REPORTS}/table", **chosen),
@@ -116,11 +133,12 @@ class Reports:
         rows: list[list[Cell]] = []
         while True:
             found = await staff.client.get_report(wanted)
-            rows += [_cells(found.columns, row.cells, staff.clock) for row in found.rows]
+            columns, page = for_reading(found.columns, (row.cells for row in found.rows))
+            rows += [_cells(columns, row, staff.clock) for row in page]
             wanted.page_token = found.next_page_token
             if not found.next_page_token or len(rows) >= ROWS_MAX:
                 break
-        table = await asyncio.to_thread(workbook, [heading(each) for each in found.columns], rows)
+        table = await asyncio.to_thread(workbook, [heading(each) for each in columns], rows)
         return download(table, kind)
 
 
@@ -169,4 +187,6 @@ def _cells(columns: Sequence[str], cells: Sequence[str], clock: Clock) -> list[C
 def _cell(column: str, text: str, clock: Clock) -> Cell:
     if column.endswith(TIME):
         return clock.at(int(text)) if text.isdecimal() and int(text) else None
+    if column == "methods":
+        return _METHOD.sub(lambda found: translated(METHODS[found[0]]), text)
     return translated(text) if column in IN_WORDS else text

@@ -7,6 +7,8 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
 from frontends.addresses import parse_network
+from frontends.console.applications import ApplicationPages
+from frontends.console.callers import CallerPages
 from frontends.console.connectors import ConnectorPages
 from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
@@ -16,9 +18,13 @@ from frontends.console.person import PersonPage
 from frontends.console.person_change import PersonChange
 from frontends.console.person_forms import PersonForms
 from frontends.console.reports import Reports
+from frontends.console.rules import RulePages
+from frontends.console.servers import ServerPages
 from frontends.console.settings import SettingsPages
 from frontends.console.sign_in import SignIn
 from frontends.console.sign_ins import SignInPages
+from frontends.console.token_stock import TokenStock
+from frontends.console.user_import import IMPORT, ImportPages
 from frontends.console.visit import VISIT_S, Visit
 from frontends.portal.password import Passwords
 from frontends.web.site import Service, Site
@@ -30,12 +36,18 @@ PARTS: Final = (
     Overview,
     PersonPage,
     PersonChange,
+    CallerPages,
     PersonForms,
     PeoplePages,
     SignInPages,
     Reports,
     ConnectorPages,
     SettingsPages,
+    ImportPages,
+    TokenStock,
+    ApplicationPages,
+    RulePages,
+    ServerPages,
 )
 
 
@@ -46,7 +58,7 @@ def console_service(options: ConsoleOptions, site: Site) -> Service:
     console = Console(site, Visits(site.forms, Console.service, Visit, VISIT_S), client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())
     networks = options.networks and tuple(parse_network(each, "console.networks") for each in options.networks)
-    return Service("console", (*pages, Route("/", console_start)), networks=networks)
+    return Service("console", (*pages, Route("/", console_start)), uploads=(IMPORT,), networks=networks)
 
 
 async def console_start(_: Request) -> Response:

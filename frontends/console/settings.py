@@ -27,11 +27,13 @@ VALUES: Final = (said("on"), said("off"), said("required"), said("hash"), said("
 # What an operator should know before a change, by the setting and its new value.
 WARNINGS: Final[Mapping[tuple[str, str], str]] = {
     ("oath_pin", "required"): said(
-        "People without a PIN can’t sign in from then on, and you neither: first set your own with watchword pin set. "
-        "Then find the others under People, in the state “without a PIN”, and send them a link."
+        "Users without a PIN, including you, will no longer be able to sign in. First set your own with "
+        "“watchword pin set”. Then filter Users by the status “without a PIN”, and send them a link."
     ),
-    ("self_enrolment", "off"): said("People without a device get no links any more. They need the helpdesk then."),
-    ("self_notices", "off"): said("Then nobody notices if somebody else adds a device."),
+    ("self_enrolment", "off"): said(
+        "Users without a method will no longer get setup links, and must contact the helpdesk."
+    ),
+    ("self_notices", "off"): said("Users will not notice if someone else adds a device to their account."),
 }
 
 

@@ -15,7 +15,7 @@ from frontends.pins import without_separators
 from frontends.web.forms import form_of
 from frontends.web.site import address_of
 from watchword import errors
-from watchword.v1.authentication_pb2 import DECISION_ACCEPT
+from watchword.v1.authentication_pb2 import DECISION_ACCEPT, PROOF_PASSKEY
 from watchword.v1.console_pb2 import StaffSignInResponse
 
 
@@ -93,6 +93,7 @@ class SignIn:
             role=opened.role,
             password_due=not opened.confirmed,
             proved_s=int(self.console.site.now_s()),
+            by_passkey=opened.method == PROOF_PASSKEY,
             next=visit.next,
         )
         return self.console.go(PASSWORD, signed_in) if signed_in.password_due else self.arrived(signed_in)

@@ -13,7 +13,7 @@ from starlette.routing import Route
 from frontends.console.pages import Console, Staff, address, signed_in
 from frontends.console.words import REASONS
 from frontends.console.workbook import MEDIA_TYPE, ROWS_MAX, workbook
-from frontends.web.languages import translated
+from frontends.web.languages import said, translated
 from frontends.web.method_labels import PROOFS
 from watchword import errors
 from watchword.v1 import authentication_pb2 as authentication
@@ -66,13 +66,22 @@ class SignInPages:
                 staff.clock.at(each.at_ms),
                 each.user_id,
                 each.application,
-                translated("accepted" if each.decision == authentication.DECISION_ACCEPT else "refused"),
+                translated(said("successful") if each.decision == authentication.DECISION_ACCEPT else said("failed")),
                 translated(REASONS.get(each.reason, "")) or translated(PROOFS.get(each.method, "")),
                 each.client,
+                each.display_name,
             )
             async for each in _all(staff, request_of(request.query_params))
         ]
-        names = ("When", "Person", "Application", "Answer", "Why", "Asked by")
+        names = (
+            said("Time"),
+            said("User"),
+            said("Application"),
+            said("Result"),
+            said("Reason"),
+            said("Client"),
+            said("Display name"),
+        )
         table = await asyncio.to_thread(workbook, [translated(each) for each in names], rows)
         return download(table, "sign-ins")
 

@@ -10,7 +10,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
 
     - `session`: the cluster's session. `user`: its user. `role`: that user's `administration.Role`.
     - `password_due`: the directory password is required before any other page is shown.
-    - `proved_s`: when the user last authenticated.
+    - `proved_s`: when the user last authenticated, and `by_passkey`: whether that was with a passkey.
     - `next`: the page to open after authentication. `notice`: the message for the next page.
     """
 
@@ -21,6 +21,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     proved_s: int = 0
     next: str = ""
     notice: str = ""
+    by_passkey: bool = False
 
     def __repr__(self) -> str:
         return "Visit()"  # without names and secrets

@@ -49,7 +49,7 @@ def load_clients(options: Iterable[OidcClientOptions], directory: Path) -> dict[
         if each.id in clients:
             raise ConfigurationError(f"{where}: there are two clients of this id; rename one")
         for address in each.redirect_uris:
-            if not _may_be_redirect(address):
+            if not may_be_redirect(address):
                 raise ConfigurationError(
                     f"{where}: {address} can't be a redirect address; write https://HOST/PATH (http: only for loopback)"
                 )
@@ -58,7 +58,7 @@ def load_clients(options: Iterable[OidcClientOptions], directory: Path) -> dict[
     return clients
 
 
-def _may_be_redirect(address: str) -> bool:
+def may_be_redirect(address: str) -> bool:
     try:
         parts = urlsplit(address)
         host = parts.hostname or ""

@@ -3,7 +3,9 @@
 Any web server with the same `state_keys` can open it, so the servers themselves are stateless.
 """
 
+import asyncio
 import base64
+import email
 import hashlib
 import hmac
 import time
@@ -30,6 +32,26 @@ async def form_of(request: Request) -> dict[str, str]:
     if kind != "application/x-www-form-urlencoded":
         raise FormError("not a form")
     return fields_of(await request.body())
+
+
+def is_upload(request: Request) -> bool:
+    return request.headers.get("content-type", "").lower().startswith("multipart/form-data")
+
+
+async def parts_of(request: Request) -> dict[str, bytes]:
+    """The fields of a `multipart/form-data` body, which may include files. Raises FormError."""
+    if not is_upload(request):
+        raise FormError("not an upload")
+    head = f"Content-Type: {request.headers['content-type']}\r\n\r\n".encode("latin-1")
+    try:
+        message = await asyncio.to_thread(email.message_from_bytes, head + await request.body())
+    except RecursionError:
+        raise FormError("not a form") from None
+    parts = message.get_payload()
+    if not isinstance(parts, list) or len(parts) > FIELDS_MAX:
+        raise FormError("not a form")
+    found = ((each.get_param("name", header="content-disposition"), each.get_payload(decode=True)) for each in parts)
+    return {name: value for name, value in found if isinstance(name, str) and isinstance(value, bytes)}
 
 
 def fields_of(body: bytes) -> dict[str, str]:

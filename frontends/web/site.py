@@ -161,6 +161,7 @@ class Service:
     from_other_sites: tuple[str, ...] = ()
     from_programs: tuple[str, ...] = ()
     without_cookies: tuple[str, ...] = ()
+    uploads: tuple[str, ...] = ()  # the paths that take a file, and so a larger body
     background: tuple[Callable[[], Coroutine[None, None, None]], ...] = ()
     refusal: Callable[[int, str, str], Response] | None = None
     networks: tuple[Network, ...] | None = None

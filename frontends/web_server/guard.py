@@ -23,6 +23,7 @@ from frontends.web.site import Service
 from frontends.web_server.limits import RateLimit
 
 BODY_BYTES_MAX = 64 << 10
+UPLOAD_BYTES_MAX = 1 << 20
 BODY_S_MAX = 10.0
 GETS_PER_POST = 10  # a page also loads styles, scripts and images
 WARNING_PAUSE_S = 60.0
@@ -76,6 +77,7 @@ class Guard:
         self._refusals = [(each.from_programs, each.refusal) for each in services if each.refusal is not None]
         self._routes = [(route.path_regex, service) for service in services for route in service.routes]
         self._is_behind_proxy = is_behind_proxy
+        self._uploads = frozenset(path for service in services for path in service.uploads)
         self._pages = pages
         self._proxies = tuple(proxies)
         self._posts = RateLimit(posts_per_second)
@@ -126,7 +128,8 @@ class Guard:
             else:
                 self._check_rate(scope, self._posts, "too_many_posts")
                 self._check_sender(scope, headers)
-                receive = _again(await _body(receive, headers), receive)
+                bytes_max = UPLOAD_BYTES_MAX if scope["path"] in self._uploads else BODY_BYTES_MAX
+                receive = _again(await _body(receive, headers, bytes_max), receive)
         except Refused as why:
             self._log.warning("page_refused", why=why.reason, address=scope["client"][0])
             await self._refusal(scope, why)(scope, receive, send)
@@ -213,11 +216,11 @@ def _page_of(scope: Scope) -> str:
     return getattr(scope.get("endpoint"), "__name__", "")
 
 
-async def _body(receive: Receive, headers: Headers) -> bytes:
+async def _body(receive: Receive, headers: Headers, bytes_max: int) -> bytes:
     """Read the whole body. Raises Refused if it is too large or too slow."""
     too_large = Refused(413, "body_too_large", said("Request too large"), said("The form contains too much data."))
     declared = headers.get("content-length", "0")
-    if not declared.isdecimal() or int(declared[:12]) > BODY_BYTES_MAX:
+    if not declared.isdecimal() or int(declared[:12]) > bytes_max:
         raise too_large
     parts, size = [], 0
     try:
@@ -230,7 +233,7 @@ async def _body(receive: Receive, headers: Headers) -> bytes:
                     )
                 parts.append(received.get("body", b""))
                 size += len(parts[-1])
-                if size > BODY_BYTES_MAX:
+                if size > bytes_max:
                     raise too_large
                 if not received.get("more_body"):
                     return b"".join(parts)

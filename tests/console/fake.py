@@ -94,6 +94,8 @@ def an_overview() -> console.GetOverviewResponse:
     found = console.GetOverviewResponse(now_ms=NOW_MS, people=812)
     found.problems.add(name="mail_failed", count=3, since_ms=NOW_MS - HOUR_MS)
     found.problems.add(name="node_away", subject="node-3", urgent=True, since_ms=NOW_MS - 5 * MINUTE_MS)
+    found.fraud_reports.add(user_id="bert", display_name="Bert Lind", at_ms=NOW_MS - HOUR_MS, client=VPN, blocked=True)
+    found.fraud_report_count = 1
     found.states.add(state=console.PERSON_STATE_LOCKED, count=2)
     found.states.add(state=console.PERSON_STATE_NO_FACTOR, count=31)
     found.states.add(state=console.PERSON_STATE_LINK_UNUSED, count=12)
@@ -230,7 +232,7 @@ class FakeConsoleCluster(FakeCluster):
 
     async def get_user(self, user: str) -> administration.GetUserResponse:
         self._check()
-        return administration.GetUserResponse(user=self.people[user].user)
+        return administration.GetUserResponse(user=self.people[user].user, tokens=self.people[user].tokens)
 
     async def put_people(self, changes: Sequence[people.PersonChange], **_: Any) -> list[None]:
         self._check("put_people", *(each.person for each in changes))

@@ -27,11 +27,12 @@ from watchword.v1 import administration_pb2 as administration
 pytestmark = pytest.mark.timeout(300)
 PAGES = {
     "today": "",
-    "people": "/people",
+    "users": "/people",
     "person": "/person?user=anna",
     "bypass": "/person/bypass?user=anna",
     "block": "/person/block?user=anna",
     "change": "/person/change?user=anna",
+    "lost-phone": "/person/lost?user=anna",
     "resync": "/person/resync?user=anna&token=t1",
     "sign-ins": "/sign-ins",
     "reports": "/reports?kind=bypasses",
@@ -135,4 +136,4 @@ def test_new_sign_ins_appear_by_themselves_unless_somebody_pauses(desk: Desk) ->
         desk.cluster.people["dora"] = explained("dora")
         page.get_by_role("link", name="dora").wait_for()
         page.get_by_role("button", name="Pause").click()
-        assert page.get_by_role("button", name="Go on").is_visible()
+        assert page.get_by_role("button", name="Resume").is_visible()

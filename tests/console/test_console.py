@@ -29,13 +29,14 @@ from watchword.v1 import settings_pb2
 
 MARKUP = '"><script>alert(1)</script><b>&'
 PAGES = ("", "/people", "/sign-ins", "/reports", "/mail", "/phones", "/directory", "/settings", "/person?user=anna")
+FURTHER_PAGES = ("/applications", "/rules", "/servers", "/tokens", "/people/import", "/person/lost?user=anna")
 
 
 def signed_in(site: Web, role: int = administration.ROLE_HELPDESK) -> Visitor:
     assert isinstance(site.cluster, FakeConsoleCluster)
     site.cluster.role = role
     visitor = Visitor(site)
-    assert title(visitor.post("/console/sign-in", user="boss", code=CODE)) == "Today"
+    assert title(visitor.post("/console/sign-in", user="boss", code=CODE)) == "Dashboard"
     return visitor
 
 
@@ -44,7 +45,7 @@ def test_why_anna_cant_sign_in_and_the_button_that_mends_it(site: Web, cluster: 
     page = visitor.get("/console/people?text=ann")  # one match, so this is her page
     said = " ".join(html.unescape(re.sub("<[^>]+>", "", page.text)).split())
     assert "Locked until" in said
-    assert "Wrong codes: 5. The last one came through VPN from 192.0.2.7," in said
+    assert "Failed attempts: 5. Last attempt: VPN, from 192.0.2.7," in said
     back = "/console/person?user=anna"
     assert alert(visitor.post("/console/person/do", do="unlock", user="anna", back=back)) == DONE["unlocked"]
     assert cluster.calls == [("unlock_user", "anna")]
@@ -53,21 +54,26 @@ def test_why_anna_cant_sign_in_and_the_button_that_mends_it(site: Web, cluster: 
 def test_a_helpdesk_learns_that_only_operators_help_colleagues(site: Web, cluster: FakeConsoleCluster) -> None:
     cluster.people["bert"] = explained("bert", LOCKED)
     cluster.people["bert"].may.clear()
-    assert "An operator can mend this." not in signed_in(site).get("/console/person?user=bert").text
+    assert "Ask an operator to fix this." not in signed_in(site).get("/console/person?user=bert").text
     cluster.people["bert"].user.role = administration.ROLE_AUDITOR
-    assert "An operator can mend this." in signed_in(site).get("/console/person?user=bert").text
+    assert "Ask an operator to fix this." in signed_in(site).get("/console/person?user=bert").text
 
 
 def test_a_token_with_a_number_is_taken_back_and_not_deleted(site: Web, cluster: FakeConsoleCluster) -> None:
     cluster.people["bert"].tokens.add(token_id="t3", serial="GALT1002", state=administration.TOKEN_STATE_ACTIVE)
     visitor = signed_in(site)
     offered = re.findall(
-        r'name="token" value="(.*?)">\s*<button[^>]*value="(remove-device|take-token)"',
-        visitor.get("/console/person?user=bert").text,
+        r"/(remove-device|take-token)\?user=bert&amp;token=(\w+)", visitor.get("/console/person?user=bert").text
     )
-    assert offered == [("t1", "remove-device"), ("t2", "remove-device"), ("GALT1002", "take-token")]
-    done = visitor.post("/console/person/do", do="take-token", user="bert", token="GALT1002")
-    assert (alert(done), cluster.calls) == (DONE["token_taken_back"], [("unassign_token", "GALT1002")])
+    assert offered == [("remove-device", "t1"), ("remove-device", "t2"), ("take-token", "t3")]
+    assert "iPhone" in visitor.get("/console/person/remove-device?user=bert&token=t1").text
+    assert not cluster.calls
+    visitor.post("/console/person/remove-device", user="bert", token="t1")
+    done = visitor.post("/console/person/take-token", user="bert", token="t3", serial="GALT1002")
+    assert (alert(done), cluster.calls) == (
+        DONE["token_taken_back"],
+        [("delete_token", "t1"), ("unassign_token", "GALT1002")],
+    )
 
 
 def test_a_full_name_leads_to_the_person_and_the_others_are_one_step_away(
@@ -77,12 +83,12 @@ def test_a_full_name_leads_to_the_person_and_the_others_are_one_step_away(
     page = signed_in(site).get("/console/people?text=Anna")
     assert title(page) == "anna"
     (link,) = re.findall('<a href="(/console/people[?]text[^"]+)">', page.text)
-    assert title(signed_in(site).get(html.unescape(link))) == "People"
+    assert title(signed_in(site).get(html.unescape(link))) == "Users"
 
 
 def test_a_former_name_leads_to_the_people_who_have_a_part_of_it(site: Web) -> None:
     page = signed_in(site).get("/console/people?text=anna.klein")
-    assert "Nobody was found." in page.text
+    assert "No users found." in page.text
     assert '<a href="/console/person?user=anna">' in page.text
 
 
@@ -93,7 +99,7 @@ def test_the_name_of_a_deleted_person_leads_to_the_reason(site: Web, cluster: Fa
     assert "Deleted" in signed_in(site).get("/console/people?text=zoe").text
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize("page", [*PAGES, *FURTHER_PAGES])
 def test_nobody_sees_a_page_without_a_session(site: Web, page: str) -> None:
     assert title(Visitor(site).get(f"/console{page}")) == "Sign in to the console"
 
@@ -111,7 +117,7 @@ def test_nobody_without_a_role_gets_in(site: Web, cluster: FakeConsoleCluster) -
     assert title(visitor.get("/console/people")) == "Sign in to the console"
 
 
-@pytest.mark.parametrize(("origin", "page"), [(BASE, "Today"), (f"{BASE}.example.com", "Sign in to the console")])
+@pytest.mark.parametrize(("origin", "page"), [(BASE, "Dashboard"), (f"{BASE}.example.com", "Sign in to the console")])
 def test_only_a_passkey_that_was_used_on_this_site_counts(site: Web, origin: str, page: str) -> None:
     client_data = base64.urlsafe_b64encode(json.dumps({"origin": origin}).encode()).decode().rstrip("=")
     answer = json.dumps({"right": True, "response": {"clientDataJSON": client_data}})
@@ -144,7 +150,7 @@ def test_a_bypass_needs_a_fresh_proof_and_is_shown_once(
     visitor = signed_in(site)
     now_s[0] += PROOF_GOOD_S + 1
     assert alert(visitor.get("/console/person/bypass?user=anna")) == WRONG["proof_needed"]
-    assert title(visitor.post("/console/sign-in", user="boss", code=CODE)) == "Give a bypass"
+    assert title(visitor.post("/console/sign-in", user="boss", code=CODE)) == "Create a bypass code"
     shown = visitor.post("/console/person/bypass", user="anna", reason="ticket 4711", seconds="3600")
     assert "ABCD-2345" in shown.text
     assert cluster.calls == [("issue_bypass", "anna", "ticket 4711", 3600)]
@@ -162,8 +168,8 @@ def test_several_people_are_listed_first_and_then_told_what_came_of_each(
     cluster.people["carl"] = explained("carl")  # added meanwhile, and not on the list
     cluster.fails_once = errors.FailedPrecondition("no", reason="HAS_FACTOR")
     done = visitor.post("/console/people/done", chosen=chosen)
-    assert "it is done: 1" in done.text
-    assert "has a way to sign in already" in done.text
+    assert "Links sent: 1" in done.text
+    assert "already has a sign-in method" in done.text
     assert cluster.calls == [("send_enrolment", "bert")]
 
 
@@ -179,7 +185,7 @@ def test_texts_stay_texts_in_a_spreadsheet(site: Web) -> None:
 def test_settings_are_shown_before_they_are_changed(site: Web, cluster: FakeConsoleCluster) -> None:
     visitor = signed_in(site, administration.ROLE_OPERATOR)
     shown = visitor.post("/console/settings", lockout_failures="10", oath_pin="required")
-    assert "People without a PIN" in html.unescape(shown.text)
+    assert "Users without a PIN" in html.unescape(shown.text)
     assert not cluster.calls
     visitor.post("/console/settings/done", lockout_failures="10", oath_pin="required")
     wanted = settings_pb2.Settings(lockout_failures=10, oath_pin=settings_pb2.OATH_PIN_REQUIRED)
@@ -189,7 +195,7 @@ def test_settings_are_shown_before_they_are_changed(site: Web, cluster: FakeCons
 def test_an_operator_approves_the_run_that_the_page_shows(site: Web, cluster: FakeConsoleCluster) -> None:
     cluster.memory = a_memory()
     page = signed_in(site).get("/console/directory").text
-    for each in ("130 people would be disabled or removed.", ">carl</a>", "CN=Zoe"):
+    for each in ("130 users would be disabled or removed.", ">carl</a>", "CN=Zoe"):
         assert each in page
     assert 'name="run"' not in signed_in(site).get("/console/directory").text
     visitor = signed_in(site, administration.ROLE_OPERATOR)

@@ -23,13 +23,13 @@ REASONS = {
     "dora": "Locked until",
     "emil": "Disabled.",
     "fritz": "Blocked until",
-    "gina": "Nothing to sign in with.",
-    "hugo": "The clock of the device seems to be wrong.",
-    "ida": "switched off.",
-    "jonas": "The last code was used before.",
-    "karla": "Nothing hinders this person.",
-    "lena": "No sign-in of this person has reached us.",
-    "max": "Nothing to sign in with.",
+    "gina": "No sign-in method.",
+    "hugo": "The device’s clock seems to be wrong.",
+    "ida": "is disabled.",
+    "jonas": "The last code had already been used.",
+    "karla": "No sign-in problems found.",
+    "lena": "No sign-in attempts were received.",
+    "max": "No sign-in method.",
     "nora": "was never confirmed.",
 }
 
@@ -52,7 +52,7 @@ def test_a_morning_at_the_helpdesk(cluster: Cluster) -> None:
         page = browser.new_context(ignore_https_errors=True).new_page()
         page.goto(f"{address}/console")  # leads on to the name of the site
         sign_in(page, "helpdesk", apps["helpdesk"].now())
-        page.get_by_role("heading", name="Today").wait_for()
+        page.get_by_role("heading", name="Dashboard").wait_for()
         for name, reason in REASONS.items():
             find(page, name)
             assert reason in page.locator(".hindrance").first.inner_text(), name
@@ -61,9 +61,9 @@ def test_a_morning_at_the_helpdesk(cluster: Cluster) -> None:
         page.get_by_role("status").wait_for()
         assert signs_in(cluster, "dora", apps["dora"].now())
         find(page, "max")
-        page.get_by_role("link", name="Give a bypass").click()
+        page.get_by_role("link", name="Create a bypass code").click()
         page.get_by_label("Reason").fill("ticket 4711")
-        page.get_by_role("button", name="Show the code").click()
+        page.get_by_role("button", name="Create code").click()
         assert signs_in(cluster, "max", page.locator(".number").inner_text())
         chooses_a_pin(page, cluster, f"{address}/mailbox", next_code(apps["karla"]))
         page.get_by_role("button", name="Sign out").click()
@@ -92,7 +92,7 @@ def chooses_a_pin(page: Page, cluster: Cluster, mailbox: str, code: str) -> None
     portal.keyboard.press("Enter")
     portal.get_by_text("Your PIN works from now on.").wait_for()
     find(page, "karla")
-    assert "Nothing hinders this person." in page.locator(".hindrance").first.inner_text()
+    assert "No sign-in problems found." in page.locator(".hindrance").first.inner_text()
     require_pins(cluster, settings_pb2.OATH_PIN_OFF)
 
 
@@ -111,7 +111,7 @@ def sign_in(page: Page, user: str, code: str) -> None:
 
 
 def find(page: Page, name: str) -> None:
-    page.get_by_label("Find people").fill(name)
+    page.get_by_label("Search users").fill(name)
     page.keyboard.press("Enter")
     page.get_by_role("heading", level=1, name=name).wait_for()
 

@@ -26,10 +26,10 @@ def said(text: str) -> str:
 class Group(StrEnum):
     """The sections of the console's settings page, in the order in which they appear."""
 
-    LOCKOUT = said("Wrong codes")
+    LOCKOUT = said("Lockout")
     PINS = said("PINs")
-    SELF_SERVICE = said("What people do themselves in the portal")
-    PHONES = said("Calls and texts")
+    SELF_SERVICE = said("Self-service in the portal")
+    PHONES = said("Calls and text messages")
     DEVICES = said("Devices")
     SERVERS = said("Servers")
 
@@ -105,7 +105,7 @@ class Settings(Record, frozen=True):
         5,
         Range(1, 100),
         Group.LOCKOUT,
-        said("Wrong codes that lock a person out"),
+        said("Failed attempts before a lockout"),
         meaning="How many failed sign-ins within `lockout_window_ms` lock a user out. Used and expired codes count as"
         " failures. The same passcode counts once, however often a program repeats it, and stays refused while"
         " its failure counts.",
@@ -114,7 +114,7 @@ class Settings(Record, frozen=True):
         5 * _MINUTE,
         Range(_SECOND, _DAY),
         Group.LOCKOUT,
-        said("How long a wrong code counts"),
+        said("Period in which failed attempts are counted"),
         meaning="How long a failure counts at most. With a short window, slow guessing is never locked out.",
         initial=_DAY,  # also locks out an attacker who guesses slowly
     )
@@ -122,21 +122,21 @@ class Settings(Record, frozen=True):
         15 * _MINUTE,
         Range(_SECOND, 7 * _DAY),
         Group.LOCKOUT,
-        said("How long a person is locked out"),
+        said("Lockout duration"),
         meaning="How long a lockout lasts.",
     )
     hotp_look_ahead: int = _declare(
         10,
         Range(0, 100),
         Group.DEVICES,
-        said("Codes that a token with a counter may skip"),
+        said("Look-ahead window of counter-based tokens"),
         meaning="How many codes of a counter-based token may be skipped between two sign-ins.",
     )
     hotp_look_behind: int = _declare(
         10,
         Range(0, 100),
         Group.DEVICES,
-        said("Earlier codes of such a token that are recognised as used"),
+        said("Earlier counter-based codes recognized as used"),
         meaning="How many earlier codes of a counter-based token are reported as `REPLAYED` instead of `WRONG`; the"
         " last one always is.",
     )
@@ -144,14 +144,14 @@ class Settings(Record, frozen=True):
         1,
         Range(0, 10),
         Group.DEVICES,
-        said("Codes accepted before and after the expected one"),
+        said("Time steps accepted before and after the current one"),
         meaning="How many time steps before and after the expected one are accepted, for time-based tokens.",
     )
     totp_look_behind_steps: int = _declare(
         5,
         Range(0, 100),
         Group.DEVICES,
-        said("Earlier codes that are recognised as too old"),
+        said("Earlier time steps recognized as expired"),
         meaning="For how many earlier time steps a code is reported as `TOO_OLD`, or `REPLAYED` if it was used,"
         " instead of `WRONG`.",
     )
@@ -159,7 +159,7 @@ class Settings(Record, frozen=True):
         1_000,
         Range(1, 10_000),
         Group.DEVICES,
-        said("How far a device is searched when it is brought into step"),
+        said("Search window for resynchronization"),
         meaning="How many counters ahead, or time steps before and after the current one, `watchword token resync`"
         " searches.",
     )
@@ -167,14 +167,14 @@ class Settings(Record, frozen=True):
         10,
         Range(1, 50),
         Group.DEVICES,
-        said("Devices that a person may have"),
+        said("Maximum devices per user"),
         meaning="How many tokens a user may have.",
     )
     request_ids_max: int = _declare(
         1_000_000,
         Range(1_000, 10_000_000),
         Group.SERVERS,
-        said("Requests that the servers remember"),
+        said("Maximum number of stored request IDs"),
         meaning="How many request IDs the cluster remembers. Beyond half of them, each client has an equal share."
         " Further requests are refused until some expire.",
     )
@@ -182,63 +182,63 @@ class Settings(Record, frozen=True):
         _MINUTE,
         Range(REQUEST_IDS_KEPT_MS_MIN, 10 * _MINUTE),
         Group.SERVERS,
-        said("How long they remember a request"),
+        said("Retention of request IDs"),
         meaning="At least how long a request ID is remembered. Clients repeat a request for at most 30 s.",
     )
     oath_pin: int = _declare(
         0,
         Range(0, 1),  # an OathPin
         Group.PINS,
-        said("People type a PIN before the code"),
+        said("PIN before the code"),
         meaning="Whether users type a PIN before the code ([pins.md](pins.md)).",
     )
     pin_length_min: int = _declare(
         4,
         Range(pins.DIGITS_MIN, pins.DIGITS_MAX),
         Group.PINS,
-        said("Digits that a PIN has at least"),
+        said("Minimum PIN length"),
         meaning="The minimum number of digits of a PIN.",
     )
     pin_no_repeated: int = _declare(
         1,
         SWITCH,
         Group.PINS,
-        said("No PIN like 1112"),
+        said("Reject repeated digits, such as 1112"),
         meaning="Refuse PINs with three equal digits in a row.",
     )
     pin_no_sequential: int = _declare(
         1,
         SWITCH,
         Group.PINS,
-        said("No PIN like 1234"),
+        said("Reject sequences, such as 1234"),
         meaning="Refuse PINs with three digits in a row that count up or down.",
     )
     pin_no_phone: int = _declare(
         1,
         SWITCH,
         Group.PINS,
-        said("No PIN from the phone number"),
+        said("Reject PINs that are part of the phone number"),
         meaning="Refuse PINs that are part of one of the user's phone numbers.",
     )
     pin_history: int = _declare(
         5,
         Range(0, 10),
         Group.PINS,
-        said("Former PINs that can’t be used again"),
+        said("Previous PINs that can’t be reused"),
         meaning="How many previous PINs, including the current one, cannot be used again. 0 allows all.",
     )
     pin_max_age_ms: int = _declare(
         0,
         Range(0, 3_650 * _DAY),
         Group.PINS,
-        said("Age at which a PIN must be changed (0: never)"),
+        said("Maximum PIN age (0: no limit)"),
         meaning="The age at which a PIN must be changed. 0: never.",
     )
     version_rise_held: int = _declare(
         0,
         SWITCH,
         Group.SERVERS,
-        said("Keep the way back to an earlier release open"),
+        said("Keep downgrades possible"),
         meaning="Keep the cluster's command version, so that upgraded nodes can be downgraded"
         " ([upgrade.md](upgrade.md)).",
         needs_certificate=True,
@@ -247,7 +247,7 @@ class Settings(Record, frozen=True):
         0,
         SWITCH,
         Group.PINS,
-        said("People may keep the PIN that they got by mail"),
+        said("Users may keep their initial PIN"),
         meaning="Whether users may keep the initial PIN that they received by email. Otherwise they are asked for"
         " another one when they sign in.",
     )
@@ -255,7 +255,7 @@ class Settings(Record, frozen=True):
         "Watchword",
         TextForm(64, re.compile(r"[^:]+"), "a text without a colon, and not empty"),  # apps split the label at a colon
         Group.DEVICES,
-        said("Name over the codes in apps"),
+        said("Issuer name in authenticator apps"),
         meaning="The name that authenticator apps show above the codes of new tokens, for example that of your"
         " organization.",
         since=6,
@@ -264,7 +264,7 @@ class Settings(Record, frozen=True):
         1,
         Range(1, 3),  # a challenges.records.Expected
         Group.PHONES,
-        said("What people press on the phone"),
+        said("Keys that users press in a call"),
         meaning="What a user types on the phone before #: nothing (`hash`), a digit that the greeting names (`digit`),"
         " or the number on the screen (`number`; if the front end can't show one, a digit). A digit or number"
         " stops a voicemail whose greeting has the tone of #.",
@@ -274,7 +274,7 @@ class Settings(Record, frozen=True):
         25 * _SECOND,
         Range(10 * _SECOND, _MINUTE),
         Group.PHONES,
-        said("How long a phone rings"),
+        said("Ring time"),
         meaning="How long a phone rings before the backup phone is called.",
         since=6,
     )
@@ -282,7 +282,7 @@ class Settings(Record, frozen=True):
         10 * _SECOND,
         Range(5 * _SECOND, 30 * _SECOND),
         Group.PHONES,
-        said("How long we wait after the greeting"),
+        said("Wait time after the greeting"),
         meaning="How long a user may do nothing after the greeting before the backup phone is called.",
         since=6,
     )
@@ -290,7 +290,7 @@ class Settings(Record, frozen=True):
         5 * _MINUTE,
         Range(_MINUTE, 9 * _MINUTE),
         Group.PHONES,
-        said("How long a texted code works"),
+        said("Lifetime of codes in text messages"),
         meaning="How long a code sent by text message is valid.",
         since=6,
     )
@@ -298,7 +298,7 @@ class Settings(Record, frozen=True):
         10,
         Range(1, 1_000),
         Group.PHONES,
-        said("Calls and texts to a person in an hour"),
+        said("Calls and text messages per user and hour"),
         meaning="How many calls and text messages a user may receive per clock hour.",
         since=6,
     )
@@ -306,7 +306,7 @@ class Settings(Record, frozen=True):
         20,
         Range(1, 10_000),
         Group.PHONES,
-        said("Calls and texts to a number in an hour"),
+        said("Calls and text messages per number and hour"),
         meaning="How many calls and text messages a phone number may receive per clock hour. Several users may share a"
         " number.",
         since=6,
@@ -315,7 +315,7 @@ class Settings(Record, frozen=True):
         200,
         Range(1, 1_000_000),
         Group.PHONES,
-        said("Calls and texts to a foreign country in an hour"),
+        said("Calls and text messages per foreign country and hour"),
         meaning="How many calls and text messages may go per clock hour to a country that was not opened as a home"
         " country.",
         since=6,
@@ -324,7 +324,7 @@ class Settings(Record, frozen=True):
         3,
         Range(1, 100),
         Group.PHONES,
-        said("Refused calls after which there are none for an hour"),
+        said("Denied calls and requests before a one-hour pause"),
         meaning="After this many denied or ignored calls or approval requests in an hour, a user gets no calls,"
         " approval requests or text messages for an hour. Codes are still accepted. `watchword unlock` ends the"
         " pause.",
@@ -334,7 +334,7 @@ class Settings(Record, frozen=True):
         90,
         Range(1, 3_650),
         Group.PHONES,
-        said("Days of a block after a report of fraud"),
+        said("Days that a user is blocked after a fraud report"),
         meaning="How long a user is blocked after reporting fraud in a call or in the app.",
         since=6,
     )
@@ -342,7 +342,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
-        said("Set up the first device with a mailed link"),
+        said("Enroll with an emailed link"),
         meaning="Whether users without a working factor get an enrollment link by email. With the link they may also"
         " set a PIN and get recovery codes, regardless of the other `self_` settings. Users who lack only a"
         " required PIN get a link to set one.",
@@ -360,7 +360,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
-        said("Get recovery codes"),
+        said("Create recovery codes"),
         meaning="Whether users issue recovery codes to themselves.",
         since=6,
     )
@@ -376,7 +376,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
-        said("Change their phone numbers"),
+        said("Change phone numbers"),
         meaning="Whether users change their own phone numbers. Each new number is verified by a call or a text message"
         " before it is used.",
         since=6,
@@ -385,7 +385,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
-        said("Choose what we ask for first"),
+        said("Choose the default sign-in method"),
         meaning="Whether users choose their preferred sign-in method.",
         since=6,
     )
@@ -393,7 +393,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.SELF_SERVICE,
-        said("Get a mail about such changes"),
+        said("Get an email about these changes"),
         meaning="Whether users get an email when their devices, phones, PIN or recovery codes are changed in the"
         " portal, or the Watchword app is activated on a phone.",
         since=6,
@@ -402,7 +402,7 @@ class Settings(Record, frozen=True):
         7 * _DAY,
         Range(_HOUR, 30 * _DAY),
         Group.SELF_SERVICE,
-        said("How long a mailed link works"),
+        said("Lifetime of setup links"),
         meaning="How long an emailed link to the portal is valid after it is sent.",
         since=6,
     )
@@ -410,7 +410,7 @@ class Settings(Record, frozen=True):
         _HOUR,
         Range(_MINUTE, _DAY),
         Group.SELF_SERVICE,
-        said("Pause after two wrong passwords of the directory"),
+        said("Pause after two incorrect directory passwords"),
         meaning="The portal tries at most two wrong passwords of a user at the directory within this time. Set it"
         " longer than the directory's own lockout observation window.",
         since=6,
@@ -419,7 +419,7 @@ class Settings(Record, frozen=True):
         "",
         TextForm(253, re.compile(rf"(?:{_HOST})?"), "a domain in lower case"),
         Group.DEVICES,
-        said("Domain of all passkeys"),
+        said("Passkey domain"),
         meaning="The domain of all passkeys, for example `mfa.example.org`. It must be that of the portal and of all"
         " other pages that take passkeys, or a domain above it. Without it there are no passkeys. While users"
         " have passkeys, it changes only if all are deleted (`--and-lose-passkeys`).",
@@ -434,7 +434,7 @@ class Settings(Record, frozen=True):
             "addresses such as https://mfa.example.org, with spaces between them",
         ),
         Group.DEVICES,
-        said("Pages that may ask for passkeys"),
+        said("Origins that may request passkeys"),
         meaning="The origins that may ask for passkeys, for example `https://portal.mfa.example.org"
         " https://entra.mfa.example.org`. Without it, only `https://` with the domain itself.",
         since=6,
@@ -444,7 +444,7 @@ class Settings(Record, frozen=True):
         0,
         SWITCH,
         Group.PHONES,
-        said("People may answer a text with its code"),
+        said("Users may reply to a text message with its code"),
         meaning="Whether users may reply to a text message with its code, instead of typing it"
         " ([phones.md](phones.md#answers-by-text)).",
         since=6,
@@ -453,7 +453,7 @@ class Settings(Record, frozen=True):
         "",
         TextForm(253, re.compile(rf"(?:{_ORIGIN})?"), "an address such as https://app.example.org"),
         Group.DEVICES,
-        said("Address of the app"),
+        said("URL of the Watchword app"),
         meaning="The URL of [the Watchword app](app.md), for example `https://app.example.org`. It must be"
         " `passkey_domain` or below it, and serve nothing else: passkeys that are used there sign in nowhere"
         " else. Without it there is no app.",
@@ -464,7 +464,7 @@ class Settings(Record, frozen=True):
         1,
         SWITCH,
         Group.DEVICES,
-        said("The app always asks for the number on the screen"),
+        said("Always require number matching"),
         meaning="Whether users must type two digits of the sign-in page into the app. On: sign-ins that show no"
         " digits, as at [gateways that hold packets](radius.md#gateways-that-hold-packets), can't use the app."
         " Off: users approve these with one tap, and a tap by mistake lets an attacker in. All others still ask"
@@ -475,7 +475,7 @@ class Settings(Record, frozen=True):
         _MINUTE,
         Range(30 * _SECOND, 5 * _MINUTE),
         Group.DEVICES,
-        said("How long the app asks"),
+        said("Lifetime of approval requests"),
         meaning="How long an approval request in the Watchword app stays open.",
         since=6,
     )
@@ -487,7 +487,7 @@ class Settings(Record, frozen=True):
             "hosts such as push.example.org, with spaces between them",
         ),
         Group.DEVICES,
-        said("Services that wake the app"),
+        said("Allowed push services"),
         meaning="The hosts of the push services that may wake the app, including their subdomains. The phone chooses"
         " its push service, so any host that is not listed is refused.",
         since=6,
@@ -497,7 +497,7 @@ class Settings(Record, frozen=True):
         0,
         SWITCH,
         Group.SERVERS,
-        said("Staff sign in here with a code alone"),
+        said("Staff may sign in to the console with only a code"),
         meaning="Whether staff sign in to the console with a code alone. Otherwise they also need their PIN or the"
         " directory's password, or a passkey.",
         since=6,
@@ -507,7 +507,7 @@ class Settings(Record, frozen=True):
         400,
         Range(0, 3_650),
         Group.SERVERS,
-        said("Days for which reports name people who were deleted"),
+        said("Days that the names of deleted users are kept"),
         meaning="For how many days the names of deleted users are kept, for [reports](console.md#reports) and the"
         " audit trail. 0: not at all.",
         since=6,

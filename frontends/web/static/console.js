@@ -28,12 +28,13 @@ async function renew() {
   const selected = document.getSelection();
   const used = live.contains(document.activeElement) || live.querySelector("details[open]")
     || (!selected.isCollapsed && live.contains(selected.anchorNode));
-  if (paused || used || document.hidden) return;
-  const answer = await fetch(location, {headers: {"x-unattended": "1"}}).catch(() => null);
+  if (paused || used || document.hidden || !live.dataset.live) return;
+  const answer = await fetch(live.dataset.from ?? location, {headers: {"x-unattended": "1"}}).catch(() => null);
   if (!answer?.ok) return;
   const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-  const fresh = page.querySelector("[data-live]");
+  const fresh = live.id ? page.getElementById(live.id) : page.querySelector("[data-live]");
   if (!fresh) return location.reload(); // signed out
   if (fresh.innerHTML !== live.innerHTML) live.replaceChildren(...fresh.childNodes);
+  if (!fresh.dataset.live) delete live.dataset.live; // it has reached its final state
 }
 if (live) setInterval(renew, live.dataset.live * 1000);

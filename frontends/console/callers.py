@@ -1,0 +1,114 @@
+"""What the helpdesk does when a user calls: verify the caller, and deal with a lost phone."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from frontends.console.devices import device_of
+from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.remedies import PERSON
+from frontends.console.words import REASONS
+from frontends.web.forms import form_of
+from frontends.web.languages import said
+from watchword import errors
+from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, GetUserResponse
+
+VERIFY: Final = f"{PERSON}/verify"
+LOST: Final = f"{PERSON}/lost"
+PHONES: Final = {"phone": said("Phone"), "backup_phone": said("Backup phone")}
+LOOK_S: Final = 0.1  # the page asks again by itself
+# The notice after a lost phone, by the reason why no setup link could be sent.
+NO_LINK: Final = {"HAS_FACTOR": "lost_has_factor", "NO_MAIL_ADDRESS": "lost_no_mail"}
+
+
+def usable_phones(found: GetUserResponse) -> Mapping[str, str]:
+    """Return the user's numbers that were not reported lost, by their field."""
+    numbers = {field: getattr(found.user.person, field) for field in PHONES}
+    return {
+        field: each
+        for field, each in numbers.items()
+        if each and each.partition("x")[0] not in found.user.barred_phones
+    }
+
+
+@dataclass(frozen=True, slots=True)
+class CallerPages:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *self.console.route(VERIFY, self.console_verify_caller, self.console_caller_challenged),
+            *self.console.route(f"{VERIFY}/approval", self.console_caller_approval),
+            *self.console.route(LOST, self.console_lost_phone, self.console_phone_reported),
+        )
+
+    @signed_in
+    async def console_verify_caller(self, request: Request, staff: Staff) -> Response:
+        return await self._choice(staff, request.query_params.get("user", ""))
+
+    async def _choice(self, staff: Staff, user: str, reason: str = "") -> Response:
+        found = await staff.client.get_user(user)
+        has_app = any(each.HasField("app") and each.state == TOKEN_STATE_ACTIVE for each in found.tokens)
+        has_phone = bool(usable_phones(found))
+        return self.console.page("verify", staff, user=user, has_app=has_app, has_phone=has_phone, why=_words(reason))
+
+    @signed_in
+    async def console_caller_challenged(self, request: Request, staff: Staff) -> Response:
+        form = await form_of(request)
+        user, method = form.get("user", ""), "APP" if form.get("method") == "app" else "TEXT_MESSAGE"
+        begun = await staff.client.verify_caller(user, method, request_id=self.console.request_id(form, user, method))
+        if not begun.is_open:
+            return await self._choice(staff, user, begun.reason)
+        if method == "APP":
+            waiting = address(f"{VERIFY}/approval", user=user, challenge=begun.challenge_id)
+            return self.console.go(waiting, staff.visit.but(next=""))
+        return self.console.page("verify-text", staff, user=user, challenge=begun)
+
+    @signed_in
+    async def console_caller_approval(self, request: Request, staff: Staff) -> Response:
+        user, found = request.query_params.get("user", ""), None
+        with suppress(errors.InvalidArgument):
+            found = await staff.client.await_(request.query_params.get("challenge", ""), timeout_s=LOOK_S)
+        if found is None:
+            return await self._choice(staff, user, "EXPIRED")
+        return self.console.page("verify-approval", staff, user=user, challenge=found, why=_words(found.reason))
+
+    @signed_in
+    async def console_lost_phone(self, request: Request, staff: Staff) -> Response:
+        found = await staff.client.get_user(request.query_params.get("user", ""))
+        return self.console.page(
+            "lost",
+            staff,
+            user=found.user.user_id,
+            mail=found.user.person.mail,
+            devices={each.token_id: device_of(each) for each in found.tokens if not each.serial},
+            phones={field: (number, PHONES[field]) for field, number in usable_phones(found).items()},
+        )
+
+    @signed_in
+    async def console_phone_reported(self, request: Request, staff: Staff) -> Response:
+        """Keep only what the page has shown without a check mark. The phone's finder may have added a device since."""
+        form = await form_of(request)
+        user = form.get("user", "")
+        present = {*(each.token_id for each in (await staff.client.get_user(user)).tokens), *PHONES}
+        keep = [each for each in form.get("shown", "").split() if each in present and f"lost-{each}" not in form]
+        await staff.client.report_lost(user, keep=keep, request_id=self.console.request_id(form, "lost", user))
+        notice = "lost_done"
+        if "link" in form:
+            try:
+                await staff.client.send_enrolment(user, request_id=self.console.request_id(form, "link", user))
+                notice = "lost_link_sent"
+            except errors.FailedPrecondition as error:
+                notice = NO_LINK.get(error.reason, "lost_no_link")
+        return self.console.go(address(PERSON, user=user), staff.visit.but(next="", notice=notice))
+
+
+def _words(reason: str) -> str:
+    """Return the label of a reason that the client library has given by name."""
+    return REASONS.get(dict(authentication.Reason.items()).get(f"REASON_{reason}", 0), "")

@@ -1,0 +1,30 @@
+"""Names and icons for a user's devices, by the method that each provides."""
+
+from typing import NamedTuple
+
+from frontends.web.languages import said, translated
+from watchword.v1 import administration_pb2 as administration
+
+
+class Device(NamedTuple):
+    """`name` is the user's own name for it, or its serial number, or else its `kind`. Both are translated."""
+
+    name: str
+    kind: str
+    icon: str
+    token: administration.Token
+
+
+def device_of(token: administration.Token) -> Device:
+    """Describe a device. The Watchword app is stored as a passkey, but is a different method."""
+    if token.type == administration.TOKEN_TYPE_STORE_APP:
+        kind, icon = said("Approval app"), "APP"
+    elif token.HasField("app"):
+        kind, icon = said("Watchword app"), "APP"
+    elif token.type == administration.TOKEN_TYPE_PASSKEY:
+        kind, icon = said("Passkey"), "PASSKEY"
+    elif token.serial:
+        kind, icon = said("Hardware token"), "TOKEN"
+    else:
+        kind, icon = said("Authenticator app"), "CODE"
+    return Device(token.name or token.serial or translated(kind), translated(kind), icon, token)

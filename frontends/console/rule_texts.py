@@ -1,0 +1,97 @@
+"""Edits the text of the rule file one rule at a time, and keeps the comments of the others. It is pure.
+
+The cluster reads and checks the result, as it does for `watchword rules apply`.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from datetime import date
+from typing import Any, Final
+
+import msgspec
+
+from frontends.site.texts import dumped
+from watchword.text_files import UnusableFile
+from watchword.toml_files import settings_in, toml_of
+
+Rule = Mapping[str, Any]
+
+LISTS: Final = ("applications", "groups", "users", "networks")
+# Release 0.2.0 has other names for some methods, which rule files may use too.
+_RENAMED: Final = {"oath-token": "code", "phone-call": "call", "text-message": "text", "recovery_code": "recovery-code"}
+_START: Final = re.compile(r"^(?:[ \t]*#.*\n)*[ \t]*\[\[[ \t]*rules[ \t]*\]\]", re.MULTILINE)
+
+
+class Edit(msgspec.Struct, frozen=True, array_like=True):
+    """A change of revision `replaces`: the rule at the index `removed` is taken out, and `added` is put at `position`.
+
+    `added` is the text of some rules. If it is None, the removed rule is put there, so it only moves.
+    """
+
+    replaces: int
+    removed: int | None
+    position: int
+    added: str | None = ""
+
+
+def rules_in(file: bytes) -> list[Rule]:
+    found = toml_of(file).get("rules", [])
+    return [each | {"methods": [_RENAMED.get(one, one) for one in each.get("methods", ())]} for each in found]
+
+
+def text_of(rules: Sequence[Rule]) -> str:
+    """Write rules as tables. Their texts stay values, whatever they contain."""
+    return "\n".join(f"[[rules]]\n{dumped({key: value for key, value in each.items() if value})}" for each in rules)
+
+
+def edited(file: bytes, edit: Edit) -> bytes:
+    head, blocks = _blocks_in(file)
+    taken = "" if edit.removed is None else blocks.pop(edit.removed)
+    comments = _comments_of(taken) if edit.added else ""
+    blocks.insert(edit.position, taken if edit.added is None else comments + edit.added)
+    return "\n".join(f"{each.strip()}\n" for each in (head, *blocks) if each.strip()).encode()
+
+
+def _comments_of(block: str) -> str:
+    return "".join(re.findall(r"\A(?:[ \t]*#.*\n)*", block))
+
+
+def _blocks_in(file: bytes) -> tuple[str, list[str]]:
+    """Split the file into what precedes the rules, and each rule with the comments above it."""
+    text, rules = settings_in(file).replace("\r\n", "\n"), toml_of(file).get("rules", [])
+    starts = [each.start() for each in _START.finditer(text)]
+    blocks = [text[start:end] for start, end in zip(starts, (*starts[1:], len(text)), strict=False)]
+    head = text[: starts[0]] if starts else text
+    try:
+        if not toml_of(head.encode()) and [toml_of(each.encode()) for each in blocks] == [
+            {"rules": [each]} for each in rules
+        ]:
+            return head, blocks
+    except UnusableFile:
+        pass
+    return "", [text_of([each]) for each in rules]  # an unusual file, such as one with inline tables
+
+
+def rule_of(form: Mapping[str, str], methods: Sequence[str]) -> Rule:
+    """Read the form for one rule. Values that are wrong stay as they are, so that the cluster can name them."""
+    rule: dict[str, Any] = {"name": form.get("name", "").strip()}
+    for option in LISTS:
+        lines = re.split(r"[\s,;]+" if option in {"applications", "networks"} else r"[\r\n]+", form.get(option, ""))
+        rule[option] = [each.strip() for each in lines if each.strip()]
+    try:
+        rule["until"] = date.fromisoformat(form.get("until", ""))
+    except ValueError:
+        rule["until"] = form.get("until", "").strip()
+    action, unenrolled = form.get("action", ""), form.get("unenrolled", "")
+    rule["action"] = "" if action == "require" else action
+    if action != "deny":
+        rule["methods"] = [each for each in methods if f"method-{each}" in form]
+        rule["remember"] = form.get("remember", "").strip()
+        rule["unenrolled"] = "" if unenrolled == "email-link" else unenrolled
+    return rule | {"report_only": "report_only" in form}
+
+
+def may_admit(rule: Rule, application: str) -> bool:
+    """Whether the rule can let a user in to this application, before later rules are checked."""
+    named = [each.lower() for each in rule.get("applications", ())]
+    return (not named or application in named) and rule.get("action") != "deny" and not rule.get("report_only")

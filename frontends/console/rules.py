@@ -1,0 +1,220 @@
+"""The pages for access rules. Each change is shown with the warnings of a dry run before it is saved."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from frontends.console import rule_texts
+from frontends.console.applications import site_of
+from frontends.console.pages import Console, Staff, number_in, signed_in, with_passkey
+from frontends.console.rule_texts import Edit, Rule
+from frontends.web.forms import form_of
+from frontends.web.languages import said, translated
+from frontends.web.method_labels import PROOFS
+from watchword import errors
+from watchword.v1 import challenges_pb2 as challenges
+from watchword.v1.rules_pb2 import GetRulesResponse
+
+RULES: Final = "/console/rules"
+SEALED: Final = "console rules"
+VALID_S: Final = 3600
+CONDITIONS: Final = {
+    "applications": said("Applications"),
+    "groups": said("Groups"),
+    "users": said("Users"),
+    "networks": said("Networks"),
+    "until": said("Last day"),
+}
+ACTIONS: Final = {
+    "require": said("Require a second factor"),
+    "deny": said("Deny access"),
+    "skip": said("Allow without a second factor"),
+}
+METHODS: Final = {
+    "passkey": said("Passkey"),
+    "app": said("Watchword app"),
+    "code": said("Code"),
+    "call": said("Phone call"),
+    "text": said("Text message"),
+    "recovery-code": said("Recovery code"),
+    "bypass": said("Bypass code"),
+}
+UNENROLLED: Final = {
+    "email-link": said("Offer a setup link by email"),
+    "enroll": said("Let them enroll while they sign in"),
+    "allow": said("Allow without a second factor"),
+    "deny": said("Deny access"),
+    "forward": said("Forward to the other RADIUS server"),
+}
+OUTCOMES: Final[Mapping[int, str]] = {
+    challenges.REQUIREMENT_KIND_SECOND_FACTOR: said("A second factor is required."),
+    challenges.REQUIREMENT_KIND_ACCEPT: said("Access is allowed without a second factor."),
+    challenges.REQUIREMENT_KIND_DENY: said("Access is denied."),
+    challenges.REQUIREMENT_KIND_LOCKED: said("The user is locked out."),
+    challenges.REQUIREMENT_KIND_NO_FACTOR: said("The user has no method that is allowed here."),
+    challenges.REQUIREMENT_KIND_EMAIL_LINK: said("The user must enroll first, and is offered a setup link."),
+    challenges.REQUIREMENT_KIND_ENROLL: said("The user can enroll while signing in."),
+    challenges.REQUIREMENT_KIND_FORWARD: said("The sign-in is forwarded to the other RADIUS server."),
+}
+WORDS: Final = {"conditions": CONDITIONS, "actions": ACTIONS, "methods": METHODS, "unenrolled": UNENROLLED}
+MEMBERS: Final = said("%(application)s: allowed groups")
+OTHERS: Final = said("%(application)s: deny everyone else")
+
+
+async def _present(staff: Staff) -> tuple[GetRulesResponse, list[Rule]]:
+    found = await staff.client.get_rules()
+    return found, await asyncio.to_thread(rule_texts.rules_in, found.file)
+
+
+def _index(text: str, count: int) -> int | None:
+    """Convert a position that counts from 1 to an index, or to None if there is no such position."""
+    return next((index for index in range(count) if text == str(index + 1)), None)
+
+
+@dataclass(frozen=True, slots=True)
+class RulePages:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *self.console.route(RULES, self.console_rules),
+            *self.console.route(f"{RULES}/explain", self.console_rules_explained),
+            *self.console.route(f"{RULES}/edit", self.console_rule_form, self.console_rule_previewed),
+            *self.console.route(f"{RULES}/move", self.console_rule_moved),
+            *self.console.route(f"{RULES}/limit", self.console_limit_form, self.console_limit_previewed),
+            self.console.form(f"{RULES}/save", self.console_rules_saved),
+        )
+
+    @signed_in
+    async def console_rules(self, _: Request, staff: Staff) -> Response:
+        found, rules = await _present(staff)
+        return self.console.page("rules", staff, found=found, rules=rules, words=WORDS)
+
+    @signed_in
+    async def console_rules_explained(self, request: Request, staff: Staff) -> Response:
+        asked = {name: request.query_params.get(name, "").strip() for name in ("user", "application", "address")}
+        found = None
+        if asked["user"] and asked["application"]:
+            try:
+                found = await staff.client.explain_rules(*asked.values())
+            except errors.InvalidArgument:
+                staff = staff.noting("check_input")
+        known = await self._applications(staff)
+        return self.console.page(
+            "rules-explained",
+            staff,
+            asked=asked,
+            found=found,
+            known=known,
+            words=WORDS,
+            outcomes=OUTCOMES,
+            proofs=PROOFS,
+        )
+
+    async def _applications(self, staff: Staff) -> list[str]:
+        """Return the names that rules can use. The helpdesk may not read the site's."""
+        tables = (await site_of(staff))[1] if staff.reads_all else {}
+        return [*sorted(tables.get("applications", {})), "portal", "console"]
+
+    @signed_in
+    @with_passkey
+    async def console_rule_form(self, request: Request, staff: Staff) -> Response:
+        found, rules = await _present(staff)
+        index = _index(request.query_params.get("rule", ""), len(rules))
+        edit = Edit(found.revision, index, len(rules) if index is None else index)
+        return await self._form(staff, {} if index is None else rules[index], edit, len(rules))
+
+    async def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "") -> Response:
+        positions, known = count + (edit.removed is None), await self._applications(staff)
+        return self.console.page(
+            "rule-form", staff, rule=rule, edit=edit, positions=positions, known=known, words=WORDS, error=error
+        )
+
+    @signed_in
+    async def console_rule_previewed(self, request: Request, staff: Staff) -> Response:
+        form, (found, rules) = await form_of(request), await _present(staff)
+        if number_in(form, "revision") != found.revision:
+            return self._outdated(staff)
+        rule, removed = rule_texts.rule_of(form, tuple(METHODS)), _index(form.get("rule", ""), len(rules))
+        position = _index(form.get("position", ""), len(rules) + 1)
+        added = "" if "remove" in form else rule_texts.text_of([rule])
+        edit = Edit(found.revision, removed, len(rules) if position is None else position, added)
+        try:
+            return await self._preview(staff, found, rules, edit)
+        except errors.InvalidArgument as error:
+            return await self._form(staff.noting("not_saved"), rule, edit, len(rules), str(error))
+
+    @signed_in
+    @with_passkey
+    async def console_rule_moved(self, request: Request, staff: Staff) -> Response:
+        found, rules = await _present(staff)
+        removed, position = (_index(request.query_params.get(each, ""), len(rules)) for each in ("rule", "to"))
+        if removed is None or position is None or number_in(request.query_params, "revision") != found.revision:
+            return self._outdated(staff)
+        return await self._preview(staff, found, rules, Edit(found.revision, removed, position, None))
+
+    @signed_in
+    @with_passkey
+    async def console_limit_form(self, request: Request, staff: Staff) -> Response:
+        application = request.query_params.get("application", "")
+        return self.console.page("rules-limit", staff, application=application, groups="", error="")
+
+    @signed_in
+    async def console_limit_previewed(self, request: Request, staff: Staff) -> Response:
+        """Limit an application to groups, with two rules at the end: one admits their members, one denies the rest."""
+        form, (found, rules) = await form_of(request), await _present(staff)
+        application, groups = form.get("application", ""), rule_texts.rule_of(form, ())["groups"]
+        values: dict[str, Any] = {"application": application, "groups": form.get("groups", "")}
+        if not groups or not application:  # an empty condition would hold for everyone
+            return self.console.page("rules-limit", staff.noting("check_input"), **values, error="")
+        added = [
+            {"name": translated(MEMBERS) % values, "applications": [application], "groups": groups},
+            {"name": translated(OTHERS) % values, "applications": [application], "action": "deny"},
+        ]
+        earlier = [each["name"] for each in rules if rule_texts.may_admit(each, application)]
+        try:
+            edit = Edit(found.revision, None, len(rules), rule_texts.text_of(added))
+            return await self._preview(staff, found, rules, edit, earlier)
+        except errors.InvalidArgument as error:
+            return self.console.page("rules-limit", staff.noting("not_saved"), **values, error=str(error))
+
+    async def _preview(
+        self, staff: Staff, found: GetRulesResponse, before: Sequence[Rule], edit: Edit, earlier: Sequence[str] = ()
+    ) -> Response:
+        """Show the list as it would be. Raises InvalidArgument if the cluster would not accept it."""
+        file = await asyncio.to_thread(rule_texts.edited, found.file, edit)
+        checked = await staff.client.replace_rules(file, dry_run=True)
+        rules = await asyncio.to_thread(rule_texts.rules_in, file)
+        count = len(rules) - len(before) + (edit.removed is not None)
+        return self.console.page(
+            "rules-preview",
+            staff,
+            rules=rules,
+            changed=range(edit.position, edit.position + count),
+            removed=before[edit.removed]["name"] if edit.removed is not None and not count else "",
+            earlier=earlier,
+            checked=checked,
+            sealed=self.console.site.forms.seal(SEALED, edit, VALID_S),
+            words=WORDS,
+        )
+
+    @signed_in
+    async def console_rules_saved(self, request: Request, staff: Staff) -> Response:
+        """Save exactly the change that the preview has shown."""
+        edit = self.console.site.forms.open(SEALED, (await form_of(request)).get("edit", ""), Edit)
+        found = await staff.client.get_rules()
+        if edit is None or edit.replaces != found.revision:
+            return self._outdated(staff)
+        file = await asyncio.to_thread(rule_texts.edited, found.file, edit)
+        saved = await staff.client.replace_rules(file, edit.replaces)
+        return self.console.go(
+            RULES, staff.visit.but(next="", notice="rules_wait" if saved.awaited_groups else "rules_saved")
+        )
+
+    def _outdated(self, staff: Staff) -> Response:
+        return self.console.go(RULES, staff.visit.but(next="", notice="changed_meanwhile"))

@@ -1,0 +1,59 @@
+"""The stock of hardware tokens that no user has yet."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from connectors.typed_values import typed_serial
+from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.remedies import PERSON
+from frontends.web.forms import form_of
+from watchword import errors
+from watchword.v1.administration_pb2 import TOKEN_STATE_DISABLED, ListTokensResponse
+
+TOKENS: Final = "/console/tokens"
+SHOWN: Final = 50
+
+
+@dataclass(frozen=True, slots=True)
+class TokenStock:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *self.console.route(TOKENS, self.console_tokens),
+            *self.console.route(f"{TOKENS}/assign", self.console_assign_form, self.console_token_assigned),
+        )
+
+    @signed_in
+    async def console_tokens(self, request: Request, staff: Staff) -> Response:
+        """List the stock, or find any token by its serial number."""
+        serial, page = typed_serial(request.query_params.get("serial", "")), request.query_params.get("page", "")
+        try:
+            if serial:
+                found = ListTokensResponse(tokens=[await staff.client.find_token(serial)])
+            else:
+                found = await staff.client.list_unassigned_tokens(page_size=SHOWN, page_token=page)
+        except (errors.NotFound, errors.InvalidArgument):
+            found = ListTokensResponse()
+        following = address(TOKENS, page=found.next_page_token) if found.next_page_token else ""
+        return self.console.page(
+            "tokens", staff, tokens=found.tokens, serial=serial, following=following, disabled=TOKEN_STATE_DISABLED
+        )
+
+    @signed_in
+    async def console_assign_form(self, request: Request, staff: Staff) -> Response:
+        return self.console.page("assign-token", staff, serial=request.query_params.get("serial", ""))
+
+    @signed_in
+    async def console_token_assigned(self, request: Request, staff: Staff) -> Response:
+        form = await form_of(request)
+        serial, user = form.get("serial", ""), form.get("user", "").strip()
+        try:
+            await staff.client.assign_token(serial, user, request_id=self.console.request_id(form, serial, user))
+        except errors.InvalidArgument:
+            return self.console.back(staff.visit, "no_user")
+        return self.console.go(address(PERSON, user=user), staff.visit.but(next="", notice="device_given"))

@@ -1,0 +1,156 @@
+"""Imports users from an uploaded file, as `watchword user import` does: first the plan, then the change.
+
+The servers keep no state, so the file travels back in the form of the preview.
+"""
+
+import asyncio
+import base64
+import binascii
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from hashlib import sha256
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from connectors.countries import country_code
+from connectors.imports.errors import FileRefused, MailWaits, Problem
+from connectors.imports.plan import Plan
+from connectors.imports.proposals import Proposal, Unconfirmed
+from connectors.imports.tables.source import SourceFile
+from connectors.imports.users.checkpoint import Checkpoint
+from connectors.imports.users.import_run import UserImport
+from connectors.imports.users.mapping import UserMapping, UserTable, read_users
+from connectors.imports.users.rows import UserRow
+from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.people import PEOPLE
+from frontends.console.reports import heading
+from frontends.web.forms import parts_of
+from frontends.web.languages import said, translated
+
+IMPORT: Final = f"{PEOPLE}/import"
+FILE_BYTES_MAX: Final = 512 << 10
+USERS_MAX: Final = 2_000  # an import must end before a proxy gives up on the request
+SHOWN: Final = 50
+EFFECTS: Final = {
+    "added": said("added"),
+    "changed": said("changed"),
+    "unchanged": said("unchanged"),
+    "disabled": said("disabled"),
+    "enabled again": said("enabled again"),
+}
+FIELD_CHANGED: Final = said("%(field)s changed")
+
+
+class TooLarge(Exception):
+    """The file has more users than the console imports."""
+
+
+@dataclass(slots=True)
+class Findings:
+    """The valid rows with their effects, and the problems of the others."""
+
+    rows: list[tuple[UserRow, str]] = field(default_factory=list)
+    problems: list[Problem] = field(default_factory=list)
+
+    def add(self, row: UserRow, effect: str) -> None:
+        self.rows.append((row, effect))
+        if len(self.rows) > USERS_MAX:
+            raise TooLarge
+
+
+@dataclass(frozen=True, slots=True)
+class ImportPages:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return self.console.route(IMPORT, self.console_import, self.console_import_sent)
+
+    @signed_in
+    async def console_import(self, _: Request, staff: Staff) -> Response:
+        return self._page(staff)
+
+    def _page(self, staff: Staff, page: str = "import", **values: Any) -> Response:
+        return self.console.page(page, staff, **{"error": "", "users_max": USERS_MAX} | values)
+
+    @signed_in
+    async def console_import_sent(self, request: Request, staff: Staff) -> Response:
+        await staff.client.plan_people([])  # the cluster checks the session and the role before the file is read
+        parts = await parts_of(request)
+        uploaded = parts.pop("file", b"")
+        form = {name: value.decode(errors="replace") for name, value in parts.items()}
+        try:
+            data = uploaded or base64.b64decode(form.get("contents", ""))
+            if len(data) > FILE_BYTES_MAX:
+                raise TooLarge  # noqa: TRY301
+            form["contents"] = base64.b64encode(data).decode()
+            with TemporaryDirectory() as folder:
+                path = Path(folder, "upload")
+                await asyncio.to_thread(path.write_bytes, data)
+                return await self._import(staff, path, form)
+        except TooLarge:
+            return self._page(staff.noting("import_too_large"))
+        except FileRefused as error:
+            return self._page(staff.noting("import_refused"), error=error.message)
+        except MailWaits:
+            return self._page(staff.noting("import_interrupted"))
+        except binascii.Error:
+            return self._page(staff.noting("import_refused"))
+
+    async def _import(self, staff: Staff, path: Path, form: Mapping[str, str]) -> Response:
+        """Show the plan, or carry it out if the form confirms exactly this plan."""
+        country = country_code(form.get("country", "").strip()) or ""
+        kept = {
+            name: value
+            for name, value in form.items()
+            if name in {"contents", "country", "welcome"} or name.startswith("guess-")
+        }
+        with SourceFile(path, country=country) as source:
+            mapping = UserMapping(country=country, welcome="welcome" in form)
+            try:
+                table = await asyncio.to_thread(_read, source, mapping, form)
+            except Unconfirmed as error:
+                questions = {_field_of(each): each.question for each in error.proposals}
+                return self._page(staff, "import-questions", kept=kept, questions=questions)
+            found = Findings()
+            work = UserImport(source, table, found.problems.append)
+            await work.check(staff.client, show=found.add)
+            plan = sha256(
+                repr((work.plan.summary, [(row.line, effect) for row, effect in found.rows])).encode()
+            ).hexdigest()
+            if form.get("plan") != plan:
+                staff = staff.noting("changed_meanwhile") if "plan" in form else staff
+                values = {"found": found, "plan": work.plan, "counts": _counts(work.plan), "effects": EFFECTS}
+                return self._page(staff, "import-preview", kept=kept | {"plan": plan}, shown=SHOWN, **values)
+            found.problems.clear()
+            outcome = await work.change(staff.client, Checkpoint.beside(path, plan), None)
+        return self._page(staff, "import-done", outcome=outcome, problems=found.problems[:SHOWN])
+
+
+def _field_of(proposal: Proposal) -> str:
+    return f"guess-{sha256(proposal.reason.encode()).hexdigest()[:16]}"
+
+
+def _read(source: SourceFile, mapping: UserMapping, form: Mapping[str, str]) -> UserTable:
+    """Map the columns. Raises Unconfirmed with the guesses for which the form has no answer yet."""
+    answers: dict[Proposal, bool] = {}
+    while True:
+        try:
+            return read_users(source, mapping, answers)
+        except Unconfirmed as error:
+            if unanswered := [each for each in error.proposals if _field_of(each) not in form]:
+                raise Unconfirmed(unanswered) from None
+            answers |= {each: form[_field_of(each)] == "yes" for each in error.proposals}
+
+
+def _counts(plan: Plan) -> list[tuple[str, int]]:
+    def label(kind: str) -> str:
+        if kind in EFFECTS:
+            return translated(EFFECTS[kind])
+        return translated(FIELD_CHANGED) % {"field": heading(kind.removesuffix(" changed"))}
+
+    return [(label(kind), count) for kind, count in plan.counts.most_common()]

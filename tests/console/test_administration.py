@@ -1,0 +1,253 @@
+"""The pages for applications, rules, imports and callers, in this process, with the cluster's real services."""
+
+import html
+import re
+import secrets
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import httpx
+import pytest
+
+from frontends.console.notices import DONE, WRONG
+from frontends.console.user_import import FILE_BYTES_MAX
+from frontends.site.reading import parsed
+from tests.console.test_console import MARKUP
+from tests.portal.test_portal import alert, title
+from tests.rules.organization import PHONE, Organization, organization
+from tests.web.in_process import BASE, OWN, web
+from tools.site import changes
+from watchword.v1 import administration_pb2 as administration
+from watchword.v1 import settings_pb2
+
+SITE = """[web]
+address = "https://mfa.example.org"
+
+[applications.campus]
+kind = "radius"
+addresses = ["198.51.100.0/24"]
+secret = "secret:campus"
+on_unavailable = "accept"
+"""
+RULES = """# Who may do what
+
+# Asked for by the auditors
+[[rules]]
+name = "Administrators"
+groups = ["administrators"]
+methods = ["passkey", "oath-token"]
+
+[[rules]]
+name = "Nobody on campus"
+applications = ["campus"]
+action = "deny"  # for now
+"""
+
+
+class Desk:
+    """Olga, an operator, has signed in with her passkey."""
+
+    def __init__(self, cluster: Organization, browser: httpx.AsyncClient) -> None:
+        self.cluster, self.operator, self.browser = cluster, cluster.operator, browser
+
+    async def get(self, path: str) -> httpx.Response:
+        return await self.browser.get(f"/console{path}")
+
+    async def post(self, path: str, **fields: str) -> httpx.Response:
+        return await self.browser.post(f"/console{path}", data={"attempt": secrets.token_hex(4), **fields})
+
+    async def send(self, page: httpx.Response, path: str, **fields: str | None) -> httpx.Response:
+        """Send a page's form with its hidden and checked fields. None clears a check box."""
+        given = {name: value for name, value in (fields_in(page, path) | fields).items() if value is not None}
+        return await self.post(path, **given)
+
+    async def upload(self, file: bytes | None = None, **fields: str) -> httpx.Response:
+        files = {name: (None, value.encode()) for name, value in fields.items()}
+        files |= {} if file is None else {"file": ("users.csv", file)}
+        return await self.browser.post("/console/people/import", files=files)
+
+    async def applications(self) -> dict:
+        return parsed((await self.operator.get_site()).file)["applications"]
+
+
+def fields_in(page: httpx.Response, path: str) -> dict[str, str]:
+    form = page.text.partition(f'method="post" action="/console{path}"')[2].partition("</form>")[0]
+    hidden = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', form)
+    checked = re.findall(r'<input type="checkbox" name="([^"]+)" checked', form)
+    return {name: html.unescape(value) for name, value in hidden} | dict.fromkeys(checked, "on")
+
+
+def text_of(page: httpx.Response) -> str:
+    return " ".join(html.unescape(re.sub("<[^>]+>", " ", page.text)).split())
+
+
+@pytest.fixture
+async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
+    async with organization(tmp_path) as cluster:
+        await cluster.add("olga", token=False)
+        passkey, _ = await cluster.add_passkey(await cluster.session_by_link("olga"))
+        await cluster.add("anna", mail="anna@example.org", phone=PHONE, group="vpn", display_name=f"Anna {MARKUP}")
+        await cluster.operator.set_user_role("olga", administration.ROLE_OPERATOR)
+        await cluster.operator.approve_devices(
+            "olga", [each.token_id for each in await cluster.operator.list_tokens("olga")]
+        )
+        await cluster.operator.set_secret("campus", b"the secret of the campus", 0)
+        await changes.activate(cluster.operator, SITE, 0)
+        site = web(tmp_path, "posts_per_second = 10000\n[console]\n", cluster.role("console"))
+        transport = httpx.ASGITransport(site.client.app, client=("192.0.2.1", 1))
+        async with httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN, follow_redirects=True) as browser:
+            desk = Desk(cluster, browser)
+            assert title(await desk.post("/passkey", passkey=await cluster.signed(passkey))) == "Dashboard"
+            yield desk
+
+
+async def test_an_application_of_each_kind_is_added_changed_and_removed(desk: Desk) -> None:
+    peers = {"radius": "192.0.2.1, 192.0.2.2", "oidc": "https://wiki.example.org/a?c=d&e", "plugin": "10.0.0.0/8"}
+    for kind, text in peers.items():
+        form = await desk.get(f"/application/edit?kind={kind}")
+        added = await desk.send(form, "/application/edit", name=f"My {kind}", peers=text)
+        assert alert(added) == DONE["application_added"], text_of(added)
+        (secret,) = set(re.findall("[0-9a-f]{32}", text_of(added)))
+        assert secret in text_of(await desk.send(form, "/application/edit", name=f"My {kind}", peers=text)), (
+            "sent twice"
+        )
+        assert secret not in (await desk.get(f"/application?name=my-{kind}")).text
+    assert (await desk.applications())["my-oidc"]["redirect_uris"] == [peers["oidc"]]
+    changed = await desk.send(
+        await desk.get("/application/edit?name=my-radius"), "/application/edit", peers="192.0.2.3"
+    )
+    assert alert(changed) == DONE["application_saved"]
+    for action in ("secret", "remove"):
+        asked = await desk.get(f"/application/confirm?name=my-plugin&do={action}")
+        done = await desk.send(asked, "/application/confirm", do=action)
+        assert bool(re.search("/v/[0-9a-f]{32}", done.text)) == (action == "secret")
+    found = await desk.applications()
+    assert (list(found), found["my-radius"]["addresses"]) == (["campus", "my-radius", "my-oidc"], ["192.0.2.3"])
+
+
+async def test_mistakes_in_an_application_keep_the_form(desk: Desk) -> None:
+    form = await desk.get("/application/edit?kind=radius")
+    for name, peers, said in (
+        ("campus", "192.0.2.1", "already in use"),
+        (MARKUP, "192.0.2.1", "lowercase letters"),
+        ("vpn", "vpn.example.org", "Enter IP addresses"),
+        ("vpn", "198.51.100.7", "already uses this name or one of these addresses"),
+    ):
+        refused = await desk.send(form, "/application/edit", name=name, peers=peers)
+        assert (said in text_of(refused), peers in refused.text, "<script>alert" in refused.text) == (True, True, False)
+    assert alert(await desk.get("/application/edit?name=campus")) == WRONG["application_fixed"]
+    await changes.activate(desk.operator, f"# changed\n{SITE}", 1)
+    assert (
+        alert(await desk.send(form, "/application/edit", name="vpn", peers="192.0.2.1")) == WRONG["changed_meanwhile"]
+    )
+    desk.cluster.node.now_ms += 11 * 60_000
+    late = await desk.send(form, "/application/edit", name="vpn", peers="192.0.2.1", revision="2")
+    assert alert(late) == WRONG["passkey_needed"]
+    assert list(await desk.applications()) == ["campus"]
+
+
+async def test_rules_are_edited_moved_and_explained_and_keep_their_comments(desk: Desk) -> None:
+    await desk.cluster.apply(RULES)
+    name = f'{MARKUP}"\\ action = "skip"'
+    form = await desk.get("/rules/edit")
+    wrong = await desk.send(form, "/rules/edit", name=name, networks="the office", action="require", position="1")
+    assert "is not a network" in wrong.text
+    preview = await desk.send(wrong, "/rules/edit", name=name, users="anna", applications="campus", position="3")
+    assert "never" in text_of(preview), "the dry run's warning is missing"
+    assert (await desk.operator.get_rules()).revision == 1
+    saved = await desk.send(preview, "/rules/save")
+    assert alert(saved) == DONE["rules_saved"]
+    assert alert(await desk.send(preview, "/rules/save")) == WRONG["changed_meanwhile"]
+    assert "Access is denied." in text_of(await desk.get("/rules/explain?user=anna&application=campus"))
+    await desk.send(await desk.get("/rules/move?revision=2&rule=3&to=2"), "/rules/save")
+    explained = await desk.get("/rules/explain?user=anna&application=campus")
+    assert f"A second factor is required. The rule “{name}” decides." in text_of(explained)
+    assert all("<script>alert" not in each.text for each in (wrong, preview, saved, explained))
+    first = await desk.get("/rules/edit?rule=1")
+    await desk.send(await desk.send(first, "/rules/edit", name="Admins", groups="admins", position="1"), "/rules/save")
+    await desk.send(await desk.send(await desk.get("/rules/edit?rule=2"), "/rules/edit", remove="1"), "/rules/save")
+    expected = (
+        RULES.replace("Administrators", "Admins").replace("administrators", "admins").replace("oath-token", "code")
+    )
+    file = (await desk.operator.get_rules()).file
+    assert parsed(file) == parsed(expected.encode())
+    assert re.findall("#.*", file.decode()) == re.findall("#.*", RULES)
+
+
+async def test_limiting_an_application_names_the_rules_that_come_first(desk: Desk) -> None:
+    await desk.cluster.apply(RULES)
+    assert alert(await desk.post("/rules/limit", application="vpn", groups=" ")) == WRONG["check_input"]
+    preview = await desk.post("/rules/limit", application="vpn", groups="VPN")
+    assert "may let other users in: Administrators " in text_of(preview)
+    await desk.send(preview, "/rules/save")
+    await desk.cluster.add("bert")
+    assert [await desk.cluster.verify(each, "vpn") for each in ("anna", "bert")] == ["ACCEPTED", "RULE_DENIED"]
+
+
+async def test_an_import_changes_only_what_its_preview_has_shown(desk: Desk) -> None:
+    rows = "anna;;anna@example.com;", "bert;Bert Müller;b@example.org;0170 1234567", "carl;;;12"
+    file = "\r\n".join(("Login;Full Name;E-Mail;Handy", *rows, ""))
+    preview = await desk.upload(file.encode("utf-16"), country="DE")
+    for each in ("added 1", "Email changed 1", "Rows with errors: 1", "Bert Müller"):
+        assert each in text_of(preview)
+    await desk.cluster.add("bert", mail="b@example.org")
+    again = await desk.upload(**fields_in(preview, "/people/import"))
+    assert alert(again) == WRONG["changed_meanwhile"]
+    assert (await desk.operator.get_user("anna")).user.person.mail == "anna@example.org"
+    assert "Rows imported: 2 of 3" in (await desk.upload(**fields_in(again, "/people/import"))).text
+    assert "bert" in title(await desk.get("/people?text=mueller"))
+    assert alert(await desk.upload(b"%PDF-1.7")) == WRONG["import_refused"]
+    assert alert(await desk.upload(b"x" * (FILE_BYTES_MAX + 1))) == WRONG["import_too_large"]
+    assert (await desk.upload(b"x" * (3 * FILE_BYTES_MAX))).status_code == 413
+
+
+async def test_an_import_asks_before_it_uses_a_guessed_column(desk: Desk) -> None:
+    await desk.operator.set_settings(settings_pb2.Settings(import_guesses=True))
+    asked = await desk.upload(b"user,xyz\nbert,+491701234567\ncarl,+491701234568\n")
+    (question,) = set(re.findall('name="(guess-[0-9a-f]+)"', asked.text))
+    for answer in ("yes", "no"):
+        preview = await desk.upload(**fields_in(asked, "/people/import"), **{question: answer})
+        assert ("+491701234567" in text_of(preview)) == (answer == "yes")
+
+
+async def test_a_user_is_added_and_gets_a_token_from_the_stock(desk: Desk) -> None:
+    await desk.operator.add_token("", administration.TOKEN_TYPE_TOTP, secret=b"s" * 20, serial="GALT1002")
+    assert alert(await desk.post("/person/add", user="Anna")) == WRONG["user_exists"]
+    added = await desk.post("/person/add", user="bert", display_name="Bert Müller", mail="b@example.org", welcome="on")
+    assert "Bert Müller" in title(added)
+    assert [each.user_id for each in (await desk.operator.list_mail()).mails] == ["bert"]
+    assert "GALT1002" in (await desk.get("/tokens")).text
+    assert alert(await desk.post("/tokens/assign", serial="GALT1002", user="bert")) == DONE["device_given"]
+    assert "There are no tokens in stock." in (await desk.get("/tokens")).text
+    (token,) = await desk.operator.list_tokens("bert")
+    await desk.send(await desk.get(f"/person/take-token?user=bert&token={token.token_id}"), "/person/take-token")
+    assert "GALT1002" in (await desk.get("/tokens")).text
+
+
+async def test_a_lost_phone_takes_devices_that_were_added_while_the_page_was_open(desk: Desk) -> None:
+    (kept,) = await desk.operator.list_tokens("anna")
+    page = await desk.get("/person/lost?user=anna")
+    await desk.operator.add_token("anna", administration.TOKEN_TYPE_TOTP, secret=b"t" * 20)
+    done = await desk.send(page, "/person/lost", **{f"lost-{kept.token_id}": None})
+    assert (alert(done), "<script>alert" in done.text) == (DONE["lost_has_factor"], False)
+    found = await desk.operator.get_user("anna")
+    assert ([each.token_id for each in found.tokens], found.user.barred_phones) == ([kept.token_id], [PHONE])
+
+
+async def test_a_fraud_report_stays_on_the_dashboard_until_it_is_reviewed(desk: Desk) -> None:
+    await desk.cluster.frontend.report_fraud("anna", application="Microsoft", address="192.0.2.7")
+    page = await desk.get("")
+    assert ("Fraud reports: 1" in page.text, "No problems found" in page.text) == (True, False)
+    assert "reported a sign-in as fraud" in (await desk.get("/person?user=anna")).text
+    (at_ms,) = re.findall(r'name="at_ms" value="(\d+)"', page.text)
+    assert "Fraud reports" not in (await desk.send(page, "/fraud-report", at_ms=at_ms)).text
+
+
+async def test_the_helpdesk_gets_no_page_that_changes_applications_or_rules(desk: Desk) -> None:
+    await desk.operator.set_settings(settings_pb2.Settings(console_code_alone=True))
+    await desk.operator.set_user_role("anna", administration.ROLE_HELPDESK)
+    await desk.post("/sign-in", user="anna", code=desk.cluster.code("anna"))
+    for path in ("/applications", "/application/edit?kind=radius", "/rules/edit"):
+        assert alert(await desk.get(path)) == WRONG["not_allowed"]
+    assert alert(await desk.upload(b"user\nbert\n")) == WRONG["not_allowed"]
+    assert [title(await desk.get(each)) for each in ("/rules", "/rules/explain")] == ["Rules", "Test the rules"]

@@ -1,0 +1,223 @@
+"""Two tasks as new staff do them, in a real browser with a real cluster, and axe on every page of the console."""
+
+import json
+import re
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+import pyotp
+import pytest
+from playwright.sync_api import Browser, Page, sync_playwright
+
+from tests.console.test_browser import PAGES
+from tests.console.test_helpdesk import sign_in
+from tests.debian_packages import program
+from tests.end_to_end.running import Cluster, wait_for
+from tests.portal.test_browser import next_code, scan_app
+from tests.web.browsing import activated, authenticator, press, run, sees
+from tests.web.test_browser import LOOKS, look
+from watchword.v1 import people_pb2 as people
+from watchword.v1.administration_pb2 import ROLE_OPERATOR, TOKEN_TYPE_TOTP
+from watchword.v1.site_pb2 import Drill
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+PHONE = "+493023125001"
+FURTHER_PAGES = {
+    "add-user": "/person/add",
+    "import": "/people/import",
+    "tokens": "/tokens",
+    "assign-token": "/tokens/assign?serial=GALT1002",
+    "fixed-application": "/application?name=entra",
+    "replace-secret": "/application/confirm?name=dev&do=secret",
+    "rule-form": "/rules/edit",
+    "servers": "/servers",
+    "factors": "/reports",
+}
+
+
+@dataclass
+class Office:
+    cluster: Cluster
+    browser: Browser
+    url: str
+    apps: dict[str, pyotp.TOTP]
+
+    def page(self) -> Page:
+        """A new browser that can make passkeys."""
+        context = self.browser.new_context(ignore_https_errors=True)
+        context.set_default_timeout(90_000)
+        authenticator(context, page := context.new_page())
+        return page
+
+    def call(self, name: str, *arguments, **named):
+        async def call():
+            async with self.cluster.client() as client:
+                return await getattr(client, name)(*arguments, **named)
+
+        return run(call())
+
+    def link_to(self, page: Page, address: str) -> str:
+        """The setup link in an email to this address."""
+        page.goto(f"{self.url}/mailbox")
+        link = page.get_by_role("article").filter(has_text=address).locator('a[href*="/enrol"]').first
+        return re.sub("^https://[^/]+", self.url, link.get_attribute("href") or "")
+
+
+@pytest.fixture(scope="module")
+def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
+    cluster = Cluster.start(tmp_path_factory.mktemp("walks") / "cluster", "--nodes", "1", "--web", "--phones")
+    try:
+        web = cluster.directory / "web"
+        apps = {name: pyotp.TOTP(secret) for name, secret in json.loads((web / "apps.json").read_text()).items()}
+        url = json.loads((web / "addresses.json").read_text())["base"].replace("127.0.0.1", "localhost")
+        with sync_playwright() as playwright:
+            path = program("chromium-headless-shell", "chromium-headless-shell")
+            browser = playwright.chromium.launch(executable_path=path, args=["--ignore-certificate-errors"])
+            yield Office(cluster, browser, url, apps)
+            browser.close()
+    finally:
+        cluster.close()
+
+
+def seen(page: Page, name: str) -> None:
+    look(page, f"console-{name}", LOOKS)
+
+
+def test_a_lost_phone_at_the_helpdesk(office: Office) -> None:
+    person = people.Person(phone=PHONE, display_name="Karla Müller")
+    office.call("put_people", [people.PersonChange(user_id="karla", person=person)])
+    page = office.page()
+    page.goto(f"{office.url}/console")
+    sign_in(page, "helpdesk", office.apps["helpdesk"].now())
+    page.get_by_label("Search users").fill("mueller")
+    page.keyboard.press("Enter")
+    press(page, "Verify caller…")
+    seen(page, "verify")
+    press(page, "Send a text message")
+    code = page.locator(".number").inner_text()
+    wait_for(lambda: code in office.cluster.up.output, "the text message on the simulated phone")
+    seen(page, "verify-text")
+    press(page, "Back to the user")
+    press(page, "Lost phone…")
+    seen(page, "lost")
+    press(page, "Revoke access")
+    page.get_by_text("a setup link is on its way").wait_for()
+    seen(page, "person-after-loss")
+    assert not office.call("verify", "karla", next_code(office.apps["karla"])).accepted
+    karla = office.page()
+    karla.goto(office.link_to(karla, "karla@example.org"))
+    press(karla, "Get started")
+    press(karla, "Set up authenticator app")
+    app = scan_app(karla)
+    karla.get_by_label("Enter the code shown").fill(app.now())
+    press(karla, "Continue")
+    sees(karla, "Add a backup method")
+    assert office.call("verify", "karla", next_code(app)).accepted
+    approves_as_a_caller(office, page)
+
+
+def approves_as_a_caller(office: Office, page: Page) -> None:
+    phone = activated(office.browser.new_context(ignore_https_errors=True), office.call("issue_activation", "lena").uri)
+    page.goto(f"{office.url}/console/person?user=lena")
+    page.get_by_role("rowheader", name="Watchword app").wait_for()
+    press(page, "Verify caller…")
+    press(page, "Send an approval request")
+    number = page.locator(".number").inner_text()
+    phone.locator("[name=number]").fill(number)
+    phone.keyboard.press("Enter")
+    page.get_by_text("The caller is verified.").wait_for()
+    seen(page, "verified")
+
+
+def radclient(server: str, secret: str, user: str, code: str) -> str:
+    words = [program("radclient", "freeradius-utils"), "-t", "30", "-r", "1", server, "auth", secret]
+    request = f'User-Name = "{user}", User-Password = "{code}", Message-Authenticator = 0x00\n'
+    said = subprocess.run(words, input=request, capture_output=True, text=True, timeout=60, check=False).stdout
+    return "".join(re.findall(r"Received (Access-\w+)", said))
+
+
+def as_administrator(office: Office) -> Page:
+    """The console of a new operator, who has enrolled a passkey from the welcome email."""
+    change = people.PersonChange(user_id="ada", person=people.Person(mail="ada@example.org"), welcome=True)
+    office.call("put_people", [change])
+    office.call("set_user_role", "ada", ROLE_OPERATOR)
+    page = office.page()
+    page.goto(office.link_to(page, "ada@example.org"))
+    press(page, "Get started")
+    press(page, "Create a passkey")
+    sees(page, "Add a backup method")
+    page.goto(f"{office.url}/console")
+    press(page, "Sign in with a passkey")
+    sees(page, "Dashboard")
+    return page
+
+
+def go_on(page: Page, name: str) -> None:
+    """Open a form. On a busy machine, the passkey is needed again."""
+    press(page, name)
+    if page.get_by_role("heading", name="Confirm your identity").is_visible():
+        press(page, "Sign in with a passkey")
+
+
+def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) -> None:
+    office.call("put_people", [people.PersonChange(user_id="lena", person=people.Person(group="VPN"))])
+    page = as_administrator(office)
+    press(page, "Applications")
+    seen(page, "applications")
+    press(page, "Add application")
+    seen(page, "application-kinds")
+    go_on(page, "Add RADIUS")
+    page.get_by_label("Name", exact=True).fill("Office VPN")
+    page.get_by_label("IP addresses").fill("localhost")
+    press(page, "Add application")
+    seen(page, "application-form")
+    page.get_by_label("IP addresses").fill("127.0.0.1")
+    press(page, "Add application")
+    server, secret = (page.locator(f"dt:text-is('{each}') + dd code").inner_text() for each in ("Servers", "Secret"))
+    seen(page, "application")
+    assert radclient(server, secret, "hugo", office.apps["hugo"].now()) == "Access-Accept"
+    go_on(page, "Limit to groups…")
+    page.get_by_label("Groups").fill("VPN")
+    seen(page, "limit")
+    press(page, "Review changes…")
+    seen(page, "rules-preview")
+    press(page, "Save rules")
+    page.get_by_text("are in effect").wait_for()
+    seen(page, "rules")
+    answers = [radclient(server, secret, each, next_code(office.apps[each])) for each in ("lena", "hugo")]
+    assert answers == ["Access-Accept", "Access-Reject"]
+    press(page, "Test the rules")
+    page.get_by_label("User name").fill("hugo")
+    page.get_by_label("Application").fill("office-vpn")
+    page.keyboard.press("Enter")
+    page.get_by_text("Access is denied.").wait_for()
+    seen(page, "rules-explained")
+    looks_at_the_other_pages(office, page)
+
+
+def looks_at_the_other_pages(office: Office, page: Page) -> None:
+    office.call("add_token", "", TOKEN_TYPE_TOTP, secret=b"s" * 20, serial="GALT1002")
+    office.call("report_fraud", "karla", application="Microsoft", address="192.0.2.7")
+    office.call("record_drill", Drill(recovery_ms=8_200))
+    (token,) = office.call("list_tokens", "dora")
+    page.goto(f"{office.url}/console/sign-in")
+    press(page, "Sign in with a passkey")
+    sees(page, "Dashboard")
+    page.goto(f"{office.url}/console?language=de")  # its words are the longest
+    for name, path in (FURTHER_PAGES | PAGES | {"remove": "/person/remove-device?user=anna&token=t1"}).items():
+        page.goto(f"{office.url}/console{path}".replace("anna", "dora").replace("=t1", f"={token.token_id}"))
+        assert page.url.partition("?")[0].endswith(f"/console{path.partition('?')[0]}"), name
+        seen(page, name)
+    page.goto(f"{office.url}/console/people/import?language=fr")
+    file = b"user,display name,xyz\nbert,Bert Berg,+491701234567\ndora,Dora Lind,+491701234568\n,,+491701234569\n"
+    page.set_input_files("#file", {"name": "users.csv", "mimeType": "text/csv", "buffer": file})
+    press(page, "Aperçu")
+    page.get_by_label("oui").check()
+    seen(page, "import-questions")
+    press(page, "Aperçu")
+    seen(page, "import-preview")
+    press(page, "Importer les lignes valides")
+    page.get_by_role("status").wait_for()
+    seen(page, "import-done")
+    assert office.call("get_user", "bert").user.person.display_name == "Bert Berg"
