@@ -26,6 +26,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           action: Start it. It catches up by itself; its log says why it ended.
+      - alert: WatchwordNodeFenced
+        expr: watchword_fenced == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "A failover has replaced {{ $labels.instance }}, and revocations that only it saw are not in force."
+          action: Run `watchword rejoin` on its machine.
       - alert: WatchwordNodeNotServing
         expr: watchword_serving == 0
         for: 1m

@@ -8,6 +8,7 @@ tests:
       - { series: 'watchword_failure_tolerance{job="watchword",instance="a"}', values: "0x60" }
       - { series: 'watchword_members{job="watchword",instance="a"}', values: "3x60" }
       - { series: 'up{job="watchword",instance="a"}', values: "0x60" }
+      - { series: 'watchword_fenced{job="watchword",instance="a"}', values: "1x60" }
       - { series: 'watchword_serving{job="watchword",instance="a"}', values: "0x60" }
       - { series: 'watchword_phone_connector{job="watchword",instance="a",lease="texts"}', values: "0x60" }
       - { series: 'watchword_phone_outcomes{job="watchword",instance="a",method="PHONE_CALL",outcome="PRESSED"}', values: "4x60" }
@@ -71,6 +72,7 @@ tests:
           - { labels: '{alertname="WatchwordNoPhoneConnector"}', value: 1 }
           - { labels: '{alertname="WatchwordNoQuorum"}', value: 1 }
           - { labels: '{alertname="WatchwordNodeDown"}', value: 1 }
+          - { labels: '{alertname="WatchwordNodeFenced"}', value: 1 }
           - { labels: '{alertname="WatchwordNodeNotServing"}', value: 1 }
           - { labels: '{alertname="WatchwordPeerLags"}', value: 1 }
           - { labels: '{alertname="WatchwordPhonesMissed"}', value: 1 }

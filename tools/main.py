@@ -53,6 +53,7 @@ MODULES: Final = {
     "development.commands": {"up"},
     "install.commands": {"setup", "join", "restart", "leave", "kit"},
     "nodes.commands": {"init", "node", "serve"},
+    "failover.commands": {"failover", "rejoin"},
     "restore.commands": {"restore"},
     "cluster.status": {"status"},
     "people.users": {"user", "unlock"},
@@ -101,7 +102,7 @@ SECTIONS: Final = {
     "Site": ("site", "application", "rules", "secret", "machine", "agent"),
     "Machines": ("setup", "join", "restart", "leave"),
     "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),
-    "Backup and restore": ("backup", "archive", "restore", "drill", "kit"),
+    "Backup and restore": ("backup", "archive", "restore", "drill", "kit", "failover", "rejoin"),
     "Services": ("connector", "radius", "ldap", "web"),
     "Help": ("help", "version"),
 }

@@ -6,9 +6,11 @@ exists, and in a file beside the profile.
 """
 
 import contextlib
+import logging
 import os
 import re
 import tempfile
+import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
@@ -18,6 +20,9 @@ import grpc.aio
 from watchword import errors
 from watchword.grpc_errors import error_of, is_nodes_own
 
+LOG_INTERVAL_S = 60.0
+_log = logging.getLogger("watchword.incarnation")
+_log.addHandler(logging.NullHandler())
 KEY = "watchword-incarnation"
 TEXT_BYTES_MAX = 256
 _TEXT = re.compile(r"([1-9][0-9]{0,9})-([0-9a-f]{32})")
@@ -51,6 +56,7 @@ class IncarnationMemory:
         """Load the file, if any. Raises ProfileError if it exists but is unreadable or malformed."""
         self._file = file
         self._newest = UNNAMED if file is None else _read(file)
+        self._log_at = 0.0
         self._accepted = ""  # the text that was checked last: most answers need one comparison only
 
     @property
@@ -70,7 +76,11 @@ class IncarnationMemory:
         self._note(text)
         newest = self._newest
         if found.counter < newest.counter or (found.id and newest.id and found.id != newest.id):
-            raise errors.OlderIncarnation(endpoint, found.counter, newest.counter, str(self._file or ""))
+            error = errors.OlderIncarnation(endpoint, found.counter, newest.counter, str(self._file or ""))
+            if time.monotonic() >= self._log_at:  # a caller with a short timeout sees only that no answer came
+                self._log_at = time.monotonic() + LOG_INTERVAL_S
+                _log.warning(str(error))
+            raise error
         self._accepted = text
 
     def _note(self, text: str) -> None:

@@ -28,6 +28,7 @@ from cluster.node.certificates.x509 import days_left, identity_of
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DATA_FILE, check_writable, holder_of, journal_directory
 from cluster.node.errors import AddressError, CertificateError, NodeError
+from cluster.node.fence_files import fence_advice
 from cluster.node.key_ring import load_keks
 from cluster.node.recovery_advice import changed_address, expired_certificate, older_copy
 from cluster.node.storage.last_known_good import examine, interrupted, recovery_options
@@ -157,6 +158,11 @@ def _check_copies(
     begun = interrupted(configuration.directory, configuration.path)
     if not begun and (advice := older_copy(configuration)) is not None:
         return [Check("older copy", Verdict.FAIL, advice)]
+    try:
+        if not begun and (advice := fence_advice(configuration.directory)) is not None:
+            return [Check("fence", Verdict.FAIL, advice)]
+    except NodeError as error:
+        return [Check("fence", Verdict.FAIL, str(error))]
     if holder_of(configuration.directory) is not None:
         return []  # a running node checks its files itself, and changes them meanwhile
     try:

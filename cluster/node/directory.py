@@ -21,6 +21,7 @@ RECEIVED = f"{DATA_FILE}.received"
 RECOVERING = ".recovering"
 # Exists after the other nodes have refused this node's data as an older copy.
 OLDER_COPY = "older-copy"
+FENCED = "fenced"
 # Damaged files are renamed: this, and the time, are added to their names.
 ASIDE = ".damaged-"
 

@@ -15,7 +15,7 @@ import uvloop
 from grpc import aio
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node import interpreter
+from cluster.node import fencing, interpreter
 from cluster.node.backup.automatic_backups import AutomaticBackups
 from cluster.node.backup.on_demand_backups import backups_of, free_bytes
 from cluster.node.bootstrap_port import BootstrapPort
@@ -34,6 +34,7 @@ from cluster.node.consensus.refused_frames import look_for_refusals
 from cluster.node.errors import EXIT_STOPPED, AddressError, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY
+from cluster.node.fence_files import Fence, lifted, read_fence, write_fence
 from cluster.node.instruments import Measures
 from cluster.node.logs import Threshold
 from cluster.node.metrics.exposition import Sources
@@ -49,6 +50,7 @@ from cluster.node.startup import Prepared
 from cluster.node.storage.snapshot_policy import SnapshotPolicy, disk_space_problem
 from cluster.node.view import ClusterViews, Leadership
 from cluster.raft.errors import RaftError
+from cluster.raft.fence_notice import Notice, Standing, fences
 from cluster.services.administration import AdministrationService
 from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.app.app import AppService
@@ -79,6 +81,9 @@ from cluster.services.users.people import PeopleService
 from cluster.state.challenges.commands import ReturnLease
 from cluster.state.clients.reads import is_revoked
 from cluster.state.core.records import Role
+from cluster.state.core.store import SINGLE
+from cluster.state.members.membership import members_of
+from cluster.state.members.records import FAILOVER
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 
@@ -116,9 +121,21 @@ async def _run(prepared: Prepared, log: FilteringBoundLogger, threshold: Thresho
     if not await _names_resolve(prepared, log):
         prepared.lock.release()
         return Ended(EXIT_STOPPED)
-    node = Node(prepared, log, threshold)
-    with handling_signals(node.stop, log):
-        return await _serve(node, prepared)
+    manager = ServiceManager.of(os.environ, os.getpid())
+    ended, fence = Ended(EXIT_STOPPED), read_fence(prepared.configuration.directory)
+    feeding = asyncio.create_task(manager.feed())
+    if fence is None:
+        node = Node(prepared, log, threshold)
+        with handling_signals(node.stop, log):
+            ended = await _serve(node, manager)
+        fence = None if node.is_terminated else node.fence
+    if fence is not None and ended.code == EXIT_STOPPED:
+        manager.tell("READY=1")
+        await fencing.stand_by(prepared, fence, log)
+    if ended.code == EXIT_STOPPED:
+        prepared.lock.release()
+    feeding.cancel()
+    return ended
 
 
 async def _names_resolve(prepared: Prepared, log: FilteringBoundLogger) -> bool:
@@ -132,19 +149,13 @@ async def _names_resolve(prepared: Prepared, log: FilteringBoundLogger) -> bool:
     return not waiting.cancelled()
 
 
-async def _serve(node: Node, prepared: Prepared) -> Ended:
+async def _serve(node: Node, manager: ServiceManager) -> Ended:
     await node.start()
-    manager = ServiceManager.of(os.environ, os.getpid())
     manager.tell("READY=1")
-    feeding = asyncio.create_task(manager.feed())
     code = await node.until_stopped()
-    manager.tell("STOPPING=1")
-    if code == EXIT_STOPPED:
-        await node.end()
-        prepared.lock.release()
-    else:
-        await node.abandon()
-    feeding.cancel()
+    if node.fence is None:
+        manager.tell("STOPPING=1")
+    await (node.end() if code == EXIT_STOPPED else node.abandon())
     return Ended(code, node.reason)
 
 
@@ -171,6 +182,8 @@ class Node:
         self._loop = asyncio.get_running_loop()
         self._stopped: asyncio.Future[int] = self._loop.create_future()
         self.reason = ""  # why the node failed
+        self.fence: Fence | None = None
+        self.is_terminated = False
         measures, limits = Measures(), trail_limits(self._options.events)
         self._events = event_writer(
             RealFiles(),
@@ -300,6 +313,8 @@ class Node:
             peers.close()
             raise
         self._events.start()
+        self._lifted = lifted(self._configuration.directory)
+        self._consensus.links.told_of_failover = self._told_of_failover
         self._consensus.start(peers)
         loop = asyncio.get_running_loop()
         self._tasks = [
@@ -308,6 +323,10 @@ class Node:
                 *(self._watch_health(), self._maintain(), self._files.watch(), self._scrub.run()),
                 self._console.keep_up(),
                 self._bootstrap_port().run(),
+                fencing.announce(
+                    lambda: fencing.notice_of(self._consensus.state, self._clock.wall_ms()),
+                    lambda: self._consensus.links.client_tls,
+                ),
             )
         ]
         for task in self._tasks:
@@ -438,6 +457,16 @@ class Node:
         ahead_ms = log_ahead_ms(self._consensus.state.position.stamp_ms, self._clock.wall_ms())
         self._consensus.observation.problems.set("log_ahead_of_clock", log_ahead_text(ahead_ms))
 
+    def _told_of_failover(self, notice: Notice) -> None:
+        """Stop serving if the failover replaces this node's incarnation."""
+        state, identity = self._consensus.state, self._opened.identity
+        failover = state.read(FAILOVER, SINGLE)
+        own = Standing(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
+        if not self._stopped.done() and fences(notice, own, self._lifted):
+            others = (each for member_id, each in members_of(state).items() if member_id != self._opened.member_id)
+            self.fence = Fence(notice, tuple(each.peer_address for each in others))
+            self._stopped.set_result(EXIT_STOPPED)
+
     def _failed(self, error: Exception) -> None:
         """Stop the node after an error in storage or consensus."""
         reason = str(error) if isinstance(error, DatastoreError | RaftError) else type(error).__name__
@@ -454,6 +483,7 @@ class Node:
 
     def stop(self) -> None:
         """Begin a graceful shutdown, as SIGTERM does."""
+        self.is_terminated = True
         if not self._stopped.done():
             self._stopped.set_result(EXIT_STOPPED)
 
@@ -470,9 +500,12 @@ class Node:
         self._consensus.observation.waiting_room.close()
         self._trail.close()
         self._backups.close()
-        await self._client_port.close(self._client_port.drain_s)
+        await self._client_port.close(self._client_port.drain_s if self.fence is None else 0.2)
         self._hashes.close()
-        await self._consensus.hand_leadership_over(TRANSFER_S)
+        if self.fence is None:
+            await self._consensus.hand_leadership_over(TRANSFER_S)
+        else:
+            await asyncio.to_thread(write_fence, self._configuration.directory, self.fence)
         if self._automatic_backups is not None:
             await self._automatic_backups.last_turn(LAST_ARCHIVE_S)
             self._automatic_backups.close()

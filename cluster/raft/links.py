@@ -19,6 +19,7 @@ from typing import NamedTuple
 from structlog.typing import FilteringBoundLogger
 
 from cluster.raft.copy_detection import CopyDetection
+from cluster.raft.fence_notice import Notice
 from cluster.raft.framing import encode_frame
 from cluster.raft.handshake import Introduction
 from cluster.raft.known_hosts import KnownHosts
@@ -104,6 +105,7 @@ class Links:
         self.log = log
         self.was_removed = was_removed
         self.told_of_removal = told_of_removal
+        self.told_of_failover: Callable[[Notice], None] = lambda _: None  # the node sets this
         self._told_of_another = told_of_another
         self._met = met
         self._copy_detection = CopyDetection(own.member_id, settings.told_s, settings.told_again_s)
@@ -202,6 +204,10 @@ class Links:
 
     def leader_changed(self, leader: str | None) -> None:
         self._copy_detection.leader = leader
+
+    @property
+    def client_tls(self) -> ssl.SSLContext:
+        return self._client_tls
 
     def is_connected(self, member_id: str) -> bool:
         return member_id in self._outgoing

@@ -12,6 +12,7 @@ import asyncio
 import ssl
 from typing import Protocol, cast
 
+from cluster.raft.fence_notice import Notice, decode_notice
 from cluster.raft.framing import FrameDecoder, FramingError, encode_frame
 from cluster.raft.handshake import (
     INTRODUCTION_BYTES_MAX,
@@ -48,6 +49,7 @@ class Owner(Protocol):
     def told_of_another(self, by: str) -> None: ...
     def was_removed(self, member_id: str, /) -> bool: ...
     def told_of_removal(self, by: str) -> None: ...
+    def told_of_failover(self, notice: Notice, /) -> None: ...
     def opened(self, connection: PeerConnection, member_id: str) -> None: ...
     def ended(self, connection: PeerConnection, member_id: str | None) -> None: ...
     def warn(self, event: str, about: str, **fields: object) -> None: ...
@@ -207,6 +209,9 @@ class Accepted(PeerConnection):
         self.received_at = 0.0
 
     def _introduction_received(self, frame: bytes) -> None:
+        if (notice := decode_notice(frame)) is not None:
+            self._notice_received(notice)
+            return
         other = self._check(frame)
         if self._owner.was_removed(other.member_id):
             raise RemovedError(f"member {other.member_id} was removed from this cluster")
@@ -218,6 +223,13 @@ class Accepted(PeerConnection):
         assert self._transport is not None, "frames come after the connection"
         self._transport.write(encode_frame(encode_introduction(self._owner.own)))
         self._open(other.member_id)
+
+    def _notice_received(self, notice: Notice) -> None:
+        certified = self._certified()
+        if certified is None or certified[0] != self._owner.own.cluster_id or self._owner.was_removed(certified[1]):
+            raise RefusedError("the notice of a failover is not from a node of this cluster")
+        self._owner.told_of_failover(notice)
+        self.end()
 
     def _frame_received(self, frame: bytes) -> None:
         assert self.member_id is not None, "frames come after the introduction"

@@ -23,8 +23,10 @@ from cluster.state.codes_used_later import LaterUse, furthest
 from cluster.state.core import digest
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
-from cluster.state.core.store import IDENTITY, Table
+from cluster.state.core.store import IDENTITY, SINGLE, Table
+from cluster.state.members.failovers import new_failover
 from cluster.state.members.records import (
+    FAILOVER,
     FORMER_MEMBERS,
     FORMER_MEMBERS_KEPT,
     INVITATIONS,
@@ -93,12 +95,15 @@ class Options:
     """The options of a restore.
 
     `counter_jump` is the number of HOTP counters to skip for each incarnation. `keep_one_time_codes` is unsafe, because
-    used recovery codes and bypasses would work again.
+    used recovery codes and bypasses would work again. With `failover`, the new cluster fences the former members, and
+    the nodes at `further_peers`.
     """
 
     counter_jump: int = COUNTER_JUMP
     accept_earlier_clock: bool = False
     keep_one_time_codes: bool = False
+    failover: bool = False
+    further_peers: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -172,6 +177,7 @@ class _Work:
             MEMBER_REPORTS.name: _gone,
             KEY_ROTATIONS.name: _gone,
             TRANSFERS.name: _gone,
+            FAILOVER.name: _gone,  # a drill or a trial restore must not fence the cluster that it was made from
             JOIN_CODES.name: _gone,  # they may have been used
             CONTINUATIONS.name: _gone,  # these sign-ins must start again
             CHALLENGES.name: _gone,  # so must these, because their codes may have been used
@@ -197,6 +203,10 @@ class _Work:
                 yield from change(key, packed)
         successor = self._successor
         yield MEMBERS.name, successor.member_id.encode(), _encode(successor.member)
+        if self._options.failover:
+            peers = self._options.further_peers
+            failover = new_failover(self._state, self._last_stamp_ms, successor.member, peers, self.now_ms)
+            yield FAILOVER.name, SINGLE, _encode(failover)
         latest = sorted(self._former, key=lambda key: (self._former[key].removed_ms, key))[-FORMER_MEMBERS_KEPT:]
         for key in latest:
             yield FORMER_MEMBERS.name, key, _encode(self._former[key])

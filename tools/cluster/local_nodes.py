@@ -8,6 +8,7 @@ from typing import Final
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import NodeError
+from cluster.node.fence_files import fence_advice
 from cluster.node.recovery_advice import changed_address, expired_certificate, older_copy
 from watchword.profile import Profile
 
@@ -26,6 +27,7 @@ def local_problems(profile: Profile, answered: Collection[str], now_ms: int) -> 
             node = load_configuration(directory / CONFIGURATION_FILE)
             if node.options.name in answered or node.ca_file.read_bytes() != profile.ca_file.read_bytes():
                 continue
-            if problem := older_copy(node) or expired_certificate(node, now_ms) or changed_address(node):
+            fenced = fence_advice(node.directory)
+            if problem := fenced or older_copy(node) or expired_certificate(node, now_ms) or changed_address(node):
                 found[node.options.name] = problem
     return found

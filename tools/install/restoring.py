@@ -27,7 +27,7 @@ from tools.nodes.joining import options_of
 from tools.output import Output
 from tools.ownership import hand_over
 from tools.progress import Progress
-from tools.restore.report import VALID_AGAIN, document_of, summary_of
+from tools.restore.report import NOT_FENCED, VALID_AGAIN, document_of, summary_of
 from tools.restore.restore_run import Asked, RestoreExit
 from tools.session import Session
 
@@ -73,7 +73,7 @@ def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, An
     made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     document = document_of(recovered, plan, made, now_ms)
     if not output.as_json:
-        output.answer({}, *summary_of(document, recovered), VALID_AGAIN, "")
+        output.answer({}, *summary_of(document, recovered), VALID_AGAIN, NOT_FENCED, "")
     return document
 
 

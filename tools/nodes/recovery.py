@@ -28,6 +28,7 @@ from cluster.node.configuration.options import LoadedConfiguration, load_configu
 from cluster.node.directory import (
     ASIDE,
     DATA_FILE,
+    FENCED,
     JOURNAL,
     OLDER_COPY,
     RECOVERING,
@@ -246,7 +247,7 @@ async def _remove_old(client: Client, profile: Profile, same: list[dict[str, Any
 async def _join(recovery: Recovery, token: join_token.JoinToken, kek: KeyEncryptionKey) -> None:
     configuration, place = recovery.configuration, recovery.place
     begin_joining(place)
-    hosts = _further_hosts(configuration)
+    hosts = further_hosts(configuration)
     node = bootstrap.NewNode(
         configuration.options.name, configuration.client, configuration.peer, configuration.metrics, hosts
     )
@@ -259,7 +260,7 @@ async def _join(recovery: Recovery, token: join_token.JoinToken, kek: KeyEncrypt
     recovery.files.sync_directory(str(recovery.directory))
 
 
-def _further_hosts(configuration: LoadedConfiguration) -> tuple[str, ...]:
+def further_hosts(configuration: LoadedConfiguration) -> tuple[str, ...]:
     """Return the additional host names in the old certificate, or none if it is missing or damaged."""
     own = {configuration.client.host, configuration.peer.host}
     try:
@@ -301,7 +302,7 @@ def _old_names(files: Files, directory: Path, place: Path) -> list[str]:
     data = [name for name in names if re.fullmatch(re.escape(DATA_FILE) + r"(\.(\d+|received))?", name)]
     journal = [JOURNAL] if JOURNAL in names and (place / JOURNAL).exists() else []
     events = [EVENTS] if EVENTS in names and (place / JOURNAL).exists() else []
-    return [*data, *journal, *events, *[name for name in names if name == OLDER_COPY]]
+    return [*data, *journal, *events, *[name for name in names if name in {OLDER_COPY, FENCED}]]
 
 
 def _write_credentials(files: Files, configuration: LoadedConfiguration, place: Path) -> None:

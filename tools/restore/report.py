@@ -19,6 +19,7 @@ from tools.times import moment
 from watchword.errors import one_line
 
 LISTED_MAX = 20
+NOT_FENCED = "A restore does not stop former nodes that still run: stop them, or use `watchword failover` instead."
 VALID_AGAIN = "What was revoked, disabled or deleted after the recovery point is valid again: repeat these changes."
 
 
@@ -67,7 +68,7 @@ def summary_of(document: dict[str, Any], recovered: Recovered, *, with_recovery_
         *_lost(document, recovered),
         *(f"Skipped: {problem}" for problem in recovered.passed_over),
         "",
-        *_closed(document),
+        *closed_lines(document),
     ]
 
 
@@ -88,6 +89,7 @@ def lines_of(document: dict[str, Any], recovered: Recovered, plan: Plan, *, with
         f" {', '.join(document['operators']) or 'none'}"
         + (f"; a new profile is {document['profile']}" if document["profile"] else ""),
         VALID_AGAIN,
+        NOT_FENCED,
     ]
 
 
@@ -124,10 +126,10 @@ def _lost(document: dict[str, Any], recovered: Recovered) -> Iterable[str]:
         until = f", up to {moment(recovered.newest_stamp_ms)}" if recovered.newest_stamp_ms else ""
         yield f"Lost: {left_out} later entries{until}."
     else:
-        yield "Nothing is lost: the source has no later entries."
+        yield "The source has no later entries. What other nodes accepted after that is lost."
 
 
-def _closed(document: dict[str, Any]) -> Iterable[str]:
+def closed_lines(document: dict[str, Any]) -> Iterable[str]:
     """List the affected tokens and codes, each list with a heading and at most LISTED_MAX rows."""
     if document["totp_from"]:
         yield f"Time-based tokens accept codes again from {moment(document['totp_from'])} on."

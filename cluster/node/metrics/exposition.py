@@ -162,6 +162,7 @@ def current(sources: Sources) -> Iterator[Metric]:
     consensus, status = sources.consensus, sources.views.cluster_status()
     engine = consensus.engine.status()
     yield gauge("serving", sources.views.serving, "1 if this node answers sign-ins.")
+    yield gauge("fenced", 0, "1 if a failover has replaced this node's cluster.")  # see `cluster.node.fencing`
     yield from _cluster(status, engine)
     yield from _peers(status, engine)
     yield from _phones(consensus, status)

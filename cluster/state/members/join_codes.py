@@ -11,6 +11,7 @@ from cluster.state.core.names import NODE_NAME
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.members import failovers
 from cluster.state.members.commands import CreateJoinCode, RedeemJoinCode
 from cluster.state.members.joining import SECRET_DIGEST_BYTES, add_invitation
 from cluster.state.members.membership import members_of
@@ -91,7 +92,7 @@ def _invite_node(transaction: Transaction, code: JoinCode, name: str, context: C
         if member is None or member.voter:
             raise Refused(Code.FAILED_PRECONDITION, "join_code_used")
         return invitation_id
-    _check_name_is_free(transaction, name)
+    _check_name_is_free(transaction, name, of_machines=not failovers.may_rejoin(transaction, name))
     return invitation_id if earlier else add_invitation(transaction, context, code.expires_ms, name, code.services)
 
 
@@ -108,6 +109,8 @@ def _enroll_machine(transaction: Transaction, code: JoinCode, name: str, context
     return Admitted(name, machines.enroll(transaction, name, () if earlier else code.services, context))
 
 
-def _check_name_is_free(reads: Reads, name: str) -> None:
-    if machines.is_taken(reads, name) or any(member.name == name for member in members_of(reads).values()):
+def _check_name_is_free(reads: Reads, name: str, *, of_machines: bool = True) -> None:
+    if (of_machines and machines.is_taken(reads, name)) or any(
+        member.name == name for member in members_of(reads).values()
+    ):
         raise Refused(Code.ALREADY_EXISTS, "machine")

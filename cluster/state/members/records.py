@@ -60,6 +60,17 @@ class FormerMember(Record, frozen=True):
     removed_ms: int
 
 
+class Failover(Record, frozen=True):
+    """The failover that began this incarnation. A restore removes the record, so its nodes fence nobody."""
+
+    at_ms: int
+    last_ms: int  # the stamp of the last entry that the first node had
+    from_incarnation: str  # the id of the incarnation that it had belonged to
+    first: Member
+    names: tuple[str, ...]  # of the replaced nodes
+    peers: tuple[str, ...]  # their peer addresses
+
+
 class Invitation(Record, frozen=True):
     """Lets one new node join, once. The table's key is the invitation's id."""
 
@@ -122,6 +133,7 @@ MEMBER_REPORTS: Final = Table("member_reports", MemberReport)  # by member id
 FORMER_MEMBERS: Final = Table("former_members", FormerMember)  # by member id
 INVITATIONS: Final = Table("invitations", Invitation, later_fields=2)  # by id
 JOIN_CODES: Final = Table("join_codes", JoinCode)
+FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
 TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE
 KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation)  # at most one, under SINGLE

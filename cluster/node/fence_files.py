@@ -1,0 +1,74 @@
+"""The files that record a fence in a node's directory, and the words that explain it."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from cluster.node.directory import FENCED
+from cluster.node.errors import DataRefusedError
+from cluster.raft.fence_notice import Notice
+from datastore.files import RealFiles, write_file
+
+LIFTED: Final = "fences-lifted"
+
+
+class Fence(msgspec.Struct, frozen=True):
+    """`peers`: the peer addresses of this node's other members, to which it passes the notice on."""
+
+    notice: Notice
+    peers: tuple[str, ...]
+
+
+def read_fence(directory: Path) -> Fence | None:
+    """Raises DataRefusedError if the file can't be read, since the node may then be fenced."""
+    try:
+        return msgspec.json.decode((directory / FENCED).read_bytes(), type=Fence)
+    except FileNotFoundError:
+        return None
+    except (OSError, msgspec.DecodeError) as error:
+        raise DataRefusedError(
+            f"{directory / FENCED}: this node was fenced by a failover, and the record of it can't be read; run"
+            " `watchword rejoin`, or delete the file if no other cluster is running"
+        ) from error
+
+
+def write_fence(directory: Path, fence: Fence) -> None:
+    _replace(directory / FENCED, msgspec.json.encode(fence))
+
+
+def lifted(directory: Path) -> dict[str, int]:
+    """The incarnations whose notices this node ignores: their numbers by their ids."""
+    try:
+        return msgspec.json.decode((directory / LIFTED).read_bytes(), type=dict[str, int])
+    except (OSError, msgspec.DecodeError):
+        return {}
+
+
+def lift(directory: Path, fence: Fence) -> None:
+    ignored = lifted(directory) | {fence.notice.incarnation_id: fence.notice.counter}
+    _replace(directory / LIFTED, msgspec.json.encode(ignored))
+    (directory / FENCED).unlink()
+    RealFiles().sync_directory(str(directory))
+
+
+def why(notice: Notice) -> str:
+    at = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(notice.at_ms / 1000))
+    return f"fenced: a failover on {notice.name} began incarnation {notice.counter} at {at}, which replaces this node"
+
+
+def fence_advice(directory: Path) -> str | None:
+    """What to do if the node is fenced; otherwise None."""
+    fence = read_fence(directory)
+    return f"{why(fence.notice)}; let it join the new cluster with `watchword rejoin`" if fence else None
+
+
+def _replace(path: Path, contents: bytes) -> None:
+    files, beside = RealFiles(), path.with_name(f"{path.name}.new")
+    beside.unlink(missing_ok=True)
+    write_file(files, beside, contents)
+    files.replace(str(beside), str(path))
+    files.sync_directory(str(path.parent))

@@ -1,0 +1,102 @@
+"""Sends the notice of a failover to the nodes that it has replaced, and runs a node that has received one.
+
+A fenced node takes no part in its cluster and answers no client. It keeps running only to say why on its metrics port,
+and to pass the notice on to members that the new cluster does not know.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import ssl
+from collections.abc import Callable, Collection
+from http import HTTPStatus
+from typing import Final, NoReturn
+
+from structlog.typing import FilteringBoundLogger
+
+from cluster.node.certificates.listening import listen
+from cluster.node.certificates.tls_files import peer_contexts
+from cluster.node.fence_files import Fence, why
+from cluster.node.metrics.exposition import CONTENT_TYPE
+from cluster.node.metrics.port import JSON
+from cluster.node.metrics.responder import HttpResponder, Page
+from cluster.node.signals import handling_signals
+from cluster.node.startup import Prepared
+from cluster.raft.fence_notice import Notice, encode_notice
+from cluster.raft.framing import encode_frame
+from cluster.state.apply import State
+from cluster.state.core.names import parse_address
+from cluster.state.members import failovers
+
+# An attempt is short and soon repeated, so that a link that returns is used within seconds.
+AGAIN_S: Final = 1.0
+ATTEMPT_S: Final = 3.0
+_METRICS: Final = b"""# TYPE watchword_fenced gauge
+watchword_fenced 1
+# TYPE watchword_serving gauge
+watchword_serving 0
+"""
+
+
+def notice_of(state: State, now_ms: int) -> tuple[Notice, list[str]] | None:
+    """The notice that a node with this state sends, and the peer addresses that get it."""
+    if (failover := failovers.announced(state, now_ms)) is None:
+        return None
+    identity, first = state.identity, failover.first
+    notice = Notice(
+        identity.incarnation_counter,
+        identity.incarnation_id,
+        failover.at_ms,
+        first.name,
+        first.client_address,
+        first.peer_address,
+    )
+    return notice, failovers.replaced(state, failover)
+
+
+async def announce(
+    current: Callable[[], tuple[Notice, Collection[str]] | None], tls: Callable[[], ssl.SSLContext]
+) -> NoReturn:
+    """Send the current notice again and again, since a node may return, or be reverted to a snapshot, at any time."""
+    while True:
+        if found := current():
+            frame = encode_frame(encode_notice(found[0]))
+            await asyncio.gather(*(_send(frame, address, tls()) for address in found[1]))
+        await asyncio.sleep(AGAIN_S)
+
+
+async def _send(frame: bytes, address: str, tls: ssl.SSLContext) -> None:
+    with contextlib.suppress(OSError, ValueError):
+        async with asyncio.timeout(ATTEMPT_S):
+            reader, writer = await asyncio.open_connection(*parse_address(address), ssl=tls)
+            try:
+                writer.write(frame)
+                await reader.read(1)  # the other node closes the connection when it has read the frame
+            finally:
+                writer.transport.abort()
+
+
+async def stand_by(prepared: Prepared, fence: Fence, log: FilteringBoundLogger) -> None:
+    """Run as a fenced node until SIGTERM."""
+    configuration, reason = prepared.configuration, why(fence.notice)
+    log.error("fenced", reason=reason, way_out="let it join the new cluster with `watchword rejoin`")
+
+    def page(code: HTTPStatus, **document: str) -> Callable[[], Page]:
+        return lambda: Page(code, json.dumps(document).encode() + b"\n", JSON)
+
+    responder = HttpResponder(
+        {
+            "/metrics": lambda: Page(HTTPStatus.OK, _METRICS, CONTENT_TYPE),
+            "/healthz": page(HTTPStatus.OK, status="fenced"),
+            "/readyz": page(HTTPStatus.SERVICE_UNAVAILABLE, status="not serving", reason=reason),
+        }
+    )
+    tls = peer_contexts(*configuration.tls_files, prepared.opened.keys.keks)[1]
+    passing_on = asyncio.ensure_future(announce(lambda: (fence.notice, fence.peers), lambda: tls))
+    with handling_signals(passing_on.cancel, log):
+        if "metrics_address" in configuration.ports:
+            await responder.start(listen(configuration.ports["metrics_address"], "metrics_address"))
+        await asyncio.wait({passing_on})
+    await responder.close()

@@ -1,0 +1,57 @@
+"""The notice with which a cluster that was made by a failover stops the nodes that it has replaced. It is pure.
+
+A notice is the first and only frame of a connection to a peer port, in place of an introduction. It counts only from a
+node's certificate of the same cluster. Nodes send notices only if `watchword failover` has recorded that in their
+state, which a restore and a drill never do, or if they are fenced themselves.
+"""
+
+from collections.abc import Collection
+from typing import Annotated, Final, NamedTuple
+
+import msgspec
+from msgspec import Meta
+
+_MARK: Final = b"failover "  # no introduction begins like this, so earlier releases refuse the frame
+_Text = Annotated[str, Meta(pattern=r"^[!-~]{1,270}\Z")]
+
+
+class Notice(msgspec.Struct, frozen=True):
+    """The incarnation that a failover began at `at_ms`, and the name and addresses of its first node."""
+
+    counter: Annotated[int, Meta(ge=2, lt=2**31)]
+    incarnation_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,64}\Z")]
+    at_ms: Annotated[int, Meta(ge=1, lt=2**45)]
+    name: _Text
+    client_address: _Text
+    peer_address: _Text
+
+
+class Standing(NamedTuple):
+    """An incarnation. `failover_ms`: when the failover that began it took place, or 0."""
+
+    counter: int
+    failover_ms: int
+    incarnation_id: str
+
+
+def fences(notice: Notice, own: Standing, lifted: Collection[str] = ()) -> bool:
+    """Whether a node of the incarnation `own` must stop. `lifted`: the incarnations that root has told it to ignore.
+
+    Of two failovers with the same number, which were made while the link was down, the later one wins. So exactly one
+    of any two sides stops.
+    """
+    if notice.incarnation_id == own.incarnation_id or notice.incarnation_id in lifted:
+        return False
+    return Standing(notice.counter, notice.at_ms, notice.incarnation_id) > own
+
+
+def encode_notice(notice: Notice) -> bytes:
+    return _MARK + msgspec.msgpack.encode(notice)
+
+
+def decode_notice(frame: bytes) -> Notice | None:
+    """None if the frame is not a valid notice."""
+    try:
+        return msgspec.msgpack.decode(frame[len(_MARK) :], type=Notice) if frame.startswith(_MARK) else None
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return None

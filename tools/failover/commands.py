@@ -1,0 +1,107 @@
+"""`watchword failover` and `rejoin`."""
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from tools.output import ExitCode
+from tools.restore.commands import COUNTER_JUMP, CounterJumpOption
+from tools.session import Session, command
+from watchword.errors import InvalidArgument
+
+if TYPE_CHECKING:
+    from tools.failover.place import Place
+
+DirectoryOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--dir",
+        metavar="NODE_DIR",
+        help="The directory of a stopped node that was set up by hand. Start it yourself afterward.",
+        show_default=False,
+    ),
+]
+
+
+def register(app: typer.Typer) -> None:
+    command(app, "failover")(failover)
+    command(app, "rejoin")(rejoin)
+
+
+async def _at(directory: Path | None, session: Session, work: "Callable[[Place], Awaitable[ExitCode]]") -> ExitCode:
+    from cluster.node.errors import NodeError
+    from datastore.errors import DatastoreError
+    from tools.failover.place import place_of
+    from tools.nodes.errors import print_files_error
+
+    try:
+        with place_of(directory) as place:
+            return await work(place)
+    except (NodeError, DatastoreError) as error:
+        return print_files_error(error, session.output)
+
+
+async def failover(
+    session: Session,
+    directory: DirectoryOption = None,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation.")] = False,
+    counter_jump: CounterJumpOption = COUNTER_JUMP,
+    lift: Annotated[
+        bool, typer.Option("--lift", help="Instead, let this fenced node serve again, although a failover replaced it.")
+    ] = False,
+) -> ExitCode:
+    """Continue on this machine after the majority of the nodes is gone.
+
+    It says what is lost and what may be, asks, and starts a new cluster from this node's data, with this machine's
+    services. Codes that may have been used stay closed, as after a restore. The old nodes are fenced as soon as they
+    can be reached: they stop serving until `watchword rejoin`. A failover on a fenced node undoes a mistaken one.
+
+    Exit codes: 1 if you did not confirm; 2 if the node in NODE_DIR is running.
+
+    With --json: what `watchword restore` answers, and "kept", the directory of the old files; with --lift {"lifted"}
+    """
+    from tools.failover import taking_over
+
+    async def work(place: "Place") -> ExitCode:
+        if lift:
+            return taking_over.lift(place, session, yes=yes)
+        return await taking_over.fail_over(place, session, counter_jump=counter_jump, yes=yes)
+
+    return await _at(directory, session, work)
+
+
+async def rejoin(
+    session: Session,
+    server: Annotated[
+        str | None, typer.Argument(metavar="[HOST]", help="A machine of the new cluster.", show_default=False)
+    ] = None,
+    code: Annotated[
+        str | None, typer.Argument(metavar="[CODE]", help="From `watchword machine code` there.", show_default=False)
+    ] = None,
+    directory: DirectoryOption = None,
+    yes: Annotated[bool, typer.Option("--yes", help="Repeat the revocations without asking.")] = False,
+    compare: Annotated[bool, typer.Option("--compare", help="Only list the revocations, and offer them.")] = False,
+) -> ExitCode:
+    """Let this machine join the cluster that a failover has made.
+
+    The node's old files are kept. It then lists the revocations that only the old side has seen: disabled and blocked
+    users, removed devices and roles, revoked certificates and API keys, and changed secrets and rules. It offers to
+    repeat them in the new cluster. With --dir, an operator's profile takes the place of HOST and CODE.
+
+    With --json: {"name", "config", "kept", "revocations": [{"kind", "subject", "repeated", "file"}]}
+    """
+    from tools.failover import rejoining
+    from tools.prompt import secret_argument
+
+    if server is None and directory is None and not compare:
+        raise InvalidArgument("HOST is missing", advice="`watchword machine code` in the new cluster prints it")
+    given = (server, secret_argument(code, "join code")) if server else None
+
+    async def work(place: "Place") -> ExitCode:
+        if compare:
+            return await rejoining.compare_only(place, session, repeat=yes)
+        return await rejoining.rejoin(place, session, given, repeat=yes)
+
+    return await _at(directory, session, work)

@@ -1,0 +1,124 @@
+"""The node that `failover` and `rejoin` work on, and how its files are replaced without losing the old ones.
+
+The new files are made in NODE_DIR/.recovering, as for `node recover`. Once they are complete, the old ones move to
+NODE_DIR/incarnation-N-ID, which is a valid source for `restore`. An interrupted command continues from there.
+"""
+
+import contextlib
+import re
+import shutil
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from cluster.node import bootstrap
+from cluster.node.clock import system_wall_ms
+from cluster.node.configuration.options import LoadedConfiguration, load_configuration
+from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, RECOVERING, DirectoryLock, aside_suffix
+from cluster.node.events.trail import DIRECTORY as EVENTS
+from cluster.node.key_ring import load_keks
+from cluster.node.restore.source import from_node
+from cluster.node.restore.state_copy import Recovered
+from datastore.backup_files import BackupFiles
+from datastore.datafile import Identity
+from datastore.files import RealFiles, write_file
+from datastore.keys import KeyEncryptionKey
+from datastore.recipients import OpeningKeys
+from tools.install import host as hosts
+from tools.install import starting
+from tools.nodes import recovery, service
+from tools.ownership import handing_over
+from tools.progress import Progress
+
+KEPT_PREFIX = "incarnation-"
+
+
+@dataclass(frozen=True, slots=True)
+class Place:
+    """`host` is None for a node that was set up by hand, which the commands neither stop nor start."""
+
+    node: LoadedConfiguration
+    host: hosts.Host | None
+
+    @property
+    def new_files(self) -> Path:
+        return self.node.directory / RECOVERING
+
+    @property
+    def is_interrupted(self) -> bool:
+        return (self.new_files / recovery.READY).exists()
+
+    def keks(self) -> list[KeyEncryptionKey]:
+        with service.credentials():
+            return list(load_keks(self.node, RealFiles()))
+
+    def read(self, directory: Path | None = None) -> Recovered:
+        """The state in the stopped node's files, or in those that were kept."""
+        with Progress("reading") as progress:
+            keys = OpeningKeys(tuple(self.keks()))
+            return from_node(BackupFiles(), directory or self.node.directory, keys, on_records=progress.count)
+
+    def planned(self) -> bootstrap.NewNode:
+        node = self.node
+        return bootstrap.NewNode(node.options.name, node.client, node.peer, node.metrics, recovery.further_hosts(node))
+
+    def kept(self) -> Path | None:
+        """The latest directory with old files."""
+        found = (each for each in self.node.directory.glob(f"{KEPT_PREFIX}*") if each.is_dir())
+        return max(found, key=lambda each: each.stat().st_mtime, default=None)
+
+    @contextlib.contextmanager
+    def locked(self) -> Iterator[None]:
+        lock = DirectoryLock.take(self.node.directory)
+        try:
+            with handing_over(self.node.directory):
+                yield
+        finally:
+            lock.release()
+
+    def mark_complete(self, old: Identity) -> None:
+        files, name = RealFiles(), f"{KEPT_PREFIX}{old.incarnation_counter}-{old.incarnation_id[:8]}"
+        write_file(files, self.new_files / "kept", name.encode())
+        write_file(files, self.new_files / recovery.READY, b"")
+        files.sync_directory(str(self.new_files))
+        files.sync_directory(str(self.node.directory))
+
+    def replace_files(self) -> Path:
+        """Put the complete new files in place. Returns the directory of the old ones."""
+        files, directory = RealFiles(), self.node.directory
+        kept = directory / Path((self.new_files / "kept").read_text()).name
+        if (self.new_files / JOURNAL).exists():  # it is the first of the new files to move
+            kept.mkdir(mode=0o700, exist_ok=True)
+            data = sorted(each.name for each in directory.iterdir() if re.fullmatch(rf"{DATA_FILE}(\.\w+)?", each.name))
+            # The data file goes first, since a node does not start without it.
+            for name in (*data, JOURNAL, EVENTS, FENCED):
+                if (directory / name).exists():
+                    files.replace(str(directory / name), str(kept / name))
+            files.sync_directory(str(kept))
+            files.sync_directory(str(directory))
+        if self.host is not None and self.host.profile.with_name("root.pem").exists():
+            shutil.rmtree(self.host.profile.parent)  # this certificate has ended with the old node
+        recovery.take_places(files, self.node, aside_suffix(system_wall_ms()))
+        return kept
+
+    def stop(self) -> None:
+        if self.host is not None:
+            self.host.systemctl("stop", hosts.NODE)
+
+    async def start(self) -> None:
+        """On a machine with the package, start the node and the services."""
+        if self.host is not None:
+            await starting.start_node(self.host, self.node.options.name)
+            if (self.host.agent / "client").exists():
+                self.host.start(hosts.AGENT)
+
+
+@contextlib.contextmanager
+def place_of(directory: Path | None) -> Iterator[Place]:
+    """The node in `directory`, or else the one that the package runs."""
+    if directory is not None:
+        yield Place(load_configuration(directory.absolute() / bootstrap.CONFIGURATION_FILE), None)
+        return
+    host = hosts.this_host()
+    with host.changing():
+        yield Place(load_configuration(host.config), host)

@@ -1,0 +1,180 @@
+"""`watchword rejoin`: lets a replaced node join the new cluster, and lists the revocations that only it has seen."""
+
+import os
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final
+
+from cluster.node import bootstrap, fence_files
+from cluster.node.backup.file_check import check_backup
+from cluster.node.clock import system_wall_ms
+from cluster.node.restore.state_copy import Recovered
+from cluster.state.apply import State
+from datastore.backup_files import BackupFiles
+from datastore.keys import key_text, parse_kek
+from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
+from tools.agent.directory import replace_file
+from tools.backup import creation
+from tools.backup.receiving import target_of
+from tools.cluster.client_files import request_of
+from tools.failover.place import Place
+from tools.failover.revocations import Revocation, revocations
+from tools.install import sealing, starting
+from tools.install.host import NODE
+from tools.nodes import joining
+from tools.nodes.join_codes import redeem
+from tools.nodes.service import start_command
+from tools.output import ExitCode, Output, command_line
+from tools.ownership import handing_over
+from tools.prompt import confirmed, is_interactive
+from tools.session import Session
+from watchword import join_token
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, WatchwordError
+
+INVITATION_S: Final = 600
+
+
+async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *, repeat: bool) -> ExitCode:
+    """`code`: a host of the new cluster, and a join code. Without it, the profile must be an operator's there."""
+    old = None
+    if not place.is_interrupted:
+        token = await _token(place, session, code)
+        place.stop()
+        try:
+            old = place.read()
+            with place.locked():
+                await _write_new_files(place, old, token)
+        except BaseException:
+            if place.host is not None:
+                place.host.start(NODE)
+            raise
+    with place.locked():
+        kept = place.replace_files()
+    await place.start()
+    name = place.node.options.name
+    lines = [f"{name} has joined the new cluster. Its old files are kept in {kept}."]
+    if place.host is None:
+        start = start_command(place.node.kek) or command_line("serve", "--config", str(place.node.path))
+        lines += ["Start it now, since the next node can join only after that:", f"    {start}"]
+    for line in lines:
+        session.output.note(line)
+    document = {"name": name, "config": str(place.node.path), "kept": str(kept)}
+    return await _compare(place, session, (old or place.read(kept)).state, kept, document, repeat=repeat)
+
+
+async def compare_only(place: Place, session: Session, *, repeat: bool) -> ExitCode:
+    """List the revocations of a fenced node, or of one that has rejoined."""
+    kept = None if fence_files.read_fence(place.node.directory) else place.kept()
+    if kept is None and place.host is not None:
+        advice = "run `watchword rejoin HOST CODE`, which lists them"
+        raise FailedPrecondition("this machine has not rejoined, so it can't ask the new cluster", advice=advice)
+    old = place.read(kept).state
+    return await _compare(place, session, old, kept or place.node.directory, {}, repeat=repeat)
+
+
+def _client(place: Place, session: Session) -> Client:
+    """A client of the new cluster. An old node that is not fenced yet is refused once a new one has answered."""
+    profile = session.profile()
+    fence = fence_files.read_fence(place.node.directory)
+    if fence is not None and fence.notice.client_address not in profile.endpoints:
+        profile = replace(profile, endpoints=(fence.notice.client_address, *profile.endpoints))
+    return Client(profile, timeout_s=starting.CALL_S)
+
+
+async def _token(place: Place, session: Session, code: tuple[str, str] | None) -> join_token.JoinToken:
+    node = place.node
+    if code is not None:
+        admission = await redeem(*code, name=node.options.name, host=node.client.host)
+        if not admission.has_node:
+            raise InvalidArgument("this join code is for machines without a node", advice="print another one")
+        token = join_token.decode(admission.token)
+    else:
+        async with _client(place, session) as client:
+            await client.get_statuses(timeout_s=3)  # so that the client knows the newest incarnation
+            token = join_token.decode((await client.invite(INVITATION_S)).token)
+    if token.ca.strip() != node.ca_file.read_bytes().strip():
+        raise FailedPrecondition("this is another cluster, and nothing was changed", advice="use `watchword leave`")
+    return token
+
+
+async def _write_new_files(place: Place, old: Recovered, token: join_token.JoinToken) -> None:
+    kek = next((each for each in place.keks() if each.id == token.kek_id), None)
+    if kek is None and (place.host is None or place.node.kek != sealing.SOURCE):
+        advice = f"name its file as next_kek in {place.node.path}, and repeat this command"
+        raise InvalidArgument(f"this node lacks the cluster's key-encryption key, {token.kek_id}", advice=advice)
+    joining.begin_joining(place.new_files)
+    request = request_of(place.new_files / bootstrap.KEY_FILE)
+    # The old cluster would refuse this, since the name is taken there.
+    answer = await joining.ask_to_join(token, place.planned(), request, kek_id=kek.id if kek else "")
+    joining.check_answer(answer, token)
+    joining.write_member(
+        place.new_files, answer, kek or parse_kek("the key that the cluster sent", answer.kek.encode())
+    )
+    if kek is None and place.host is not None:
+        sealing.store(place.host, key_text(parse_kek("the key that the cluster sent", answer.kek.encode())).encode())
+    place.mark_complete(old.identity)
+
+
+async def _state_of(client: Client) -> State:
+    """The new cluster's present state, from a backup that only this process can open."""
+    key = new_recovery_key(os.urandom)
+    keys = OpeningKeys((key,))
+    with tempfile.TemporaryDirectory(prefix="watchword-") as folder:
+        await creation.create(client, target_of(f"{folder}/backup"), [recipient_text(key.recipient)], None)
+        return check_backup(BackupFiles(), f"{folder}/backup", keys).state
+
+
+async def _compare(
+    place: Place, session: Session, old: State, kept: Path, document: dict[str, Any], *, repeat: bool
+) -> ExitCode:
+    output = session.output
+    async with starting.client_of(place.host) if place.host else _client(place, session) as client:
+        await client.get_statuses(timeout_s=3)
+        new = await _state_of(client)
+        if new.identity.incarnation_id == old.identity.incarnation_id:
+            raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
+        found = revocations(old, new, system_wall_ms())
+        with handing_over(kept):
+            files = [_saved(each, kept) for each in found]
+        lines = [f"  {each.text}{f'; see {file}' * bool(file)}" for each, file in zip(found, files, strict=True)]
+        heading = "Only the old side has seen these revocations:" if found else "The old side has no other revocations."
+        if not output.as_json:
+            output.answer({}, heading, *lines)
+        count = sum(each.repeat is not None for each in found)
+        asks = is_interactive() and not output.as_json
+        repeats = count and (repeat or (asks and confirmed(f"Repeat {count} of them in the new cluster?", yes=False)))
+        done = [bool(repeats) and await _repeated(client, each, output) for each in found]
+    rows = [
+        {"kind": each.kind, "subject": each.subject, "repeated": is_done, "file": file or None}
+        for each, is_done, file in zip(found, done, files, strict=True)
+    ]
+    left = len(found) - sum(done)
+    again = "watchword rejoin --compare" + f" --dir {place.node.directory}" * (place.host is None)
+    lines = [f"Repeated {sum(done)}."] * any(done)
+    lines += [f"{left} not repeated: the new cluster still allows this. To see the list again, run: {again}"] * bool(
+        left
+    )
+    output.answer(document | {"revocations": rows}, *lines)
+    return ExitCode.OK
+
+
+def _saved(revocation: Revocation, kept: Path) -> str:
+    if revocation.file is None:
+        return ""
+    replace_file(kept / revocation.file[0], revocation.file[1])
+    return str(kept / revocation.file[0])
+
+
+async def _repeated(client: Client, revocation: Revocation, output: Output) -> bool:
+    if revocation.repeat is None:
+        return False
+    try:
+        await revocation.repeat(client)
+    except NotFound:
+        pass  # an earlier one has removed it
+    except WatchwordError as error:
+        output.note(f"warning: {revocation.text}, and this could not be repeated: {error}")
+        return False
+    return True

@@ -1,0 +1,178 @@
+"""Finds what was revoked in the replaced cluster after the two sides parted, and is valid in the new one. It is pure.
+
+It compares the two states, so it needs no audit trail. What the new cluster has created since is left out. What it has
+allowed again since, such as a user who was enabled there, is listed, and so the administrator decides.
+"""
+
+from collections.abc import Awaitable, Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
+
+from cluster.state.api_keys.records import API_KEYS
+from cluster.state.apply import State
+from cluster.state.clients.records import ROLES
+from cluster.state.core.names import client_name
+from cluster.state.core.store import SINGLE
+from cluster.state.members.records import FAILOVER
+from cluster.state.rules.records import ACTIVE, RULE_LISTS, WAITING, RuleList
+from cluster.state.site.contents import content_of
+from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
+from cluster.state.staff.records import STAFF
+from cluster.state.tokens.records import TOKENS, TokenStatus
+from cluster.state.users.records import BLOCKS, NOBODY, PEOPLE, USERS
+from watchword.client import Client
+from watchword.v1.administration_pb2 import Role
+
+Repeat = Callable[[Client], Awaitable[Any]]
+BLOCK_S_MIN: Final = 60
+
+
+@dataclass(frozen=True, slots=True)
+class Revocation:
+    """`repeat` is None if an administrator must merge the change. `file`: its name and the old side's contents."""
+
+    kind: str
+    subject: str
+    text: str
+    repeat: Repeat | None = None
+    file: tuple[str, bytes] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _Sides:
+    """Both sides had the same history up to `parted_ms`."""
+
+    old: State
+    new: State
+    parted_ms: int
+    now_ms: int
+
+
+def parted_ms(old: State, new: State) -> int:
+    """The last moment that both sides have in common, as far as their failovers say."""
+    ours, theirs = new.read(FAILOVER, SINGLE), old.read(FAILOVER, SINGLE)
+    if ours is None:
+        return old.position.stamp_ms
+    are_siblings = theirs is not None and theirs.from_incarnation == ours.from_incarnation
+    return min(ours.last_ms, theirs.last_ms) if theirs and are_siblings else ours.last_ms
+
+
+def revocations(old: State, new: State, now_ms: int) -> list[Revocation]:
+    sides = _Sides(old, new, parted_ms(old, new), now_ms)
+    return [each for find in (_users, _tokens, _access, _secrets, _documents) for each in find(sides)]
+
+
+def _users(sides: _Sides) -> Iterator[Revocation]:
+    old, new = sides.old, sides.new
+    for key in new.keys(USERS):
+        user, there, name = new.read(USERS, key), old.read(USERS, key), key.decode()
+        if user is None or not user.enabled or (there is None and user.created_ms > sides.parted_ms):
+            continue
+        disable = partial(Client.disable_user, user_id=name)
+        if there is None:
+            yield Revocation("user_deleted", name, f"the user {name} was deleted or renamed (to be disabled)", disable)
+            continue
+        if not there.enabled:
+            yield Revocation("user_disabled", name, f"the user {name} was disabled", disable)
+        block, own = old.read(BLOCKS, key), new.read(BLOCKS, key)
+        if block and block.until_ms > max(sides.now_ms, own.until_ms if own else 0):
+            seconds = max(BLOCK_S_MIN, -(-(block.until_ms - sides.now_ms) // 1000))
+            repeat = partial(Client.block_user, user_id=name, reason=block.reason, seconds=seconds)
+            yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
+        if old.packed(PEOPLE, key) != new.packed(PEOPLE, key):
+            yield from _phones(sides, key, user.token_ids)
+
+
+def _phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[Revocation]:
+    there, here, name = sides.old.read(PEOPLE, key) or NOBODY, sides.new.read(PEOPLE, key) or NOBODY, key.decode()
+    numbers = {"phone": here.phone, "backup_phone": here.backup_phone}
+    usable = {field: number for field, number in numbers.items() if number and not here.is_barred(number)}
+    if lost := {field for field, number in usable.items() if there.is_barred(number)}:
+        repeat = partial(Client.report_lost, user_id=name, keep=(*token_ids, *sorted(numbers.keys() - lost)))
+        yield Revocation("phone_lost", name, f"a phone of {name} was reported lost", repeat)
+    elif set(usable.values()) - set(there.phones):
+        yield Revocation("phone_changed", name, f"{name} has a phone number that the old side does not have")
+
+
+def _tokens(sides: _Sides) -> Iterator[Revocation]:
+    for key in sides.new.keys(TOKENS):
+        token, there, token_id = sides.new.read(TOKENS, key), sides.old.read(TOKENS, key), key.decode()
+        if token is None or not token.user_id or token.status is TokenStatus.DISABLED:
+            continue
+        what = f"the device {token_id} of {token.user_id}"
+        is_kept = sides.old.packed(USERS, token.user_id.encode()) is not None  # else the user is listed
+        if there is None and token.created_ms <= sides.parted_ms:
+            yield Revocation(
+                "token_deleted", token_id, f"{what} was removed", partial(Client.delete_token, token_id=token_id)
+            )
+        elif there is not None and there.status is TokenStatus.DISABLED:
+            repeat = partial(Client.disable_token, token_id=token_id)
+            yield Revocation("token_disabled", token_id, f"{what} was disabled", repeat)
+        elif there is not None and token.serial and there.user_id != token.user_id and is_kept:
+            repeat = partial(Client.unassign_token, serial=token.serial)
+            yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", repeat)
+
+
+def _access(sides: _Sides) -> Iterator[Revocation]:
+    """Roles in the console, certificates, API keys and machines."""
+    old, new = sides.old, sides.new
+    for key in new.keys(STAFF):
+        staff, there, name = new.read(STAFF, key), old.read(STAFF, key), key.decode()
+        if staff and staff.since_ms <= sides.parted_ms and (there is None or there.role != staff.role):
+            role = Role.Value(f"ROLE_{there.role.name if there else 'UNSPECIFIED'}")
+            text = f"the role {staff.role} of {name} was {f'changed to {there.role}' if there else 'removed'}"
+            yield Revocation("role_removed", name, text, partial(Client.set_user_role, user_id=name, role=role))
+    for key in new.keys(ROLES):
+        client, known, name = new.read(ROLES, key), old.read(ROLES, key), client_name(key.decode())
+        if client and known and known.revoked_ms and not client.revoked_ms and known.created_ms == client.created_ms:
+            repeat = partial(Client.revoke_client, name=name)
+            yield Revocation("client_revoked", name, f"the certificate {name} was revoked", repeat)
+    for key in new.keys(API_KEYS):
+        api_key, same, name = new.read(API_KEYS, key), old.read(API_KEYS, key), key.decode()
+        is_shared = api_key is not None and api_key.is_valid(sides.now_ms) and api_key.created_ms <= sides.parted_ms
+        if api_key and same and is_shared and (same.revoked_ms or same.digest != api_key.digest):
+            repeat = partial(Client.revoke_api_key, name=name)
+            yield Revocation("api_key_revoked", name, f"the API key {name} was revoked", repeat)
+    for key in new.keys(MACHINES):
+        machine, enrolled, name = new.read(MACHINES, key), old.read(MACHINES, key), key.decode()
+        if machine and machine.enrolled_ms <= sides.parted_ms and enrolled is None:
+            repeat = partial(Client.remove_machine, name=name)
+            yield Revocation("machine_removed", name, f"the machine {name} was removed", repeat)
+
+
+def _secrets(sides: _Sides) -> Iterator[Revocation]:
+    for key in sides.new.keys(SECRETS):
+        secret, there, name = sides.new.read(SECRETS, key), sides.old.read(SECRETS, key), key.decode()
+        if secret is None or there is None or there.parts == secret.parts:
+            continue
+        if secret.set_ms <= sides.parted_ms:
+            value = content_of(sides.old, there.parts)
+            repeat = partial(Client.set_secret, name=name, value=value, replaces=secret.version)
+            yield Revocation("secret_changed", name, f"the secret {name} was changed", repeat)
+        elif there.set_ms > sides.parted_ms:
+            yield Revocation("secret_changed", name, f"the secret {name} was changed on both sides")
+
+
+def _documents(sides: _Sides) -> Iterator[Revocation]:
+    """The rules, and the site file, which may have lost an application."""
+    rules, there = _rules_of(sides.new), _rules_of(sides.old)
+    is_changed_here = rules is not None and rules.at_ms > sides.parted_ms
+    if there and (rules is None or rules.file != there.file) and (there.at_ms > sides.parted_ms or not is_changed_here):
+        file = content_of(sides.old, there.file)
+        repeat = partial(Client.replace_rules, file=file, replaces=rules.revision if rules else 0)
+        text = f"the rules were changed{' on both sides' * is_changed_here}"
+        yield Revocation("rules_changed", "rules", text, None if is_changed_here else repeat, ("rules.toml", file))
+    site, theirs = _site_of(sides.new), _site_of(sides.old)
+    if site and theirs and site.parts != theirs.parts and not theirs.at_ms <= sides.parted_ms < site.at_ms:
+        file = content_of(sides.old, theirs.parts)
+        yield Revocation("site_changed", "site", "the site file was changed", None, ("site.toml", file))
+
+
+def _rules_of(state: State) -> RuleList | None:
+    return state.read(RULE_LISTS, WAITING) or state.read(RULE_LISTS, ACTIVE)
+
+
+def _site_of(state: State) -> Revision | None:
+    head = state.read(HEAD, SINGLE)
+    return state.read(REVISIONS, head.revision.to_bytes(8, "big")) if head else None

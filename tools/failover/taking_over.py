@@ -1,0 +1,168 @@
+"""`watchword failover`: makes this machine's node the first of a new cluster, which fences the old one."""
+
+import contextlib
+import os
+import shutil
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any, Final
+
+from cluster.node import fence_files
+from cluster.node.clock import system_wall_ms
+from cluster.node.restore.plan import Plan
+from cluster.node.restore.restored_node import restore
+from cluster.node.restore.state_copy import Recovered
+from cluster.state.members import reads as member_reads
+from cluster.state.restored_state import Options
+from datastore.files import RealFiles
+from tools.failover.place import Place
+from tools.install.host import NODE
+from tools.nodes.service import start_command
+from tools.output import ExitCode, command_line
+from tools.prompt import confirmed, is_interactive
+from tools.restore.report import closed_lines, document_of
+from tools.session import Session
+from tools.times import duration, moment
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.v1.cluster_pb2 import GetStatusResponse
+
+ASK_S: Final = 3.0
+
+
+async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: bool) -> ExitCode:
+    output, document = session.output, dict[str, Any]()
+    if not place.is_interrupted:
+        if place.host is not None and not is_interactive():
+            confirmed("", yes)  # refuses before the node is stopped
+        others = [each for each in await _statuses(place, session) if each.node.id != place.node.options.name]
+        place.stop()
+        try:
+            recovered = place.read()
+            for line in _consequences(place, recovered, others):
+                output.note(line)
+            is_confirmed = confirmed("Fail over?", yes)
+        except BaseException:
+            _resume(place)
+            raise
+        if not is_confirmed:
+            _resume(place)
+            output.note("Nothing was changed.")
+            return ExitCode.REJECTED
+    with place.locked():
+        if not place.is_interrupted:
+            document = _write_new_files(place, recovered, others, counter_jump)
+        document["kept"] = str(place.replace_files())
+    await place.start()
+    output.answer(document | {"config": str(place.node.path)}, *_next_steps(place, document))
+    return ExitCode.OK
+
+
+def _resume(place: Place) -> None:
+    if place.host is not None:
+        place.host.start(NODE)
+
+
+async def _statuses(place: Place, session: Session) -> list[GetStatusResponse]:
+    """What the nodes that can be reached say. A failover needs neither them nor a profile."""
+    with contextlib.suppress(WatchwordError):
+        profile, fence = session.profile(), fence_files.read_fence(place.node.directory)
+        if profile.ca_file.read_bytes() == place.node.ca_file.read_bytes():
+            endpoints = tuple({*profile.endpoints, *([fence.notice.client_address] if fence else ())})
+            async with Client(replace(profile, endpoints=endpoints), timeout_s=ASK_S) as client:
+                return [each for each in (await client.get_statuses()).values() if isinstance(each, GetStatusResponse)]
+    return []
+
+
+def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResponse]) -> Iterator[str]:
+    name, at = place.node.options.name, recovered.state.position
+    replaced = sorted(each.name for each in member_reads.members(recovered.state).values() if each.name != name)
+    yield (
+        f"{name} becomes the only node of a new cluster. Its data ends at {moment(at.stamp_ms)},"
+        f" {duration(max(0, system_wall_ms() - at.stamp_ms))} ago."
+    )
+    if fence := fence_files.read_fence(place.node.directory):
+        yield (
+            f"Lost: all changes in the cluster that {fence.notice.name} began at {moment(fence.notice.at_ms)}."
+            " That cluster stops in turn."
+        )
+    for each in others:
+        if each.incarnation.id == recovered.identity.incarnation_id and each.node.last_index > at.index:
+            yield f"Lost: {each.node.last_index - at.index} later entries on {each.node.id}. Better fail over there."
+    yield from (f"Lost, perhaps: what a damaged file held ({each})." for each in recovered.passed_over)
+    yield (
+        "May be lost: all that the other nodes have accepted since then, or still accept. A user who was disabled there"
+        " can sign in here, until `watchword rejoin` lists such revocations."
+    )
+    yield (
+        "Recovery codes and bypasses become invalid, counter-based tokens skip ahead, and time-based tokens pause for"
+        " about two minutes."
+    )
+    if replaced:
+        yield (
+            f"If {', '.join(replaced)} can still reach a majority, both sides accept sign-ins until the link is back."
+            " The old side then stops."
+        )
+    if working := [each.node.id for each in others if each.quorum]:
+        yield f"warning: {', '.join(working)} can be reached and can sign users in. A failover stops that cluster."
+
+
+def _write_new_files(
+    place: Place, recovered: Recovered, others: list[GetStatusResponse], counter_jump: int
+) -> dict[str, Any]:
+    fence, now_ms = fence_files.read_fence(place.node.directory), system_wall_ms()
+    known = [*(each.incarnation.counter for each in others), fence.notice.counter if fence else 0]
+    known += fence_files.lifted(place.node.directory).values()
+    peers = [fence.notice.peer_address] if fence else []
+    peers += [node.peer_address for each in others for node in (each.node, *each.peers) if node.peer_address]
+    keks = place.keks()
+    wanted = member_reads.key_status(recovered.state, keks[0].id).kek_id
+    plan = Plan(
+        directory=place.new_files,
+        node=place.planned(),
+        kek=next((each for each in keks if each.id == wanted), keks[0]),
+        kek_spec=place.node.kek,
+        incarnation=max(known) + 1,
+        options=Options(counter_jump, failover=True, further_peers=tuple(peers)),
+    )
+    shutil.rmtree(place.new_files, ignore_errors=True)
+    made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+    place.mark_complete(recovered.identity)
+    return document_of(recovered, plan, made, now_ms)
+
+
+def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:
+    name = place.node.options.name
+    if "incarnation" in document:
+        yield f"{name} is the first node of incarnation {document['incarnation']}, with {document['users']} users."
+        yield from closed_lines(document)
+    yield f"The old files are kept in {document['kept']}."
+    if place.host is None:
+        yield "Start the node:"
+        yield f"    {start_command(place.node.kek) or command_line('serve', '--config', str(place.node.path))}"
+    else:
+        yield "It is running, and so are this machine's services."
+    yield "The cluster tolerates no failure yet. On each of the other machines, when it can reach this one:"
+    yield f"    {'watchword rejoin HOST CODE' if place.host else 'watchword rejoin --dir NODE_DIR'}"
+    if place.host is not None:
+        yield "`watchword machine code` prints HOST and CODE here."
+
+
+def lift(place: Place, session: Session, *, yes: bool) -> ExitCode:
+    fence = fence_files.read_fence(place.node.directory)
+    if fence is None:
+        raise FailedPrecondition("this node is not fenced", reason="NOT_FENCED", advice="see `watchword status`")
+    session.output.note(
+        f"This node is {fence_files.why(fence.notice)}. If that cluster still runs, both accept the same codes once a"
+        " majority of the old nodes is lifted. To stop it instead, run `watchword failover` here."
+    )
+    if not confirmed("Lift the fence?", yes):
+        session.output.note("Nothing was changed.")
+        return ExitCode.REJECTED
+    place.stop()
+    with place.locked():
+        fence_files.lift(place.node.directory, fence)
+    _resume(place)
+    state = "The node is running again." if place.host else "Start the node."
+    session.output.answer({"lifted": fence.notice.counter}, f"The fence is lifted. {state}")
+    return ExitCode.OK
