@@ -93,7 +93,9 @@ class FolderHost(Host):
                 ("serve", "--config", str(self.config)) if unit == NODE else ("agent", "--dir", str(self.agent), *node)
             )
             self.processes[unit] = Process(*words, environment=self._environment())
-            self.processes[unit].says('"event": "started"')
+            self.processes[unit].says(
+                '"event": "fenced"' if unit == NODE and (self.node / "fenced").exists() else '"event": "started"'
+            )
 
     def _environment(self):
         return {"CREDENTIALS_DIRECTORY": str(self.root / "credentials"), "WATCHWORD_PROFILE": str(self.profile)}

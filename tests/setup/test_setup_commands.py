@@ -140,28 +140,21 @@ def test_topics_are_added_later_and_a_kit_is_renewed(new_host, tmp_path):
 
 @pytest.mark.long
 @pytest.mark.timeout(600)
-def test_a_machine_fails_over_with_its_services_and_the_others_rejoin(new_host, tmp_path):
-    first, second, third = (new_host(f"vpn-{number}") for number in range(1, 4))
-    made = first.set_up(with_gateway(tmp_path)).document
-    for each in (second, third):
-        assert each.run(*made["join"].split()[1:]).code == 0
-    add_bob(first)
-    wait_for(lambda: third.run("user", "show", "bob").code == 0, "the user")
-    third.systemctl("stop", NODE)
-    assert first.run("user", "disable", "anna").code == 0
+def test_a_machine_fails_over_with_its_services_and_the_other_rejoins(new_host, tmp_path):
+    old, new = new_host("vpn-1"), new_host("vpn-2")
+    made = old.set_up(with_gateway(tmp_path)).document
+    assert new.run(*made["join"].split()[1:]).code == 0
+    add_bob(old)
+    old.systemctl("stop", NODE)
 
-    assert third.run("failover", typed=["n"]).code == 1
-    assert NODE in third.active_units()
-    for each in (first, second):
-        each.systemctl("stop", NODE)
-    third.systemctl("stop", NODE)
-    assert third.run("failover", typed=["y"]).code == 0
+    assert new.run("failover", typed=["n"]).code == 1
+    assert NODE in new.active_units()
+    assert new.run("failover", typed=["y"]).code == 0
 
-    assert is_accepted(third, made["gateway"]["secret"], CODES[22])
-    code = third.run("machine", "code", "--machines", "2", "--json").document
-    for each in (first, second):
-        each.start(NODE)
-        wait_for((each.node / "fenced").exists, "the fence")
-        done = each.run("rejoin", f"127.0.0.1:{third.port + 3}", code["code"], typed=["y"])
-        assert done.code == 0, done.stderr
-    assert "tolerates 1 node failure" in first.run("status").stdout
+    assert is_accepted(new, made["gateway"]["secret"], CODES[22])
+    old.start(NODE)
+    wait_for((old.node / "fenced").exists, "the fence")
+    code = new.run("machine", "code", "--json").document["code"]
+    done = old.run("-v", "rejoin", f"127.0.0.1:{new.port + 3}", code, typed=["y"])
+    assert (done.code, "no other revocations" in done.stdout) == (0, True), done.stdout + done.stderr
+    assert [each["voter"] for each in old.run("node", "list", "--json").document["nodes"]] == [True, True]

@@ -110,8 +110,8 @@ def _tokens(sides: _Sides) -> Iterator[Revocation]:
             repeat = partial(Client.disable_token, token_id=token_id)
             yield Revocation("token_disabled", token_id, f"{what} was disabled", repeat)
         elif there is not None and token.serial and there.user_id != token.user_id and is_kept:
-            repeat = partial(Client.unassign_token, serial=token.serial)
-            yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", repeat)
+            unassign = partial(Client.unassign_token, serial=token.serial)
+            yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", unassign)
 
 
 def _access(sides: _Sides) -> Iterator[Revocation]:
