@@ -30,6 +30,7 @@ class Requirement:
       user must ask the helpdesk); "EMAIL_LINK" or "ENROLL" (the user has never had a factor, and may get one in this
       way); "FORWARD" (relay the sign-in to the other RADIUS server). A kind that this client does not know is "DENY".
     - `methods`: those that the user has and the rule allows, named as in `Verification.method`.
+    - `last_method`: the one of `methods` that the user has used last, if that is known.
     - `remember_ms`: for how long a browser may be remembered; 0 if not at all.
     - `locked_until_ms`: when the lockout ends. With "SECOND_FACTOR", the user can still use a passkey until then.
     - `rule`, `revision`: the rule that matched, after a checked password. Empty if there is none.
@@ -45,6 +46,7 @@ class Requirement:
     token_id: str = ""
     group: str = ""
     further_groups: str = ""
+    last_method: str = ""
 
     @property
     def accepted(self) -> bool:

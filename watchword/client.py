@@ -30,6 +30,7 @@ from watchword.account_calls import AccountCalls
 from watchword.api_key_calls import ApiKeyCalls
 from watchword.app_calls import AppCalls
 from watchword.backup_calls import BackupCalls
+from watchword.browser_calls import BrowserCalls
 from watchword.calls import Stubs
 from watchword.challenge import Challenge
 from watchword.challenge_calls import ChallengeCalls
@@ -95,6 +96,7 @@ class Client(
     ConsoleCalls,
     SiteCalls,
     RuleCalls,
+    BrowserCalls,
 ):
     """A client of one cluster, for one event loop. Close it, or use it as a context manager.
 

@@ -180,4 +180,5 @@ def requirement_of(message: challenges.Requirement) -> Requirement:
         token_id=message.token_id,
         group=message.group,
         further_groups=message.further_groups,
+        last_method=name_of(authentication.Proof, message.last_method, "PROOF_"),
     )

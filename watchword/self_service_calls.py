@@ -8,6 +8,7 @@ from watchword.challenge import Challenge, challenge_of
 from watchword.challenge_calls import method_of
 from watchword.v1 import app_pb2 as app
 from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1 import browsers_pb2
 from watchword.v1 import self_service_pb2 as portal
 from watchword.verification import describe_client, text
 
@@ -275,3 +276,10 @@ class SelfServiceCalls(Calls):
         """Report the sign-in at `at_ms`, one of `Self.sign_ins`, as fraudulent. Ends the user's other sessions."""
         request = portal.ReportSignInRequest(request_id=self._request_id(request_id), session=session, at_ms=at_ms)
         await self._call(lambda stubs: stubs.self_service.ReportSignIn, request)
+
+    async def forget_own_browser(self, session: bytes, browser_id: str, *, request_id: str | None = None) -> None:
+        """Forget one of `Self.browsers`."""
+        request = browsers_pb2.ForgetOwnBrowserRequest(
+            request_id=self._request_id(request_id), session=session, browser_id=text("browser_id", browser_id)
+        )
+        await self._call(lambda stubs: stubs.self_service.ForgetOwnBrowser, request)

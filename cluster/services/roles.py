@@ -20,6 +20,7 @@ from cluster.state.app.commands import (
     OpenVisit,
     SetPush,
 )
+from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser, RememberBrowser, UseBrowser
 from cluster.state.challenges.commands import (
     BeginByLink,
     BeginChallenge,
@@ -69,6 +70,7 @@ from cluster.state.sessions.commands import (
     RemoveDevice,
     RenameDevice,
     ReportSignIn,
+    RequestSetupLink,
     SendEnrolment,
     SetOwnPerson,
     SetOwnPin,
@@ -190,6 +192,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "IssueBypass": IssueBypass.ACCESS,
         "SendEnrolment": SendEnrolment.ACCESS,
         "IssueActivation": IssueActivation.ACCESS,
+        "ForgetBrowser": ForgetBrowser.ACCESS,
         "ShowLink": ShowLink.ACCESS,
         "ReportLost": ReportLost.ACCESS,
         "ReleasePhones": ReleasePhones.ACCESS,
@@ -232,6 +235,9 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     },
     "Challenges": {
         "Assess": Assess.ACCESS,
+        "RememberBrowser": RememberBrowser.ACCESS,
+        "UseBrowser": UseBrowser.ACCESS,
+        "RequestSetupLink": RequestSetupLink.ACCESS,
         "Begin": BeginChallenge.ACCESS,
         "Exempt": Exempt.ACCESS,
         "GetEnrollment": allow(Role.AUDITOR, Role.EXEMPTIONS),
@@ -258,6 +264,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "BeginPhone": TryOwnPhone.ACCESS,
         "ConfirmPhone": ConfirmOwnPhone.ACCESS,
         "SetOwnPerson": SetOwnPerson.ACCESS,
+        "ForgetOwnBrowser": ForgetOwnBrowser.ACCESS,
         "ReportSignIn": ReportSignIn.ACCESS,
     },
     "App": {

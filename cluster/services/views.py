@@ -4,6 +4,7 @@ from typing import Any
 
 from cluster.state.app.records import AppDevice
 from cluster.state.apply import State
+from cluster.state.browsers.forgetting import remembered
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import ClientView
@@ -15,7 +16,7 @@ from cluster.state.users.fields import ALLOWED, ENABLED, FIELDS
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.reads import UserView, get_person
 from cluster.state.users.records import NOBODY, Method, Person
-from watchword.v1 import accounts_pb2, administration_pb2, app_pb2, authentication_pb2, people_pb2
+from watchword.v1 import accounts_pb2, administration_pb2, app_pb2, authentication_pb2, browsers_pb2, people_pb2
 
 # The enumerations of the state have the numbers of the contract, which a test checks.
 
@@ -132,3 +133,18 @@ def client_message(client: ClientView) -> administration_pb2.Client:
             for certificate in client.certificates
         ],
     )
+
+
+def browser_messages(state: State, user_id: str, now_ms: int) -> list[browsers_pb2.RememberedBrowser]:
+    """The user's remembered browsers, newest first."""
+    return [
+        browsers_pb2.RememberedBrowser(
+            browser_id=each.id,
+            application=each.application,
+            name=each.name,
+            method=authentication_pb2.Proof.ValueType(each.proof),
+            signed_in_ms=each.signed_in_ms,
+            until_ms=each.until_ms,
+        )
+        for each in reversed(remembered(state, user_id, now_ms))
+    ]

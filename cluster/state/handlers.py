@@ -37,6 +37,7 @@ from cluster.state.core.vocabulary import ROWS, Vocabulary
 FEATURES: Final = (
     "api_keys",
     "app",
+    "browsers",
     "challenges",
     "clients",
     "mail",

@@ -20,6 +20,7 @@ from cluster.state.app.records import (
     AppDevice,
 )
 from cluster.state.apply import State
+from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, Browsers
 from cluster.state.challenges.challenges import ID_BYTES as CHALLENGE_ID_BYTES
 from cluster.state.challenges.records import (
     CHALLENGES,
@@ -257,6 +258,11 @@ def _link(state: State, key: bytes, link: Link) -> str | None:
     return None if own is not None and own.link == key else "a user has two links, or there is no such user"
 
 
+def _browsers(state: State, key: bytes, own: Browsers) -> str | None:
+    is_fine = state.packed(USERS, key) is not None and len(own.browsers) <= BROWSERS_MAX
+    return None if is_fine else "a user has too many remembered browsers, or there is no such user"
+
+
 def _passkey(state: State, key: bytes, _is_one: bool) -> str | None:
     token = state.read(TOKENS, key)
     return None if token is not None and token.type is TokenType.PASSKEY else "a passkey is not among the tokens"
@@ -361,6 +367,7 @@ _CHECKS: Final[tuple[tuple[Table[Any], Callable[[State, bytes, Any], str | None]
     (CHALLENGES, _challenge),
     (SESSIONS, _session),
     (LINKS, _link),
+    (BROWSERS, _browsers),
     (PASSKEYS, _passkey),
     (APP_DEVICES, _app_device),
     (ACTIVATIONS, _activation),

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
 from cluster.state.apply import Position, Record, State
+from cluster.state.browsers.records import BROWSERS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, ROLES, IssuedCertificate
@@ -188,6 +189,7 @@ class _Work:
             LINKS.name: _gone,  # links may have been used, and are easily sent again
             SPENT.name: _gone,  # challenges belong to an incarnation
             OWN_ACCESS.name: _gone,
+            BROWSERS.name: _gone,  # they may have been revoked since the backup
             ACTIVATIONS.name: _gone,
             MACHINE_REPORTS.name: _gone,  # agents report again
             REQUESTS: self._request,

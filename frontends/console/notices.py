@@ -15,6 +15,7 @@ DONE: Final[Mapping[str, str]] = {
     "phones_released": said("The phone number gets calls and text messages again."),
     "link_sent": said("The link is being sent. It can be used once."),
     "mail_retried": said("Delivery is being retried."),
+    "unremembered": said("The browser is no longer remembered."),
     "device_removed": said("The device was removed."),
     "token_taken_back": said("The token was unassigned, and is back in stock."),
     "device_enabled": said("The device was enabled."),

@@ -71,6 +71,7 @@ class PersonPage:
         except errors.InvalidArgument:  # too long, or with control characters
             found = console.ExplainPersonResponse(hindrances=[console.Hindrance(kind=console.HINDRANCE_KIND_UNKNOWN)])
         devices = {token.token_id: device_of(token) for token in found.tokens}
+        devices["remembered-browser"] = translated(said("Remembered browser"))
         called = {token.token_id: token.name or token.serial for token in found.tokens}
         shown: list[Shown] = []
         offered: list[remedies.Button] = []
@@ -97,6 +98,7 @@ class PersonPage:
             similar=[] if found.HasField("user") else await similar(staff.client, user),
             device_buttons={token.token_id: remedies.for_device(token, found.may) for token in found.tokens},
             devices=devices,
+            forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),
             page_of=remedies.page_of,
             accepted=authentication.DECISION_ACCEPT,
             last=next((each for each in found.attempts if each.decision == authentication.DECISION_ACCEPT), None),

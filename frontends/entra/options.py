@@ -31,6 +31,7 @@ class EntraOptions(Struct, frozen=True, forbid_unknown_fields=True):
     people_file: str = ""
     only_bound_people: bool = False
     application: Annotated[str, Meta(min_length=1, max_length=100)] = "Microsoft"
+    application_key: Annotated[str, Meta(pattern=r"^[A-Za-z0-9._-]{0,64}\Z")] = ""
     methods: MethodNames = ALL_NAMES
     proxy: Proxy = ""
     ca_file: str = ""

@@ -1,6 +1,7 @@
 """The routes of `[entra]`: the metadata for Microsoft, and the pages between its request and our response."""
 
 from dataclasses import dataclass
+from functools import cached_property
 from uuid import UUID
 
 import msgspec
@@ -17,7 +18,8 @@ from frontends.entra.people import PeopleFile, bound_otherwise
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
-from frontends.web.second_factor import VALID_S, Answered, Question, SecondFactor
+from frontends.web.questions import VALID_S, Answered, Question
+from frontends.web.sign_in_page import SignInPage
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site, address_of, until_upgraded
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
@@ -42,7 +44,6 @@ def entra_service(options: EntraOptions, site: Site) -> Service:
         hint_keys=hint_keys,
         signing_keys=SigningKeys.load(options.signing_keys, site.directory, "entra.signing_keys", site.now_s),
         people=PeopleFile(site.directory / options.people_file if options.people_file else None, site.log),
-        factor=SecondFactor(site, "entra", ANSWER),
     )
     return Service(
         "entra",
@@ -58,7 +59,7 @@ def entra_service(options: EntraOptions, site: Site) -> Service:
     )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class EntraPages:
     """The route handlers for Microsoft Entra ID sign-ins."""
 
@@ -68,7 +69,10 @@ class EntraPages:
     hint_keys: HintKeys
     signing_keys: SigningKeys
     people: PeopleFile
-    factor: SecondFactor
+
+    @cached_property
+    def page(self) -> SignInPage:
+        return SignInPage(self.site, "entra", ANSWER, self._finish)
 
     @property
     def issuer(self) -> str:
@@ -105,7 +109,7 @@ class EntraPages:
             question = await self._question(form)
         except NotAsked as why:
             return self._refuse(why, _uuid(form.get("client-request-id")))
-        return await self._finish(request, await self.factor.ask(question, address_of(request)))
+        return await self.page.ask(question, request)
 
     def _refuse(self, why: NotAsked, correlation_id: str = "") -> Response:
         self.site.log.warning("sign_in_refused", why=why.reason, correlation_id=correlation_id)
@@ -130,19 +134,22 @@ class EntraPages:
             phones=True,
             passkeys=True,
             methods=tuple(sorted(methods)),
+            key=self.options.application_key,
+            needs_factor=True,
+            max_age_s=None if is_bound else 0,  # only a fresh second factor binds an account
         )
-        if not await self.factor.is_answerable(question):
+        if not await self.page.is_answerable(question):
             raise other_factor()
         return question
 
     async def entra_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to Microsoft once the sign-in is complete."""
-        return await self._finish(request, await self.factor.answer(request))
+        return await self.page.answer(request)
 
-    async def _finish(self, request: Request, answered: Response | Answered) -> Response:
-        if isinstance(answered, Response):
-            return answered
+    async def _finish(self, request: Request, answered: Answered) -> Response:
         wanted = msgspec.msgpack.decode(answered.question.context, type=Asked)
+        if answered.given_up or not answered.method:  # Microsoft takes any token for a second factor
+            return self._back("web/pages/onward.html", wanted, error="access_denied")
         if not answered.accepted:
             self.site.log.warning("sign_in_denied", address=address_of(request))
             await self._report_fraud(answered.question, address_of(request))
@@ -179,6 +186,7 @@ class EntraPages:
                 "nonce": wanted.nonce,
                 "acr": wanted.acr,
                 "amr": [AMR[answered.method]],
+                **({"auth_time": answered.remembered_s} if answered.remembered_s else {}),
             }
         )
 

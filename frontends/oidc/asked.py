@@ -25,7 +25,7 @@ class Asked(Struct, frozen=True, array_like=True):
     `password_checked` means that the application has verified this user's password. `acrs` holds the acceptable `acr`
     values in order of preference, and `acr` is the first. If `essential`, the user must satisfy one of them. `subject`
     is the only `sub` that the application accepts, or empty for any. `permanent_id` is the user's permanent ID, if the
-    application receives it.
+    application receives it. `max_age_s` limits the age of a remembered sign-in.
     """
 
     client: str
@@ -40,6 +40,7 @@ class Asked(Struct, frozen=True, array_like=True):
     essential: bool = False
     subject: str = ""
     permanent_id: str = ""
+    max_age_s: int | None = None
 
 
 class Unanswerable(Exception):
@@ -104,8 +105,27 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     refuse_if(len(subjects) > 1, "login_required", "id_token_hint and the claim sub name different users")
     subject = subjects.pop() if subjects else ""
     return Asked(
-        client.options.id, redirect_uri, state, nonce, challenge, acrs[0], user, False, acrs, essential, subject
+        client.options.id,
+        redirect_uri,
+        state,
+        nonce,
+        challenge,
+        acrs[0],
+        user,
+        False,
+        acrs,
+        essential,
+        subject,
+        max_age_s=_max_age(fields),
     )
+
+
+def _max_age(fields: Mapping[str, str]) -> int | None:
+    """The limit that `max_age` sets. `prompt=login` asks for a new sign-in, and so does a limit that can't be read."""
+    limit = fields.get("max_age", "")
+    if "login" in fields.get("prompt", "").split() or not re.fullmatch("[0-9]{0,9}", limit):
+        return 0
+    return int(limit) if limit else None
 
 
 def _claim(fields: Mapping[str, str], name: str) -> dict[str, Any]:

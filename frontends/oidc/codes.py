@@ -20,7 +20,8 @@ class Answered(Struct, frozen=True, array_like=True):
     """The completed sign-in that a code stands for. It holds nothing that the cluster does not already know.
 
     For a recovery code or a bypass, `method` is CODE and `fallback` says which one was used, since web servers of
-    release 0.2.0 don't know these methods.
+    release 0.2.0 don't know these methods. `method` is empty if a rule has exempted the user. In a remembered browser,
+    `remembered_s` is the time of the original sign-in.
     """
 
     client: str
@@ -32,6 +33,7 @@ class Answered(Struct, frozen=True, array_like=True):
     method: str = "CODE"
     fallback: str = ""
     permanent_id: str = ""
+    remembered_s: int = 0
 
     @property
     def subject(self) -> str:

@@ -14,7 +14,8 @@ Value = Annotated[str, Meta(pattern=r"^[!-~]{1,200}\Z")]
 class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """[[oidc.clients]] An application. `name` is shown to users.
 
-    `password_checked` means that it verifies the password of each user that it names in a pushed request.
+    `password_checked` means that it verifies the password of each user that it names in a pushed request. Access rules
+    know it as `application_key`, or else by its `id`.
     """
 
     id: Name
@@ -24,6 +25,7 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     password_checked: bool = False
     methods: MethodNames = ALL_NAMES
     subject: Literal["name", "permanent_id"] = "name"
+    application_key: Annotated[str, Meta(pattern=r"^[A-Za-z0-9._-]{0,64}\Z")] = ""
 
 
 class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):

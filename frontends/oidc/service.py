@@ -21,8 +21,10 @@ from frontends.oidc.pushed import PREFIX, PushedRequests
 from frontends.oidc.tokens import AUTHENTICATION_METHODS, SCOPES, Tokens
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
-from frontends.web.second_factor import VALID_S, Question, SecondFactor
-from frontends.web.second_factor import Answered as AnsweredQuestion
+from frontends.web.questions import VALID_S, Question
+from frontends.web.questions import Answered as AnsweredQuestion
+from frontends.web.second_factor import expired
+from frontends.web.sign_in_page import SignInPage
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site, address_of
 from watchword.names import is_visible, normalised_name
@@ -73,7 +75,7 @@ class OidcPages:
         if self._domains.ambiguous:
             site.log.warning("ambiguous_domains", domains=", ".join(sorted(self._domains.ambiguous)))
         self._signing_keys = SigningKeys.load(options.signing_keys, site.directory, "oidc.signing_keys", site.now_s)
-        self._factor = SecondFactor(site, "oidc", ANSWER)
+        self._page = SignInPage(site, "oidc", ANSWER, self._finish)
         self._codes = Codes(site.forms, site.cluster)
         self._acrs = AcrValues(options, site.cluster)
         self.origins = browser_origins(self._clients.values())
@@ -133,8 +135,7 @@ class OidcPages:
         form = await form_of(request)
         wanted = self._site.forms.open(NAME, form.get("page", ""), Asked)
         if wanted is None:
-            text = said("Go back to the application and sign in again.")
-            return self._site.pages.problem(410, said("This page has expired"), text)
+            return expired(self._site)
         name = form.get("user", "").strip()
         return (
             await self._ask(request, wanted, name)
@@ -183,22 +184,24 @@ class OidcPages:
             phones=wanted.password_checked,
             passkeys=True,
             methods=tuple(sorted(methods)),
+            key=client.application_key or client.id,
+            needs_factor=wanted.essential,
+            max_age_s=wanted.max_age_s,
         )
-        if not await self._factor.is_answerable(question):
+        if not await self._page.is_answerable(question):
             return self._refuse(wanted, UNMET, "none of the methods that this request allows is available")
-        return await self._finish(request, await self._factor.ask(question, address_of(request)))
+        return await self._page.ask(question, request)
 
     async def oidc_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to the application once the sign-in is complete."""
-        return await self._finish(request, await self._factor.answer(request))
+        return await self._page.answer(request)
 
-    async def _finish(self, request: Request, answered: Response | AnsweredQuestion) -> Response:
-        if isinstance(answered, Response):
-            return answered
+    async def _finish(self, request: Request, answered: AnsweredQuestion) -> Response:
         question = answered.question
         wanted = msgspec.msgpack.decode(question.context, type=Asked)
         if not answered.accepted:
-            self._site.log.warning("sign_in_denied", address=address_of(request))
+            if not answered.given_up:
+                self._site.log.warning("sign_in_denied", address=address_of(request))
             return self._back(wanted.redirect_uri, wanted.state, error="access_denied")
         if not await self._is_wanted_user(wanted, question.user):
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
@@ -216,6 +219,7 @@ class OidcPages:
             method=CODE if method in FALLBACKS else method,
             fallback=method if method in FALLBACKS else "",
             permanent_id=wanted.permanent_id,
+            remembered_s=answered.remembered_s,
         )
         # A form that is submitted twice gets the same code.
         once = self._site.forms.request_id(

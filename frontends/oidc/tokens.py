@@ -81,9 +81,9 @@ class Tokens:
             "aud": answered.client,
             "iat": now_s,
             "exp": now_s + VALID_S,
-            "auth_time": now_s,  # a code is valid for about a minute
+            "auth_time": answered.remembered_s or now_s,  # a code is valid for about a minute
             "acr": answered.acr,
-            "amr": [AMR[answered.fallback or answered.method]],
+            "amr": [AMR[answered.fallback or answered.method]] if answered.method else [],
             "nonce": answered.nonce,
         }
         return self._signing_keys.sign({name: value for name, value in claims.items() if value})

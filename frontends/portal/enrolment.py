@@ -22,6 +22,7 @@ from watchword.v1 import self_service_pb2 as self_service
 
 Confirmed = self_service.ConfirmDeviceResponse
 LINK_MAX = 256
+RETURNS = {"oidc": "/oidc/answer?enrolled", "entra": "/entra/answer?enrolled"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +49,9 @@ class Enrolment:
         The secret is first moved from the URL into the cookie.
         """
         if secret := request.query_params.get("t", "")[:LINK_MAX]:
-            answer = self.portal.go("/enrol", Visit(link=secret))
+            then, methods = request.query_params.get("then", ""), request.query_params.get("methods", "").split()
+            wanted = tuple(each for each in METHODS if each in methods)
+            answer = self.portal.go("/enrol", Visit(link=secret, then=then if then in RETURNS else "", methods=wanted))
             if not browser_of(request):
                 new_browser(answer)
             return answer
@@ -76,12 +79,13 @@ class Enrolment:
             address=address_of(request),
             request_id=self.portal.request_id(form, visit.link, browser),
         )
-        return await self.sign_in.open(opened, is_new=True) or self.portal.go("/enrol", visit)
+        return await self.sign_in.open(opened, from_link=visit) or self.portal.go("/enrol", visit)
 
     @signed_in
     async def portal_add(self, _: Request, visit: Visit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
-        return self.portal.show("add", visit, own=own)
+        wanted = visit.methods if visit.methods and not visit.has_first else METHODS
+        return self.portal.show("add", visit, own=own, wanted=wanted)
 
     @signed_in
     async def portal_app(self, _: Request, visit: Visit) -> Response:
@@ -164,6 +168,9 @@ class Enrolment:
     async def portal_done(self, _: Request, visit: Visit) -> Response:
         if visit.is_new and self.portal.advice(await self.portal.cluster.get_self(visit.session)).cannot_return:
             return self.portal.go("/add/second", visit)
+        if visit.then:
+            await self.portal.cluster.close_session(visit.session)
+            return self.portal.go(RETURNS[visit.then], Visit())
         notice = "all_set" if visit.is_new else "saved"
         return self.portal.go("/me", visit.but(is_new=False, has_first=False, notice=notice))
 

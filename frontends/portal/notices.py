@@ -17,6 +17,7 @@ DONE: Final[Mapping[str, str]] = {
     "phone_added": said("Phone number added."),
     "renamed": said("The device was renamed."),
     "removed": said("The sign-in method was removed."),
+    "browser_forgotten": said("The browser is no longer remembered."),
     "pin_set": said("Your new PIN is set."),
     "first_pin_set": said("Your PIN is set. When you sign in, enter it directly before the code."),
     "code_mailed": said("We sent a code to your email address. It may take a minute to arrive."),

@@ -37,6 +37,7 @@ class OwnPage:
             *self.portal.route("/device", self.portal_rename, self.portal_device),
             *self.portal.route("/remove", self.portal_remove),
             self.portal.form("/settings", self.portal_settings),
+            self.portal.form("/browser", self.portal_forget_browser),
             self.portal.form("/not-me", self.portal_not_me),
         )
 
@@ -108,6 +109,18 @@ class OwnPage:
         )
         answer = self.portal.go("/me", visit.but(notice="removed" if without else "saved"))
         return language_set(answer, language) if language else answer
+
+    @signed_in
+    async def portal_forget_browser(self, request: Request, visit: Visit) -> Response:
+        form = await form_of(request)
+        browser_id = form.get("browser_id", "")
+        try:
+            await self.portal.cluster.forget_own_browser(
+                visit.session, browser_id, request_id=self.portal.request_id(form, browser_id)
+            )
+        except errors.InvalidArgument:
+            return self.portal.go("/me", visit)
+        return self.portal.go("/me", visit.but(notice="browser_forgotten"))
 
     @signed_in
     async def portal_not_me(self, request: Request, visit: Visit) -> Response:

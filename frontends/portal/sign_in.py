@@ -89,7 +89,7 @@ class SignIn:
         self,
         opened: OpenSessionResponse,
         *,
-        is_new: bool = False,
+        from_link: Visit | None = None,
         has_password: bool = False,
         for_pin: bool = False,
     ) -> Response | None:
@@ -99,7 +99,9 @@ class SignIn:
         due = self.portal.passwords is not None and not opened.confirmed
         if due and has_password and self.portal.passwords is not None:
             due = not await self.portal.passwords.confirm(opened.session)
-        visit = Visit(session=opened.session, user=opened.user_id, password_due=due, is_new=is_new, for_pin=for_pin)
+        visit = Visit(session=opened.session, user=opened.user_id, password_due=due, for_pin=for_pin)
+        if from_link is not None:
+            visit = visit.but(is_new=True, then=from_link.then, methods=from_link.methods)
         return self.portal.go("/password" if due else next_page(visit), visit)
 
     async def portal_password(self, _: Request, visit: Visit) -> Response:

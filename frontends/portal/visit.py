@@ -27,6 +27,8 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     - `has_password`: the password was correct. `pin_due`: it was correct, and the PIN is required next.
     - `is_mailed`: a code for the second proof was sent by email.
     - `by_fallback`: the sign-in page asks for a recovery code or a bypass.
+    - `then`: the service whose sign-in page sent the user to enroll, and continues afterwards. `methods`: those that
+      it accepts.
     - `notice`: the message for the next page; see `notices.py`.
     """
 
@@ -47,6 +49,8 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     for_pin: bool = False
     is_mailed: bool = False
     by_fallback: bool = False
+    then: str = ""
+    methods: tuple[str, ...] = ()
 
     def __repr__(self) -> str:
         return "Visit()"  # without names and secrets

@@ -131,7 +131,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
 APPLICATIONS: Final[dict[str, type[Struct]]] = {
     "radius": _table("radius", *_of(radius.ClientOptions, but={"name"})),
     "ldap": _table("ldap", *_of(ldap.ClientOptions, but={"name"})),
-    "oidc": _table("oidc", *_of(OidcClientOptions, optional={"id", "name"})),
+    "oidc": _table("oidc", *_of(OidcClientOptions, optional={"id", "name"}, but={"application_key"})),
     "plugin": _table("plugin", *_of(PluginClientOptions, but={"name"})),
-    "entra": _table("entra", *_of(EntraOptions, but={"signing_keys"})),
+    "entra": _table("entra", *_of(EntraOptions, but={"signing_keys", "application_key"})),
 }

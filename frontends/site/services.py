@@ -336,10 +336,13 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
         clients = [{"name": name, **each} for name, each in _applications(tables, "plugin")]
         options["plugins"] = {**tables.get("plugins", {}), "clients": clients}
     if "oidc" in pages:
-        clients = [{"id": name, "name": name, **each} for name, each in _applications(tables, "oidc")]
+        clients = [
+            {"id": name, "name": name, **each, "application_key": name} for name, each in _applications(tables, "oidc")
+        ]
         options["oidc"] = {**tables.get("oidc", {}), "clients": clients, "signing_keys": _keys(SIGNING_KEYS["oidc"])}
     if "entra" in pages:
-        options["entra"] = {**next(_applications(tables, "entra"))[1], "signing_keys": _keys(SIGNING_KEYS["entra"])}
+        name, own = next(_applications(tables, "entra"))
+        options["entra"] = {**own, "application_key": name, "signing_keys": _keys(SIGNING_KEYS["entra"])}
     if machine.mailbox is not None:
         options["mailbox"] = msgspec.to_builtins(machine.mailbox)
     return dict(sorted(options.items()))

@@ -11,8 +11,23 @@ SYSTEMS: Final = {
     "Macintosh": "Mac",
     "Linux": "Linux",
 }
+# Most browsers also name those that follow them here.
+BROWSERS: Final = {
+    "Edg": "Edge",
+    "Firefox": "Firefox",
+    "FxiOS": "Firefox",
+    "Chrome": "Chrome",
+    "CriOS": "Chrome",
+    "Safari": "Safari",
+}
 
 
 def system_of(agent: str) -> str:
     """Name the browser's operating system, or return an empty string. This is the default name of a new device."""
     return next((name for word, name in SYSTEMS.items() if word in agent), "")
+
+
+def browser_name(agent: str) -> str:
+    """Describe a browser for the list of remembered ones, such as "Firefox (Windows)". The result may be empty."""
+    name, system = next((name for word, name in BROWSERS.items() if word in agent), ""), system_of(agent)
+    return f"{name} ({system})" if name and system else name or system

@@ -10,8 +10,8 @@ respond. A script does this; without scripts, the page reloads itself.
 
 import asyncio
 import os
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
 
 import msgspec
 from msgspec.structs import replace
@@ -29,7 +29,6 @@ from frontends.methods import (
     CODE,
     FALLBACKS,
     METHODS,
-    OATH_TOKEN,
     PASSKEY,
     RECOVERY_CODE,
     TEXT,
@@ -38,23 +37,27 @@ from frontends.pins import without_separators
 from frontends.sign_in_steps import Stage, next_step
 from frontends.web.forms import form_of
 from frontends.web.languages import said
-from frontends.web.pages import ANY_SITE
 from frontends.web.passkeys import PasskeyDomain
-from frontends.web.site import Site, address_of
+from frontends.web.questions import VALID_S, Answered, Question
+from frontends.web.site import Site
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
 
-VALID_S = 300  # from the first page to the last answer
 REMEMBERED_S = 50  # the cluster remembers request ids for at least this time after the page was shown
 ACCEPTED, PIN_DUE, BY = "accepted", "pin due", " by "  # an outcome is stored like "accepted by text"
 WAIT_S = 8.0  # for the end of a challenge, in each poll; shorter than the timeouts of load balancers
 PAUSE_S = 1.0
 RINGING = 202  # tells the script that the page has not changed
 RELOAD_CHARACTERS_MAX = 12_000  # for the URL; with a longer one, the user has to press the button
-PIN = "PIN"
+# A page shows a method, or the PIN before one, the field for a recovery code or a bypass, or the list of methods.
+PIN, FALLBACK, LIST = "PIN", "FALLBACK", "LIST"
+OPTIONS = (PASSKEY, APP, CODE, CALL, TEXT, FALLBACK)
+FIRST = (CODE, PASSKEY, APP, CALL, TEXT)  # the first of these is shown if nothing else is known
 # Nodes of release 0.1.0 report no method, but put these values in place of a token id.
 BY_TOKEN_ID = {"recovery-code": RECOVERY_CODE, "bypass": BYPASS}
+
+Explain = Callable[[Question, Request], Awaitable[Response | None]]
 
 SAME = "same-origin"
 ELSEWHERE = "web/pages/elsewhere.html"
@@ -72,6 +75,7 @@ PIN_UNCERTAIN = said(
     "Sign-in is temporarily unavailable. Enter the same new PIN and the same code again. If that doesn’t"
     " work, start over and use your new PIN."
 )
+CHECK_ENTRY = said("That didn’t work. Check your entry. After several failed attempts, you’ll have to wait.")
 NOT_BY_PASSKEY = said("We couldn’t verify your passkey. Try again, or use another method.")
 NOT_CONFIRMED = said("The call wasn’t confirmed. Try again, or use another method.")
 NOT_APPROVED = said("The sign-in wasn’t approved. Try again, or use another method.")
@@ -79,35 +83,6 @@ NOT_REACHED = said("We can’t reach your phone right now. Use another method.")
 NOT_ALLOWED = said("This application does not accept this method. Use another one, or contact your helpdesk.")
 PINS_DIFFER = said("The PINs don’t match.")
 PIN_REFUSED = said("This PIN isn’t allowed, or you’ve used it before. Choose a different PIN.")
-
-
-class Question(msgspec.Struct, frozen=True, array_like=True):
-    """A request for a user's second factor.
-
-    - `user`: the name in the cluster. `shown` is the name that the user knows.
-    - `application`: what the user signs in to, for the page and the audit trail.
-    - `context`: data that the service needs after the user has answered.
-    - `without_password`: no password has been checked.
-    - `leads_to`: the site to which the browser is redirected afterwards, such as `https://wiki.example.org`.
-    - `phones`: a first factor was checked, so calls, text messages and approval requests are allowed.
-    - `passkeys`: passkeys are accepted too.
-    - `methods`: no other method is offered or accepted.
-    """
-
-    user: str
-    shown: str
-    application: str
-    context: bytes = b""
-    without_password: bool = False
-    leads_to: str = ""
-    phones: bool = False
-    passkeys: bool = False
-    methods: tuple[str, ...] = tuple(sorted(ALL))
-
-    @property
-    def phone_methods(self) -> tuple[str, ...]:
-        """The methods that the page may start."""
-        return tuple(each for each in self.methods if each in BY_PHONE and self.phones)
 
 
 class Phone(msgspec.Struct, frozen=True, array_like=True):
@@ -135,6 +110,8 @@ class _Page(msgspec.Struct, frozen=True, array_like=True):
 
     `attempt` is random. `passcode` is set if it was accepted and a new PIN is due; `method` is its method. `rejected`
     counts wrong codes. `passkeys` is true if the user may use one and the cluster has a domain for them.
+    `offered` are the methods that the user has and may use here, as far as the page may know. `view` is shown unless a
+    phone is in use.
     """
 
     question: Question
@@ -146,29 +123,26 @@ class _Page(msgspec.Struct, frozen=True, array_like=True):
     rejected: int = 0
     passkeys: bool = False
     method: str = CODE
+    offered: tuple[str, ...] = tuple(sorted(ALL))
+    view: str = CODE
+    remember_s: int = 0
 
     def __repr__(self) -> str:
         return "_Page()"  # without names and passcodes
 
 
-@dataclass(frozen=True, slots=True)
-class Answered:
-    """The result of a question.
-
-    `accepted` is false if the user clicked "It was not me". `at_s` is when the answered page was shown. It is the same
-    if the form arrives twice, so a token made from it is the same too. `method` is one of the question's methods.
-    """
-
-    accepted: bool
-    question: Question
-    at_s: int
-    method: str = CODE
+def expired(site: Site) -> Response:
+    return site.pages.problem(410, said("This page has expired"), said("Go back to the application and sign in again."))
 
 
 class SecondFactor:
-    """Shows the page and processes its forms, which post to `action`. `purpose` keeps services' forms apart."""
+    """Shows the page and processes its forms, which post to `action`. `purpose` keeps services' forms apart.
 
-    def __init__(self, site: Site, purpose: str, action: str) -> None:
+    `obstacle` returns the page to show instead after a rejection, if there is one.
+    """
+
+    def __init__(self, site: Site, purpose: str, action: str, obstacle: Explain) -> None:
+        self._obstacle = obstacle
         self._site = site
         self._purpose = purpose
         self._action = action
@@ -176,26 +150,39 @@ class SecondFactor:
         self._passkey_domain = PasskeyDomain(site.cluster.begin_passkey)
         self._keeping: set[asyncio.Task[None]] = set()
 
-    async def is_answerable(self, question: Question) -> bool:
-        """Whether the page can offer at least one of the question's methods."""
-        typed = {CODE, *FALLBACKS}.intersection(question.methods)
-        return bool(typed or question.phone_methods) or await self._offers_passkeys(question)
+    async def possible(self, question: Question) -> frozenset[str]:
+        """The question's methods that the page can offer, to a user who has them."""
+        passkeys = {PASSKEY} if await self._offers_passkeys(question) else set()
+        return frozenset({CODE, *FALLBACKS, *question.phone_methods, *passkeys}).intersection(question.methods)
 
-    async def ask(self, question: Question, address: str) -> Response | Answered:
-        """Return the first page, which asks for a code unless the user prefers another method.
+    async def ask(
+        self, question: Question, request: Request, choice: steps.Choose, last: str, notice: str = ""
+    ) -> Response | Answered:
+        """Return the first page, for the method that was used `last`, or else for the user's default method.
 
-        `address` is the user's IP address. If the same question has just been confirmed by phone, the result is
-        returned at once.
+        If the same question has just been confirmed by phone, the result is returned at once.
         """
-        now_s = int(self._now_s())
-        page = _Page(question, now_s + VALID_S, now_s, os.urandom(12), passkeys=await self._offers_passkeys(question))
-        if set(question.phone_methods) != BY_PHONE:  # the preferred method may be one that is not allowed
-            return self._show(replace(page, phone=Phone(ways=question.phone_methods)))
-        try:
-            return await self._reach(page, "", "", address)
-        except errors.WatchwordError as error:
-            self._site.log.warning("no_decision", why=error.reason)  # a code may still work
-        return self._show(page)
+        now_s, offered = int(self._now_s()), choice.methods
+        first = last if last in offered - FALLBACKS else next((each for each in FIRST if each in offered), FALLBACK)
+        page = _Page(
+            question,
+            now_s + VALID_S,
+            now_s,
+            os.urandom(12),
+            phone=Phone(ways=tuple(each for each in OPTIONS if each in offered & BY_PHONE)),
+            passkeys=PASSKEY in offered,
+            offered=tuple(sorted(offered)),
+            view=LIST if first in BY_PHONE else first,
+            remember_s=choice.requirement.remember_ms // 1000,
+        )
+        # The cluster knows the default method, but not which ones this application accepts.
+        by_default = first != last and question.phones and choice.requirement.methods & BY_PHONE <= offered
+        if by_default or first in BY_PHONE:
+            try:
+                return await self._reach(page, "" if by_default else first, "", request, notice)
+            except errors.WatchwordError as error:
+                self._site.log.warning("no_decision", why=error.reason)  # a code may still work
+        return self._show(page, notice=notice)
 
     async def answer(self, request: Request) -> Response | Answered:
         """Process a posted form or a poll (GET). Returns the next page or the result.
@@ -209,12 +196,12 @@ class SecondFactor:
         form = await form_of(request)
         page = self._site.forms.open(self._purpose, form.get("page", ""), _Page)
         if page is None:
-            return self._over()
+            return expired(self._site)
         if "not_me" in form:
             await self._stop(page, CALL, APP)
             return Answered(accepted=False, question=page.question, at_s=page.shown_s)
         try:
-            return await self._take(page, form, address_of(request))
+            return await self._take(page, form, request)
         except errors.InvalidArgument:
             return self._again(page, TRY_AGAIN)  # too long, or with control characters
         except errors.WatchwordError as error:
@@ -232,30 +219,26 @@ class SecondFactor:
         if "page" not in form:
             raise HTTPException(405)
         page = self._site.forms.open(self._purpose, form["page"], _Page)
-        return self._over() if page is None else await self._wait(page, WAIT_S)
+        return expired(self._site) if page is None else await self._wait(page, WAIT_S, request)
 
-    def _over(self) -> Response:
-        text = said("Go back to the application and sign in again.")
-        return self._site.pages.problem(410, said("This page has expired"), text)
-
-    async def _take(self, page: _Page, form: dict[str, str], address: str) -> Response | Answered:
+    async def _take(self, page: _Page, form: dict[str, str], request: Request) -> Response | Answered:
         """Process the user's choice of method, new PIN, passkey or code."""
-        if page.question.phones and (way := form.get("way")):
-            return await self._choose(page, way, form.get("pin", ""), address)
+        if way := form.get("way"):
+            return await self._choose(page, way, form.get("pin", ""), request)
         if page.passcode:
-            return await self._change_pin(page, form, address)
+            return await self._change_pin(page, form, request)
         if passkey := form.get("passkey"):
-            return await self._verify(page, address, passkey=passkey)
+            return await self._verify(page, request, passkey=passkey)
         code = without_separators(form.get("other") or form.get("code", ""))
         if not code:
             return self._again(page, said("Enter your code."))
         if FALLBACKS.isdisjoint(page.question.methods) and any(map(str.isalpha, code)):
             return self._again(page, NOT_ALLOWED)  # the cluster would use up the recovery code or bypass
-        return await self._verify(page, address, code=code)
+        return await self._verify(page, request, code=code)
 
-    async def _verify(self, page: _Page, address: str, *, code: str = "", passkey: str = "") -> Response | Answered:
+    async def _verify(self, page: _Page, request: Request, *, code: str = "", passkey: str = "") -> Response | Answered:
         """Have the cluster verify a passcode or a passkey, unless the same form has been accepted before."""
-        question, expected = page.question, PASSKEY if passkey else CODE
+        question, who, expected = page.question, page.question.sign_in(request), PASSKEY if passkey else CODE
         request_id = self._site.forms.request_id(
             "passkey" if passkey else "verify", page.attempt.hex(), passkey or code
         )
@@ -266,13 +249,15 @@ class SecondFactor:
                 code,
                 passkey=passkey,
                 application=question.application,
-                address=address,
+                address=who.address,
+                access=who.access,
                 without_password=question.without_password,
                 request_id=request_id,
             )
             step = next_step(steps.Verify(code), verification)
             if isinstance(step, steps.Reject):
-                return self._again(page, NOT_BY_PASSKEY if passkey else TRY_AGAIN)
+                problem = NOT_BY_PASSKEY if passkey else CHECK_ENTRY if page.view == FALLBACK else TRY_AGAIN
+                return await self._failed(page, problem, request)
             method = verification.method or BY_TOKEN_ID.get(verification.token_id, expected)
             name = METHODS[method].name if method in METHODS else method
             outcome = f"{ACCEPTED if isinstance(step, steps.Accept) else PIN_DUE}{BY}{name}".encode()
@@ -288,8 +273,10 @@ class SecondFactor:
         if method not in page.question.methods:
             self._site.log.warning("method_refused", method=method.lower())
             phone = Phone(ways=page.question.phone_methods, turn=page.phone.turn + 1)
-            return self._again(replace(page, phone=phone), NOT_ALLOWED)
-        return Answered(accepted=True, question=page.question, at_s=page.shown_s, method=method)
+            return self._again(replace(page, phone=phone, view=LIST), NOT_ALLOWED)
+        return Answered(
+            accepted=True, question=page.question, at_s=page.shown_s, method=method, remember_s=page.remember_s
+        )
 
     async def _offers_passkeys(self, question: Question) -> bool:
         try:
@@ -304,26 +291,27 @@ class SecondFactor:
         except errors.WatchwordError:
             return ""
 
-    async def _choose(self, page: _Page, way: str, pin: str, address: str) -> Response | Answered:
+    async def _choose(self, page: _Page, way: str, pin: str, request: Request) -> Response | Answered:
         """Process a button: the user chose another method, or says that the challenge is confirmed."""
         if way in BY_PHONE:
-            if way not in page.question.methods:
+            if way not in page.question.phone_methods:
                 return self._again(page, NOT_ALLOWED)
-            return await self._reach(page, way, without_separators(pin), address)
-        if way == CODE or not page.phone.challenge_id:
+            return await self._reach(page, way, without_separators(pin), request)
+        if way in OPTIONS or not page.phone.challenge_id:
             # an approval request stays open: a correct code ends it without counting it as ignored
             await self._stop(page, CALL)
-            ways = (CODE, page.phone.method, *page.phone.ways)
-            phone = Phone(ways=tuple(dict.fromkeys(ways)), turn=page.phone.turn)
-            return self._again(replace(page, phone=phone))
-        return await self._wait(page, 0)
+            phone = Phone(ways=(page.phone.pin_for or page.phone.method, *page.phone.ways), turn=page.phone.turn)
+            return self._again(replace(page, phone=phone, view=way if way in _options(page) else page.view))
+        return await self._wait(page, 0, request)
 
-    async def _reach(self, page: _Page, method: str, pin: str, address: str) -> Response | Answered:
-        """Start a call, a text message or an approval request. Without a method, the user's preferred one is used.
+    async def _reach(
+        self, page: _Page, method: str, pin: str, request: Request, notice: str = ""
+    ) -> Response | Answered:
+        """Start a call, a text message or an approval request. Without a method, the user's default one is used.
 
         A question that is asked twice has the same session, so the phone does not ring a second time.
         """
-        question = page.question
+        question, who = page.question, page.question.sign_in(request)
         session = self._site.forms.request_id(
             "phone", self._purpose, question.user, question.context.hex(), str(page.phone.turn)
         )
@@ -334,12 +322,17 @@ class SecondFactor:
             pin=pin,
             shows_number=True,
             passkeys=page.passkeys,
-            application=question.application,
-            address=address,
+            application=who.application,
+            address=who.address,
+            access=who.access,
         )
-        return self._go_on(page, challenge, TRY_AGAIN if pin and method != CALL else NOT_REACHED)
+        if challenge.is_open and challenge.method not in BY_PHONE:  # the default method needs no phone
+            ways = tuple(each for each in challenge.others if each in BY_PHONE)
+            view = PASSKEY if challenge.method == PASSKEY else page.view
+            return self._show(replace(page, phone=Phone(ways=ways), view=view), notice=notice)
+        return await self._go_on(page, challenge, CHECK_ENTRY if pin and method != CALL else NOT_REACHED, request)
 
-    async def _wait(self, page: _Page, seconds: float) -> Response | Answered:
+    async def _wait(self, page: _Page, seconds: float, request: Request) -> Response | Answered:
         """Wait for the end of the open challenge."""
         phone = page.phone
         if phone.method not in {CALL, APP} and not phone.reply:
@@ -352,16 +345,14 @@ class SecondFactor:
             return self._show(page, status=RINGING)
         if challenge.is_open and challenge.attempt == phone.attempt:
             return self._show(page, status=RINGING)
-        return self._go_on(page, challenge, NOT_APPROVED if phone.method == APP else NOT_CONFIRMED)
+        return await self._go_on(page, challenge, NOT_APPROVED if phone.method == APP else NOT_CONFIRMED, request)
 
-    def _go_on(self, page: _Page, challenge: Challenge, problem: str) -> Response | Answered:
+    async def _go_on(self, page: _Page, challenge: Challenge, problem: str, request: Request) -> Response | Answered:
         """Continue according to the challenge's state. `problem` is shown if it ended without acceptance."""
         step = next_step(steps.Poll(), challenge)
         if isinstance(step, steps.Accept):
             return self._accept(page, challenge.method)
-        # A code is always offered, last, because any user may have a recovery code or a bypass.
-        others = (CODE if each == OATH_TOKEN else each for each in challenge.others)
-        ways = tuple(dict.fromkeys([*(each for each in others if each in page.question.methods), CODE]))
+        ways = tuple(each for each in challenge.others if each in BY_PHONE)
         phone = Phone(
             method=challenge.method if challenge.method in BY_PHONE else "",
             challenge_id=challenge.challenge_id,
@@ -377,10 +368,15 @@ class SecondFactor:
                 return self._show(replace(page, phone=phone))
             case steps.Ask(Stage.PIN):
                 return self._again(replace(page, phone=Phone(PIN, ways=ways, turn=phone.turn, pin_for=step.method)))
-        if challenge.advice != "OTHER_METHOD":
-            ways = (phone.method, *ways)
-        ended = Phone(ways=ways, turn=phone.turn + 1)
-        return self._again(replace(page, phone=ended), problem)
+        ended = replace(page, phone=Phone(ways=(phone.method, *ways), turn=phone.turn + 1), view=LIST)
+        without = replace(ended, phone=replace(ended.phone, ways=ways))
+        if challenge.advice == "OTHER_METHOD" and _options(without):
+            ended = without  # the method that has failed stays only if there is no other
+        return await self._failed(ended, problem, request)
+
+    async def _failed(self, page: _Page, problem: str, request: Request) -> Response:
+        """Show the page again after a rejection, unless the user may be told why trying again is pointless."""
+        return await self._obstacle(page.question, request) or self._again(page, problem)
 
     async def _stop(self, page: _Page, *methods: str) -> None:
         """Cancel the open challenge if it has one of these methods."""
@@ -388,7 +384,7 @@ class SecondFactor:
             with suppress(errors.WatchwordError):  # then it expires by itself
                 await self._site.cluster.cancel(page.phone.challenge_id)
 
-    async def _change_pin(self, page: _Page, form: dict[str, str], address: str) -> Response | Answered:
+    async def _change_pin(self, page: _Page, form: dict[str, str], request: Request) -> Response | Answered:
         """Change the PIN. One form answers all the questions that other protocols ask one by one."""
         code, new_pin = without_separators(form.get("code", "")), without_separators(form.get("new_pin", ""))
         repeated = steps.Entered(form.get("new_pin_again", ""))
@@ -397,13 +393,20 @@ class SecondFactor:
             return self._again(page, PINS_DIFFER)
         if not new_pin or not code:
             return self._again(page, said("Enter your new PIN twice, and the next code."))
-        user, application = page.question.user, page.question.application
+        who = page.question.sign_in(request)
         request_id = self._site.forms.request_id("pin", page.attempt.hex(), code, new_pin)
         if await self._earlier_outcome(page, request_id) is not None:
             return self._accept(page, page.method)
         step = steps.ChangePin(page.passcode, code, new_pin)
         call = self._site.cluster.change_pin(
-            user, step.old_pin, code, new_pin, application=application, address=address, request_id=request_id
+            who.user_id,
+            step.old_pin,
+            code,
+            new_pin,
+            application=who.application,
+            address=who.address,
+            access=who.access,
+            request_id=request_id,
         )
         step = next_step(step, await steps.pin_change_result(call))
         if not isinstance(step, steps.Accept):
@@ -441,22 +444,31 @@ class SecondFactor:
         page = replace(page, attempt=os.urandom(12), shown_s=now_s, rejected=rejected)
         return self._show(page, problem)
 
-    def _show(self, page: _Page, problem: str = "", status: int = 200) -> Response:
+    def _show(self, page: _Page, problem: str = "", status: int = 200, notice: str = "") -> Response:
         left_s = max(1, page.until_s - int(self._now_s()))
         sealed = self._site.forms.seal(self._purpose, page, left_s)
         reload = f"{self._action}?page={sealed}"
+        view = page.phone.method or page.view
         return self._site.pages.answer(
-            "web/pages/new-pin.html" if page.passcode else TEMPLATES.get(page.phone.method, "web/pages/code.html"),
+            "web/pages/new-pin.html" if page.passcode else TEMPLATES.get(view, "web/pages/code.html"),
             status,
-            form_action=(ANY_SITE, page.question.leads_to) if page.question.leads_to else (),
+            form_action=page.question.form_action,
             action=self._action,
             page=sealed,
             reload=reload if len(reload) <= RELOAD_CHARACTERS_MAX else "",
             shown=page.question.shown,
             application=page.question.application,
             phone=page.phone,
-            passkeys=page.passkeys,
-            codes=CODE in page.question.methods or page.phone.method == TEXT,
-            fallbacks=not FALLBACKS.isdisjoint(page.question.methods),
+            view=view,
+            options=[each for each in _options(page) if each != view or each == TEXT],
             problem=problem,
+            notice=notice,
         )
+
+
+def _options(page: _Page) -> list[str]:
+    """The methods that the user can choose now, in the order of the list."""
+    offered = set(page.offered).intersection(page.question.methods)
+    by_phone = offered & {page.phone.method, *page.phone.ways}
+    usable = (offered - BY_PHONE) | by_phone | ({FALLBACK} if offered & FALLBACKS else set())
+    return [each for each in OPTIONS if each in usable]

@@ -5,7 +5,7 @@ builds a `Service` from them and the `Site`.
 """
 
 import time
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,13 +21,16 @@ from frontends.addresses import Network
 from frontends.web.forms import FormSealer
 from frontends.web.pages import Pages
 from watchword.access import AccessContext, Requirement
+from watchword.browser_calls import Remembered, SignIn
 from watchword.challenge import Challenge
 from watchword.errors import FailedPrecondition
 from watchword.identity_calls import CLUSTER_VERSION
+from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
 from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse
 from watchword.verification import Verification
 
 SENT_ON: Final = "sent-on"
+IS_OWN_ADDRESS: Final = "watchword.is_own_address"  # the guard sets this in the request's scope
 
 
 class Cluster(Protocol):
@@ -56,6 +59,16 @@ class Cluster(Protocol):
         passkey: str = "",
         request_id: str | None = None,
     ) -> Verification: ...
+
+    async def remember_browser(self, sign_in: SignIn, secret: bytes, method: str, name: str = "") -> int: ...
+
+    async def use_browser(
+        self, sign_in: SignIn, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
+    ) -> Remembered | None: ...
+
+    async def request_setup_link(
+        self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
+    ) -> RequestSetupLinkResponse: ...
 
     async def begin_passkey(self) -> str: ...
 
@@ -170,6 +183,11 @@ class Service:
 def address_of(request: Request) -> str:
     """Return the user's IP address, for the audit trail. The guard has already resolved trusted proxies."""
     return request.client.host if request.client else ""
+
+
+def trusted_address_of(request: Request) -> str:
+    """Return the user's IP address for access rules, or an empty string if it may be that of a proxy."""
+    return address_of(request) if request.scope.get(IS_OWN_ADDRESS) else ""
 
 
 def to_base(request: Request, base: str) -> Response | None:

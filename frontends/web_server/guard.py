@@ -19,7 +19,7 @@ from frontends.addresses import Host, Network
 from frontends.web import languages
 from frontends.web.languages import said
 from frontends.web.pages import POLICY, Pages
-from frontends.web.site import Service
+from frontends.web.site import IS_OWN_ADDRESS, Service
 from frontends.web_server.limits import RateLimit
 
 BODY_BYTES_MAX = 64 << 10
@@ -119,6 +119,7 @@ class Guard:
         languages.choose(cookies.get(languages.COOKIE, ""), headers.get("accept-language", ""))
         host, is_proxy = self._sender(scope, headers)
         scope["client"] = ("" if host is None else str(host), 0)
+        scope[IS_OWN_ADDRESS] = not is_proxy
         if self._is_behind_proxy:
             scope["scheme"] = "https"
         try:

@@ -5,6 +5,7 @@ import re
 from tests.mutants import (
     api,
     audit_trail,
+    browsers,
     console,
     credentials,
     gateways,
@@ -43,5 +44,6 @@ MUTANTS: tuple[Mutant, ...] = (
     *console.CONSOLE,
     *joining.JOINING,
     *web_tokens.MUTANTS,
+    *browsers.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

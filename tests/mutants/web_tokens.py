@@ -10,7 +10,8 @@ from frontends.entra.service import EntraPages
 from frontends.oidc import acr, asked
 from frontends.oidc.service import OidcPages
 from frontends.web import look
-from frontends.web.second_factor import Answered, SecondFactor
+from frontends.web.questions import Answered
+from frontends.web.second_factor import SecondFactor
 from frontends.web_server import guard
 from frontends.web_server.connections import HeaderTimeout
 from tests.mutants.mutant import Mutant, Patch, Test

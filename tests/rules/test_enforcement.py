@@ -102,7 +102,7 @@ async def test_the_portal_and_the_console_follow_only_rules_that_name_them(org: 
 async def test_a_managed_service_names_only_its_own_applications(org: Organization) -> None:
     await org.add("anna")
     await org.add("new", token=False, mail="new@example.org")
-    await org.manage(radius=["vpn"], oidc=["wiki"], entra=["microsoft"], plugins=["adfs"])
+    await org.manage(radius=["vpn"], oidc=["wiki"], entra=["microsoft"], plugins=["adfs"], portal=[])
     radius, web = await org.service("radius"), await org.service("entra", "oidc", "plugins")
     await org.apply(rule('users = ["Anna"]', 'action = "skip"') + rule('unenrolled = "enroll"', name="Two"))
     assert (await org.assess("anna", "vpn", client=radius)).accepted

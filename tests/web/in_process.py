@@ -6,7 +6,7 @@ import asyncio
 import io
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -22,7 +22,9 @@ from frontends.web_server.configuration import load_configuration
 from frontends.web_server.running import pages_of
 from watchword import errors
 from watchword.access import AccessContext, Requirement
+from watchword.browser_calls import Remembered, SignIn
 from watchword.challenge import Challenge
+from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
 from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse
 from watchword.verification import Verification
 
@@ -62,6 +64,8 @@ class FakeCluster:
     acr_any_method: bool = False
     command_version: int = 7
     requirement: Requirement = field(default_factory=Requirement)
+    assessed: list[AccessContext] = field(default_factory=list)
+    browsers: dict[bytes, Remembered] = field(default_factory=dict)  # each was remembered an hour ago
 
     @property
     def failures(self) -> int:
@@ -69,7 +73,25 @@ class FakeCluster:
         return sum(not each.accepted for each in self.answers.values())
 
     async def assess(self, user_id: str, *, access: AccessContext, **_details: object) -> Requirement:
+        self.assessed.append(access)
         return self.requirement if access.password_checked else Requirement()
+
+    async def remember_browser(self, sign_in: SignIn, secret: bytes, method: str, name: str = "") -> int:
+        now_ms = int(time.time() * 1000)
+        self.browsers[secret] = Remembered(method, now_ms - 3_600_000)
+        return now_ms + self.requirement.remember_ms
+
+    async def use_browser(
+        self, sign_in: SignIn, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
+    ) -> Remembered | None:
+        found = self.browsers.get(secret)
+        return found if found and found.method in methods and (max_age_s is None or max_age_s > 3600) else None
+
+    async def request_setup_link(
+        self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
+    ) -> RequestSetupLinkResponse:
+        granted = self.requirement.kind == ("EMAIL_LINK" if by_email else "ENROLL")
+        return RequestSetupLinkResponse(granted=granted, secret="" if by_email else "link")
 
     async def verify(
         self,

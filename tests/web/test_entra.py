@@ -49,9 +49,9 @@ CODE_PAGE = {
     "page": "",
     "application": "Microsoft",
     "problem": "",
-    "passkeys": False,
-    "codes": True,
-    "fallbacks": True,
+    "notice": "",
+    "view": "CODE",
+    "options": ["FALLBACK"],
     "phone": Phone(),
     "reload": "",
 }

@@ -98,7 +98,7 @@ def test_after_a_call_without_hash_there_are_other_ways(tmp_path: Path) -> None:
     site.web.cluster.challenge = ENDED
     ended = wait(site, page).text
     assert "The call wasn’t confirmed" in ended
-    assert re.findall('name="way" value="([A-Z_]+)"', ended) == ["PHONE_CALL", "TEXT_MESSAGE"]
+    assert re.findall('name="way" value="([A-Z_]+)"', ended) == ["CODE", "PHONE_CALL", "TEXT_MESSAGE", "FALLBACK"]
     _, fields = form_in(ended)
     site.web.cluster.challenge = RINGS
     assert "We’re calling you" in site.answer(fields, way="PHONE_CALL", code="").text
@@ -120,7 +120,7 @@ def test_the_app(tmp_path: Path) -> None:
     page = site.ask().text
     assert "Check your phone" in page
     assert '<p class="number">47</p>' in page
-    assert re.findall('name="way" value="([A-Z_]+)"', page) == ["WAIT", "PHONE_CALL", "CODE"]  # a recovery code
+    assert re.findall('name="way" value="([A-Z_]+)"', page) == ["WAIT", "CODE", "PHONE_CALL", "FALLBACK"]
     assert wait(site, page).status_code == 202
     site.web.cluster.challenge = replace(ASKS, accepted=True, decision="ACCEPT")
     ends = [wait(site, page), site.answer(form_in(page)[1], way="WAIT")]
@@ -138,7 +138,7 @@ def test_after_a_no_in_the_app_there_are_other_ways(tmp_path: Path) -> None:
     site.web.cluster.challenge = replace(ASKS, decision="REJECT", advice="TRY_AGAIN")
     ended = wait(site, page).text
     assert "The sign-in wasn’t approved" in ended
-    assert re.findall('name="way" value="([A-Z_]+)"', ended) == ["APP", "PHONE_CALL"]
+    assert re.findall('name="way" value="([A-Z_]+)"', ended) == ["APP", "CODE", "PHONE_CALL", "FALLBACK"]
 
 
 def test_a_pin_before_the_app(tmp_path: Path) -> None:

@@ -37,6 +37,8 @@ class _AddedByEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_AddedBy.Value
     """By the user, with a single proof, while the setting self_code_alone was on."""
     ADDED_BY_HELPDESK: _AddedBy.ValueType  # 5
     """By a helpdesk's certificate, or by any staff member in the console."""
+    ADDED_BY_SELF_ENROLLED: _AddedBy.ValueType  # 6
+    """By a user who enrolled from a sign-in page, after only a password."""
 
 class AddedBy(_AddedBy, metaclass=_AddedByEnumTypeWrapper):
     """How a device was enrolled. The console accepts OPERATOR, LINK and TWO_PROOFS, and devices that were approved."""
@@ -53,6 +55,8 @@ ADDED_BY_ONE_PROOF: AddedBy.ValueType  # 4
 """By the user, with a single proof, while the setting self_code_alone was on."""
 ADDED_BY_HELPDESK: AddedBy.ValueType  # 5
 """By a helpdesk's certificate, or by any staff member in the console."""
+ADDED_BY_SELF_ENROLLED: AddedBy.ValueType  # 6
+"""By a user who enrolled from a sign-in page, after only a password."""
 Global___AddedBy: _TypeAlias = AddedBy  # noqa: Y015
 
 @_typing.final

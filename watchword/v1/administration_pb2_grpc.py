@@ -5,6 +5,7 @@ import warnings
 
 from watchword.v1 import accounts_pb2 as watchword_dot_v1_dot_accounts__pb2
 from watchword.v1 import administration_pb2 as watchword_dot_v1_dot_administration__pb2
+from watchword.v1 import browsers_pb2 as watchword_dot_v1_dot_browsers__pb2
 from watchword.v1 import codes_pb2 as watchword_dot_v1_dot_codes__pb2
 from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 from watchword.v1 import settings_pb2 as watchword_dot_v1_dot_settings__pb2
@@ -177,6 +178,11 @@ class AdministrationStub:
                 '/watchword.v1.Administration/ShowLink',
                 request_serializer=watchword_dot_v1_dot_accounts__pb2.ShowLinkRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_accounts__pb2.ShowLinkResponse.FromString,
+                _registered_method=True)
+        self.ForgetBrowser = channel.unary_unary(
+                '/watchword.v1.Administration/ForgetBrowser',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.ForgetBrowserRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.ForgetBrowserResponse.FromString,
                 _registered_method=True)
         self.ReportLost = channel.unary_unary(
                 '/watchword.v1.Administration/ReportLost',
@@ -436,6 +442,13 @@ class AdministrationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ForgetBrowser(self, request, context):
+        """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ReportLost(self, request, context):
         """For a lost or stolen phone: deletes the user's devices without a serial number, recovery codes and bypass; bars the
         user's phone numbers; and ends the user's sessions, links and activation codes.
@@ -656,6 +669,11 @@ def add_AdministrationServicer_to_server(servicer, server):
                     servicer.ShowLink,
                     request_deserializer=watchword_dot_v1_dot_accounts__pb2.ShowLinkRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_accounts__pb2.ShowLinkResponse.SerializeToString,
+            ),
+            'ForgetBrowser': grpc.unary_unary_rpc_method_handler(
+                    servicer.ForgetBrowser,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.ForgetBrowserRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.ForgetBrowserResponse.SerializeToString,
             ),
             'ReportLost': grpc.unary_unary_rpc_method_handler(
                     servicer.ReportLost,
@@ -1469,6 +1487,33 @@ class Administration:
             '/watchword.v1.Administration/ShowLink',
             watchword_dot_v1_dot_accounts__pb2.ShowLinkRequest.SerializeToString,
             watchword_dot_v1_dot_accounts__pb2.ShowLinkResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ForgetBrowser(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/ForgetBrowser',
+            watchword_dot_v1_dot_browsers__pb2.ForgetBrowserRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.ForgetBrowserResponse.FromString,
             options,
             channel_credentials,
             insecure,

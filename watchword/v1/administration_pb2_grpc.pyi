@@ -11,6 +11,7 @@ from collections import abc as _abc
 from grpc import aio as _aio
 from watchword.v1 import accounts_pb2 as _accounts_pb2
 from watchword.v1 import administration_pb2 as _administration_pb2
+from watchword.v1 import browsers_pb2 as _browsers_pb2
 from watchword.v1 import codes_pb2 as _codes_pb2
 from watchword.v1 import identities_pb2 as _identities_pb2
 from watchword.v1 import settings_pb2 as _settings_pb2
@@ -105,6 +106,8 @@ class AdministrationStub:
     """
     ShowLink: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ShowLinkRequest, _accounts_pb2.ShowLinkResponse]
     """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION (LINK_OF_STAFF) for staff."""
+    ForgetBrowser: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.ForgetBrowserRequest, _browsers_pb2.ForgetBrowserResponse]
+    """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown."""
     ReportLost: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ReportLostRequest, _accounts_pb2.ReportLostResponse]
     """For a lost or stolen phone: deletes the user's devices without a serial number, recovery codes and bypass; bars the
     user's phone numbers; and ends the user's sessions, links and activation codes.
@@ -201,6 +204,8 @@ class AdministrationAsyncStub(AdministrationStub):
     """
     ShowLink: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ShowLinkRequest, _accounts_pb2.ShowLinkResponse]  # type: ignore[assignment]
     """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION (LINK_OF_STAFF) for staff."""
+    ForgetBrowser: _aio.UnaryUnaryMultiCallable[_browsers_pb2.ForgetBrowserRequest, _browsers_pb2.ForgetBrowserResponse]  # type: ignore[assignment]
+    """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown."""
     ReportLost: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ReportLostRequest, _accounts_pb2.ReportLostResponse]  # type: ignore[assignment]
     """For a lost or stolen phone: deletes the user's devices without a serial number, recovery codes and bypass; bars the
     user's phone numbers; and ends the user's sessions, links and activation codes.
@@ -462,6 +467,14 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_accounts_pb2.ShowLinkResponse, _abc.Awaitable[_accounts_pb2.ShowLinkResponse]]:
         """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION (LINK_OF_STAFF) for staff."""
+
+    @_abc_1.abstractmethod
+    def ForgetBrowser(
+        self,
+        request: _browsers_pb2.ForgetBrowserRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.ForgetBrowserResponse, _abc.Awaitable[_browsers_pb2.ForgetBrowserResponse]]:
+        """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown."""
 
     @_abc_1.abstractmethod
     def ReportLost(

@@ -247,6 +247,7 @@ class Requirement(_message.Message):
     TOKEN_ID_FIELD_NUMBER: _builtins.int
     GROUP_FIELD_NUMBER: _builtins.int
     FURTHER_GROUPS_FIELD_NUMBER: _builtins.int
+    LAST_METHOD_FIELD_NUMBER: _builtins.int
     kind: Global___RequirementKind.ValueType
     remember_ms: _builtins.int
     """For how long a browser may be remembered after the second factor; 0 if not at all."""
@@ -260,6 +261,8 @@ class Requirement(_message.Message):
     group: _builtins.str
     """With ACCEPT and FORWARD: as in VerifyResponse."""
     further_groups: _builtins.str
+    last_method: _authentication_pb2.Proof.ValueType
+    """With SECOND_FACTOR: the one of `methods` that the user has used last, preferably in this application."""
     @_builtins.property
     def methods(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
         """With SECOND_FACTOR: the methods that the user has and the rule allows. A phone is listed even while its connector is
@@ -278,10 +281,11 @@ class Requirement(_message.Message):
         token_id: _builtins.str = ...,
         group: _builtins.str = ...,
         further_groups: _builtins.str = ...,
+        last_method: _authentication_pb2.Proof.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["further_groups", b"further_groups", "group", b"group", "kind", b"kind", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

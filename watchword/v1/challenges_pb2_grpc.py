@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import browsers_pb2 as watchword_dot_v1_dot_browsers__pb2
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
@@ -39,6 +40,21 @@ class ChallengesStub:
                 request_serializer=watchword_dot_v1_dot_challenges__pb2.AssessRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_challenges__pb2.Requirement.FromString,
                 _registered_method=True)
+        self.RememberBrowser = channel.unary_unary(
+                '/watchword.v1.Challenges/RememberBrowser',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.RememberBrowserRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.RememberBrowserResponse.FromString,
+                _registered_method=True)
+        self.UseBrowser = channel.unary_unary(
+                '/watchword.v1.Challenges/UseBrowser',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserResponse.FromString,
+                _registered_method=True)
+        self.RequestSetupLink = channel.unary_unary(
+                '/watchword.v1.Challenges/RequestSetupLink',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkResponse.FromString,
+                _registered_method=True)
         self.Begin = channel.unary_unary(
                 '/watchword.v1.Challenges/Begin',
                 request_serializer=watchword_dot_v1_dot_challenges__pb2.BeginRequest.SerializeToString,
@@ -73,6 +89,27 @@ class ChallengesServicer:
         """Returns what a user must do to sign in, according to the access rules. Call it once, after the first factor. The
         other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
         outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RememberBrowser(self, request, context):
+        """Remembers the browser in which a user has just given a second factor, if Requirement.remember_ms allows it.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def UseBrowser(self, request, context):
+        """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RequestSetupLink(self, request, context):
+        """Gives a user the setup link that Assess has offered.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -130,6 +167,21 @@ def add_ChallengesServicer_to_server(servicer, server):
                     request_deserializer=watchword_dot_v1_dot_challenges__pb2.AssessRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_challenges__pb2.Requirement.SerializeToString,
             ),
+            'RememberBrowser': grpc.unary_unary_rpc_method_handler(
+                    servicer.RememberBrowser,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.RememberBrowserRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.RememberBrowserResponse.SerializeToString,
+            ),
+            'UseBrowser': grpc.unary_unary_rpc_method_handler(
+                    servicer.UseBrowser,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserResponse.SerializeToString,
+            ),
+            'RequestSetupLink': grpc.unary_unary_rpc_method_handler(
+                    servicer.RequestSetupLink,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkResponse.SerializeToString,
+            ),
             'Begin': grpc.unary_unary_rpc_method_handler(
                     servicer.Begin,
                     request_deserializer=watchword_dot_v1_dot_challenges__pb2.BeginRequest.FromString,
@@ -183,6 +235,87 @@ class Challenges:
             '/watchword.v1.Challenges/Assess',
             watchword_dot_v1_dot_challenges__pb2.AssessRequest.SerializeToString,
             watchword_dot_v1_dot_challenges__pb2.Requirement.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RememberBrowser(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/RememberBrowser',
+            watchword_dot_v1_dot_browsers__pb2.RememberBrowserRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.RememberBrowserResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def UseBrowser(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/UseBrowser',
+            watchword_dot_v1_dot_browsers__pb2.UseBrowserRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.UseBrowserResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RequestSetupLink(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/RequestSetupLink',
+            watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkResponse.FromString,
             options,
             channel_credentials,
             insecure,

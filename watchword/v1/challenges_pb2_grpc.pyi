@@ -18,6 +18,7 @@ Await returns one of:
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import browsers_pb2 as _browsers_pb2
 from watchword.v1 import challenges_pb2 as _challenges_pb2
 import abc as _abc_1
 import grpc as _grpc
@@ -49,6 +50,12 @@ class ChallengesStub:
     other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
     outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
     """
+    RememberBrowser: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RememberBrowserRequest, _browsers_pb2.RememberBrowserResponse]
+    """Remembers the browser in which a user has just given a second factor, if Requirement.remember_ms allows it."""
+    UseBrowser: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.UseBrowserRequest, _browsers_pb2.UseBrowserResponse]
+    """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure."""
+    RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
+    """Gives a user the setup link that Assess has offered."""
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -82,6 +89,12 @@ class ChallengesAsyncStub(ChallengesStub):
     other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
     outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
     """
+    RememberBrowser: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RememberBrowserRequest, _browsers_pb2.RememberBrowserResponse]  # type: ignore[assignment]
+    """Remembers the browser in which a user has just given a second factor, if Requirement.remember_ms allows it."""
+    UseBrowser: _aio.UnaryUnaryMultiCallable[_browsers_pb2.UseBrowserRequest, _browsers_pb2.UseBrowserResponse]  # type: ignore[assignment]
+    """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure."""
+    RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
+    """Gives a user the setup link that Assess has offered."""
     Begin: _aio.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -118,6 +131,30 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         other calls enforce the rules whether or not this one was made, but only this one grants their exemptions. Every
         outcome except REQUIREMENT_KIND_SECOND_FACTOR is recorded in the audit trail.
         """
+
+    @_abc_1.abstractmethod
+    def RememberBrowser(
+        self,
+        request: _browsers_pb2.RememberBrowserRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.RememberBrowserResponse, _abc.Awaitable[_browsers_pb2.RememberBrowserResponse]]:
+        """Remembers the browser in which a user has just given a second factor, if Requirement.remember_ms allows it."""
+
+    @_abc_1.abstractmethod
+    def UseBrowser(
+        self,
+        request: _browsers_pb2.UseBrowserRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.UseBrowserResponse, _abc.Awaitable[_browsers_pb2.UseBrowserResponse]]:
+        """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure."""
+
+    @_abc_1.abstractmethod
+    def RequestSetupLink(
+        self,
+        request: _browsers_pb2.RequestSetupLinkRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.RequestSetupLinkResponse, _abc.Awaitable[_browsers_pb2.RequestSetupLinkResponse]]:
+        """Gives a user the setup link that Assess has offered."""
 
     @_abc_1.abstractmethod
     def Begin(

@@ -24,6 +24,7 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import administration_pb2 as _administration_pb2
 from watchword.v1 import authentication_pb2 as _authentication_pb2
+from watchword.v1 import browsers_pb2 as _browsers_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import builtins as _builtins
 import sys
@@ -914,6 +915,10 @@ class ExplainPersonResponse(_message.Message):
     MAY_FIELD_NUMBER: _builtins.int
     WORKS_FIELD_NUMBER: _builtins.int
     STATES_FIELD_NUMBER: _builtins.int
+    BROWSERS_FIELD_NUMBER: _builtins.int
+    MAY_FORGET_BROWSERS_FIELD_NUMBER: _builtins.int
+    may_forget_browsers: _builtins.bool
+    """Whether the caller may call Administration.ForgetBrowser for this user."""
     @_builtins.property
     def hindrances(self) -> _containers.RepeatedCompositeFieldContainer[Global___Hindrance]:
         """The sign-in problems, in the order in which to fix them. Some are harmless: see `total` and `works`."""
@@ -944,6 +949,10 @@ class ExplainPersonResponse(_message.Message):
 
     @_builtins.property
     def states(self) -> _containers.RepeatedScalarFieldContainer[Global___PersonState.ValueType]: ...
+    @_builtins.property
+    def browsers(self) -> _containers.RepeatedCompositeFieldContainer[_browsers_pb2.RememberedBrowser]:
+        """Newest first."""
+
     def __init__(
         self,
         *,
@@ -956,10 +965,12 @@ class ExplainPersonResponse(_message.Message):
         may: _abc.Iterable[Global___Remedy.ValueType] | None = ...,
         works: _abc.Iterable[_people_pb2.Method.ValueType] | None = ...,
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
+        browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
+        may_forget_browsers: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "phones", b"phones", "states", b"states", "tokens", b"tokens", "user", b"user", "works", b"works"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "states", b"states", "tokens", b"tokens", "user", b"user", "works", b"works"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

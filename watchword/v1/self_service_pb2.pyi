@@ -23,6 +23,7 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import app_pb2 as _app_pb2
 from watchword.v1 import authentication_pb2 as _authentication_pb2
+from watchword.v1 import browsers_pb2 as _browsers_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import builtins as _builtins
 import sys
@@ -655,6 +656,7 @@ class SignIn(_message.Message):
     TOKEN_ID_FIELD_NUMBER: _builtins.int
     CLIENT_FIELD_NUMBER: _builtins.int
     REPORTED_FIELD_NUMBER: _builtins.int
+    REMEMBERED_FIELD_NUMBER: _builtins.int
     at_ms: _builtins.int
     """Unix time in milliseconds. It identifies the sign-in in ReportSignIn."""
     accepted: _builtins.bool
@@ -663,6 +665,8 @@ class SignIn(_message.Message):
     """The device, if it still exists."""
     reported: _builtins.bool
     """The user has reported this sign-in as fraudulent."""
+    remembered: _builtins.bool
+    """The user was accepted in a remembered browser, without a second factor."""
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
     def __init__(
@@ -674,10 +678,11 @@ class SignIn(_message.Message):
         token_id: _builtins.str = ...,
         client: _authentication_pb2.ClientInfo | None = ...,
         reported: _builtins.bool = ...,
+        remembered: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "at_ms", b"at_ms", "client", b"client", "method", b"method", "reported", b"reported", "token_id", b"token_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "at_ms", b"at_ms", "client", b"client", "method", b"method", "remembered", b"remembered", "reported", b"reported", "token_id", b"token_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -752,6 +757,7 @@ class Self(_message.Message):
     SECOND_PROOFS_FIELD_NUMBER: _builtins.int
     NEEDS_PORTAL_PIN_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    BROWSERS_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     until_ms: _builtins.int
     """The end of the session, Unix time in milliseconds."""
@@ -800,6 +806,10 @@ class Self(_message.Message):
 
     @_builtins.property
     def second_proofs(self) -> _containers.RepeatedScalarFieldContainer[Global___SecondProof.ValueType]: ...
+    @_builtins.property
+    def browsers(self) -> _containers.RepeatedCompositeFieldContainer[_browsers_pb2.RememberedBrowser]:
+        """Newest first."""
+
     def __init__(
         self,
         *,
@@ -826,10 +836,11 @@ class Self(_message.Message):
         second_proofs: _abc.Iterable[Global___SecondProof.ValueType] | None = ...,
         needs_portal_pin: _builtins.bool = ...,
         display_name: _builtins.str = ...,
+        browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["may", b"may"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup_phone", b"backup_phone", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import browsers_pb2 as watchword_dot_v1_dot_browsers__pb2
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 from watchword.v1 import self_service_pb2 as watchword_dot_v1_dot_self__service__pb2
 
@@ -134,6 +135,11 @@ class SelfServiceStub:
                 '/watchword.v1.SelfService/ReportSignIn',
                 request_serializer=watchword_dot_v1_dot_self__service__pb2.ReportSignInRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_self__service__pb2.ReportSignInResponse.FromString,
+                _registered_method=True)
+        self.ForgetOwnBrowser = channel.unary_unary(
+                '/watchword.v1.SelfService/ForgetOwnBrowser',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.ForgetOwnBrowserRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.ForgetOwnBrowserResponse.FromString,
                 _registered_method=True)
 
 
@@ -281,6 +287,13 @@ class SelfServiceServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ForgetOwnBrowser(self, request, context):
+        """Forgets one of Self.browsers. A session with one proof may do this.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_SelfServiceServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -383,6 +396,11 @@ def add_SelfServiceServicer_to_server(servicer, server):
                     servicer.ReportSignIn,
                     request_deserializer=watchword_dot_v1_dot_self__service__pb2.ReportSignInRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_self__service__pb2.ReportSignInResponse.SerializeToString,
+            ),
+            'ForgetOwnBrowser': grpc.unary_unary_rpc_method_handler(
+                    servicer.ForgetOwnBrowser,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.ForgetOwnBrowserRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.ForgetOwnBrowserResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -925,6 +943,33 @@ class SelfService:
             '/watchword.v1.SelfService/ReportSignIn',
             watchword_dot_v1_dot_self__service__pb2.ReportSignInRequest.SerializeToString,
             watchword_dot_v1_dot_self__service__pb2.ReportSignInResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ForgetOwnBrowser(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.SelfService/ForgetOwnBrowser',
+            watchword_dot_v1_dot_browsers__pb2.ForgetOwnBrowserRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.ForgetOwnBrowserResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -18,6 +18,7 @@ Calls with a session fail with FAILED_PRECONDITION and one of these reasons:
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import browsers_pb2 as _browsers_pb2
 from watchword.v1 import challenges_pb2 as _challenges_pb2
 from watchword.v1 import self_service_pb2 as _self_service_pb2
 import abc as _abc_1
@@ -90,6 +91,8 @@ class SelfServiceStub:
     """Changes the language and the preferred method, and removes phones."""
     ReportSignIn: _grpc.UnaryUnaryMultiCallable[_self_service_pb2.ReportSignInRequest, _self_service_pb2.ReportSignInResponse]
     """Records that the user did not make a sign-in ("It was not me"), and ends the user's other sessions."""
+    ForgetOwnBrowser: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.ForgetOwnBrowserRequest, _browsers_pb2.ForgetOwnBrowserResponse]
+    """Forgets one of Self.browsers. A session with one proof may do this."""
 
 @_typing.type_check_only
 class SelfServiceAsyncStub(SelfServiceStub):
@@ -139,6 +142,8 @@ class SelfServiceAsyncStub(SelfServiceStub):
     """Changes the language and the preferred method, and removes phones."""
     ReportSignIn: _aio.UnaryUnaryMultiCallable[_self_service_pb2.ReportSignInRequest, _self_service_pb2.ReportSignInResponse]  # type: ignore[assignment]
     """Records that the user did not make a sign-in ("It was not me"), and ends the user's other sessions."""
+    ForgetOwnBrowser: _aio.UnaryUnaryMultiCallable[_browsers_pb2.ForgetOwnBrowserRequest, _browsers_pb2.ForgetOwnBrowserResponse]  # type: ignore[assignment]
+    """Forgets one of Self.browsers. A session with one proof may do this."""
 
 class SelfServiceServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -305,5 +310,13 @@ class SelfServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_self_service_pb2.ReportSignInResponse, _abc.Awaitable[_self_service_pb2.ReportSignInResponse]]:
         """Records that the user did not make a sign-in ("It was not me"), and ends the user's other sessions."""
+
+    @_abc_1.abstractmethod
+    def ForgetOwnBrowser(
+        self,
+        request: _browsers_pb2.ForgetOwnBrowserRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.ForgetOwnBrowserResponse, _abc.Awaitable[_browsers_pb2.ForgetOwnBrowserResponse]]:
+        """Forgets one of Self.browsers. A session with one proof may do this."""
 
 def add_SelfServiceServicer_to_server(servicer: SelfServiceServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

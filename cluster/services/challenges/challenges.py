@@ -10,6 +10,7 @@ import msgspec
 from grpc import aio
 
 from cluster.services import limits
+from cluster.services.browsers.browsers import BrowserCalls
 from cluster.services.challenges.phones import country_of, last_digits
 from cluster.services.challenges.waiting_room import WaitingRoom
 from cluster.services.core import fields
@@ -47,7 +48,7 @@ from factors.passcode import LETTERED, Split, normalise
 from watchword.enrollment import never_enrolled
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as messages
-from watchword.v1 import challenges_pb2_grpc, people_pb2
+from watchword.v1 import people_pb2
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -121,7 +122,7 @@ class Beginner:
         return checked.right[0]
 
 
-class ChallengesService(challenges_pb2_grpc.ChallengesServicer):
+class ChallengesService(BrowserCalls):
     """Implements Challenges. It needs the node's clock (`wall_ms`), because log time stops in an idle cluster."""
 
     def __init__(

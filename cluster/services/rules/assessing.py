@@ -15,7 +15,11 @@ from cluster.state.apply import State, client_prefix
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.commands import Assess
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
+from cluster.state.rules.records import OWN_APPLICATIONS
 from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
+from cluster.state.sessions.records import Proof
+from cluster.state.sign_in.proofs import method_used
+from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users.reads import get_person
 from watchword.names import normalised_name
 from watchword.v1 import authentication_pb2 as authentication
@@ -59,7 +63,18 @@ async def assessed(
     decided = Outcome(int(number or Outcome.SECOND_FACTOR))
     if required.outcome is not decided:  # a later entry has changed something, and the log's decision counts
         required = ANY_FACTOR if decided is Outcome.SECOND_FACTOR else Requirement(decided, token_id=token_id)
-    return requirement_message(state, required, verdict if access.password else NO_VERDICT, command.user_id)
+    message = requirement_message(state, required, verdict if access.password else NO_VERDICT, command.user_id)
+    if decided is Outcome.SECOND_FACTOR and required is not ANY_FACTOR:
+        message.last_method = authentication.Proof.ValueType(_last_method(state, command, required.methods))
+    return message
+
+
+def _last_method(state: State, command: Assess, methods: frozenset[Proof]) -> Proof:
+    """The portal and the console don't count, because they accept fewer methods."""
+    attempts = state.read(ATTEMPTS, command.user_id.encode()) or ()
+    ranked = sorted(attempts, key=lambda each: (each.application != command.application, -each.at_ms))
+    used = (method_used(state, each) for each in ranked if each.application not in OWN_APPLICATIONS)
+    return next((each for each in used if each in methods), Proof.NONE)
 
 
 def requirement_message(state: State, required: Requirement, verdict: Verdict, user_id: str) -> messages.Requirement:

@@ -9,6 +9,7 @@ from grpc import aio
 
 from cluster.services import limits
 from cluster.services.app import activations
+from cluster.services.browsers.browsers import browser_id
 from cluster.services.challenges.challenges import Beginner, ChallengesService, challenge_id, language
 from cluster.services.challenges.phones import number_of
 from cluster.services.core import fields
@@ -23,6 +24,7 @@ from cluster.services.tokens.codes import fingerprints, issued
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.app.commands import IssueOwnActivation
 from cluster.state.apply import State
+from cluster.state.browsers.commands import ForgetOwnBrowser
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.commands import BeginByLink
 from cluster.state.core import expiring
@@ -60,7 +62,7 @@ from factors.otp import Algorithm
 from factors.passcode import normalise
 from factors.secret import to_base32, totp_uri
 from watchword.v1 import authentication_pb2 as authentication
-from watchword.v1 import challenges_pb2, people_pb2, self_service_pb2_grpc
+from watchword.v1 import browsers_pb2, challenges_pb2, people_pb2, self_service_pb2_grpc
 from watchword.v1 import self_service_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
@@ -380,6 +382,13 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         command = ReportSignIn(session_key(request.session), request.at_ms)
         await self._gateway.change(command, request.request_id, context)
         return messages.ReportSignInResponse()
+
+    async def ForgetOwnBrowser(
+        self, request: browsers_pb2.ForgetOwnBrowserRequest, context: Context
+    ) -> browsers_pb2.ForgetOwnBrowserResponse:
+        command = ForgetOwnBrowser(session_key(request.session), browser_id(request.browser_id))
+        await self._gateway.change(command, request.request_id, context)
+        return browsers_pb2.ForgetOwnBrowserResponse()
 
 
 _PIN_OUTCOMES: Final = {each: messages.SetOwnPinResponse.Outcome.Value(f"OUTCOME_{each.name}") for each in PinOutcome}

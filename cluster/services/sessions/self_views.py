@@ -1,9 +1,9 @@
 """Builds the GetSelf response, which the portal shows to a user."""
 
 from cluster.services.challenges.phones import last_digits
-from cluster.services.views import app_message
+from cluster.services.views import app_message, browser_messages
 from cluster.state.apply import State
-from cluster.state.core.results import Decision
+from cluster.state.core.results import REMEMBERED_BROWSER, Decision
 from cluster.state.sessions import links, own_details, own_rights, second_proof
 from cluster.state.sessions.own_rights import Right
 from cluster.state.sessions.records import Session
@@ -54,6 +54,7 @@ def self_message(state: State, session: Session) -> messages.Self:
         language=person.language,
         has_mail=bool(person.mail),
         sign_ins=[_sign_in_message(state, each) for each in sign_in_reads.list_attempts(state, session.user_id)],
+        browsers=browser_messages(state, session.user_id, now_ms),
         needs_second_proof=own_rights.needs_second_proof(session, rules),
         second_proofs=map(messages.SecondProof.ValueType, second_proofs),
         needs_portal_pin=not second_proofs and not rules.code_alone,
@@ -104,5 +105,6 @@ def _sign_in_message(state: State, attempt: AttemptView) -> messages.SignIn:
         method=authentication.Proof.ValueType(proof_of(state, attempt.token_id)),
         token_id=attempt.token_id if token_reads.get_token(state, attempt.token_id) else "",
         client=authentication.ClientInfo(application=attempt.application, address=attempt.address),
+        remembered=attempt.token_id == REMEMBERED_BROWSER,
         reported=attempt.note == REPORTED,
     )

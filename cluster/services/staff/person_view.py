@@ -7,8 +7,9 @@ from cluster.services.challenges.phones import country_of
 from cluster.services.core.state_gateway import TRIAL, StateGateway
 from cluster.services.errors import CallError
 from cluster.services.users.people import mail_message
-from cluster.services.views import attempt_message, token_message, user_message, with_block
+from cluster.services.views import attempt_message, browser_messages, token_message, user_message, with_block
 from cluster.state.apply import State
+from cluster.state.browsers.commands import ForgetBrowser
 from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyCaller
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.commands import Command
@@ -55,6 +56,8 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     answer.attempts.extend(map(attempt_message, tries))
     answer.phones.extend(_phones(state, user_id, tries))
     answer.mails.extend(_mails(state, user_id))
+    answer.browsers.extend(browser_messages(state, user_id, now_ms))
+    answer.may_forget_browsers = bool(answer.browsers) and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
     answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))
     return answer
 

@@ -6,12 +6,14 @@ from typing import Any, Final, TypeAlias
 from grpc import aio
 
 from cluster.services import limits
+from cluster.services.browsers.browsers import browser_id
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.apply import State
+from cluster.state.browsers.commands import ForgetBrowser
 from cluster.state.core import expiring
 from cluster.state.sessions import links
 from cluster.state.sessions.commands import ShowLink
@@ -21,7 +23,7 @@ from cluster.state.staff.commands import ApproveDevices, DecideChange
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
 from cluster.state.tokens.commands import ReleasePhones, ReportLost
 from watchword.v1 import accounts_pb2 as messages
-from watchword.v1 import administration_pb2_grpc
+from watchword.v1 import administration_pb2_grpc, browsers_pb2
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -46,6 +48,13 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
         drawn = links.drawn_for(state, current_caller().identity, request.request_id, user_id)
         secret = links.text_of(key[: expiring.MINUTE_BYTES] + drawn)
         return messages.ShowLinkResponse(secret=secret, until_ms=link.until_ms)
+
+    async def ForgetBrowser(
+        self, request: browsers_pb2.ForgetBrowserRequest, context: Context
+    ) -> browsers_pb2.ForgetBrowserResponse:
+        command = ForgetBrowser(fields.user_id(request.user_id), browser_id(request.browser_id))
+        await self._gateway.change(command, request.request_id, context)
+        return browsers_pb2.ForgetBrowserResponse()
 
     async def ReportLost(self, request: messages.ReportLostRequest, context: Context) -> messages.ReportLostResponse:
         kept = _names("keep", list(request.keep))

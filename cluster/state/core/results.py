@@ -204,6 +204,9 @@ EVENT_KINDS: Final = (
     "change_waits",
     "change_rejected",
     "link_shown",
+    "setup_link_requested",
+    "browser_remembered",
+    "browser_forgotten",
     "failure_budget_exhausted",
     "site_check_requested",
     "kit_created",
@@ -265,6 +268,7 @@ BYPASS: Final = "bypass"
 PHONE_CALL: Final = "phone-call"
 TEXT_MESSAGE: Final = "text-message"
 LINK: Final = "link"
+REMEMBERED_BROWSER: Final = "remembered-browser"
 
 RESULT_OK: Final = Result(Code.OK)
 RESULT_CORRUPT: Final = Result(Code.CORRUPT)

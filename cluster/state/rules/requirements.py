@@ -9,16 +9,18 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.state.browsers.commands import RememberBrowser, UseBrowser
 from cluster.state.challenges.records import LEASE_OF, PROOF_OF
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE, is_user_id
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import RESULT_OK, Code, Event, Reason, Refused, Result
-from cluster.state.core.store import Transaction
+from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement
 from cluster.state.rules.commands import Assess
+from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import (
     FORWARDED,
     FORWARDED_MAX,
@@ -29,9 +31,12 @@ from cluster.state.rules.records import (
     Rule,
     Unenrolled,
 )
+from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import Proof
+from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts, working_factors
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, BYPASSES, RECOVERY_CODES, Attempt
+from cluster.state.site.records import NEEDS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import blocks
 from cluster.state.users.group_methods import methods_of
@@ -122,6 +127,18 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
     )
 
 
+def required_for(
+    reads: Reads, command: RememberBrowser | UseBrowser | RequestSetupLink, context: Context
+) -> tuple[Verdict, str, Requirement]:
+    """Assess a sign-in again for a later command. Returns the verdict, the application and the requirement."""
+    asked = Assess(command.user_id, command.application, command.address, needs_factor=command.needs_factor)
+    _check_fields(asked)
+    verdict = enforcement.verdict_for(reads, asked, asked.user_id, context)
+    place = enforcement.place_of(asked, context.access)
+    asks = front_end_of(reads, asked, place, context.client_short, context.roles)
+    return verdict, place.key, requirement_of(reads, verdict.rule, asked.user_id, asks, context.now_ms)
+
+
 def requirement_of(reads: Reads, rule: Rule | None, user_id: str, asks: FrontEnd, now_ms: int) -> Requirement:
     """What the user must do under this rule, which is None if no rule matches."""
     key = user_id.encode()
@@ -164,6 +181,9 @@ def _of_admitted_user(
 def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
     """How a user may get a first factor. A passkey that the user adds alone would not satisfy a rule for passkeys."""
     if rule.is_passkeys_only or staff_protection.is_protected(reads, user_id):
+        return Outcome.NO_FACTOR
+    settings, services = reads.read(SETTINGS, SINGLE), reads.keys(NEEDS)
+    if settings is None or not settings.self_enrolment or (services and b"portal" not in services):
         return Outcome.NO_FACTOR
     if rule.unenrolled is Unenrolled.ENROLL and asks.can_enroll:
         return Outcome.ENROLL
@@ -226,10 +246,7 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
 
     The result's `token_id` is the outcome's number, a space, and the requirement's `token_id`.
     """
-    if not is_user_id(command.user_id.encode()) or len(command.other_names) > OTHER_NAMES_MAX:
-        raise Refused(Code.INVALID_ARGUMENT, "user_id")
-    if len(command.application.encode()) > APPLICATION_BYTES_MAX or len(command.address.encode()) > ADDRESS_BYTES_MAX:
-        raise Refused(Code.INVALID_ARGUMENT, "client")
+    _check_fields(command)
     key, verdict = command.user_id.encode(), enforcement.verdict_for(transaction, command, command.user_id, context)
     place = enforcement.place_of(command, context.access)
     asks = front_end_of(transaction, command, place, context.client_short, context.roles)
@@ -257,6 +274,13 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
         would = requirement_of(transaction, rule, command.user_id, asks, context.now_ms)
         events.append(enforcement.reported(event, verdict, rule, _word_of(would)))
     return Result(Code.OK, reason, f"{int(required.outcome)} {required.token_id}", events=tuple(events))
+
+
+def _check_fields(command: Assess) -> None:
+    if not is_user_id(command.user_id.encode()) or len(command.other_names) > OTHER_NAMES_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "user_id")
+    if len(command.application.encode()) > APPLICATION_BYTES_MAX or len(command.address.encode()) > ADDRESS_BYTES_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "client")
 
 
 def _recorded_as(reads: Reads, outcome: Outcome, rule: Rule | None, key: bytes, now_ms: int) -> tuple[str, Reason]:

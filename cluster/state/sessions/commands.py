@@ -237,3 +237,17 @@ class ConfirmByMail(OfSession, frozen=True):
     SINCE = 7
     ACCESS = allow(Role.PORTAL)
     code: str
+
+
+class RequestSetupLink(Command, frozen=True):
+    """Gives a user without a factor the link that an access rule offers: by email, or for the page that asks."""
+
+    KIND = 354
+    SINCE = 7
+    ACCESS = allow(Role.FRONTEND)
+    COST = 3
+    user_id: str
+    by_email: bool
+    application: str = ""
+    address: str = ""
+    needs_factor: bool = False

@@ -8,7 +8,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.mail.records import MailKind
-from cluster.state.sessions import links
+from cluster.state.sessions import links, self_enrollment
 from cluster.state.sessions.commands import SendEnrolment, ShowLink
 from cluster.state.sessions.records import LINKS, LINKS_MAX
 from cluster.state.sign_in import one_time_codes
@@ -26,7 +26,7 @@ def send_enrolment(transaction: Transaction, command: SendEnrolment, context: Co
         transaction, command.user_id, context.client
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
-    kind = _needed(transaction, command.user_id, context)
+    kind = _prepare(transaction, command.user_id, context)
     person = transaction.read(PEOPLE, command.user_id.encode()) or NOBODY
     if not person.mail:
         raise Refused(Code.FAILED_PRECONDITION, "no_mail_address")
@@ -40,7 +40,7 @@ def show_link(transaction: Transaction, command: ShowLink, context: Context) -> 
 
     FAILED_PRECONDITION: `link_of_staff`, because the link would open the console to anyone who sees it; `links_max`.
     """
-    kind = _needed(transaction, command.user_id, context)
+    kind = _prepare(transaction, command.user_id, context)
     if staff_protection.is_protected(transaction, command.user_id):
         raise Refused(Code.FAILED_PRECONDITION, "link_of_staff")
     if transaction.count(LINKS) >= LINKS_MAX:
@@ -51,8 +51,8 @@ def show_link(transaction: Transaction, command: ShowLink, context: Context) -> 
     return Result(Code.OK, token_id=expiring.key_of(secret).hex(), events=(shown,))
 
 
-def _needed(transaction: Transaction, user_id: str, context: Context) -> MailKind:
-    """The kind of link that the user needs. Raises Refused if there is none to give."""
+def _prepare(transaction: Transaction, user_id: str, context: Context) -> MailKind:
+    """Prepare for a link from staff, and return the kind that the user needs. Raises Refused if there is none."""
     key = user_id.encode()
     user = transaction.read(USERS, key)
     if user is None:
@@ -64,4 +64,6 @@ def _needed(transaction: Transaction, user_id: str, context: Context) -> MailKin
     kind = links.needed(transaction, key, context.now_ms)
     if kind is None:
         raise Refused(Code.FAILED_PRECONDITION, "has_factor")
+    if kind is MailKind.ENROLMENT:
+        self_enrollment.start_afresh(transaction, user_id)
     return kind

@@ -6,6 +6,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.browsers import forgetting
 from cluster.state.challenges import challenge_ends, challenges, rate_limits
 from cluster.state.challenges.commands import TryPhone
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Challenge
@@ -213,6 +214,7 @@ def report_sign_in(transaction: Transaction, command: ReportSignIn, context: Con
         session.user_id,
         lambda other, each: other != command.session and (ends_all or own_rights.is_single(each)),
     )
+    forgetting.forget_all(transaction, session.user_id, context)
     event = ChangeEvent(
         "sign_in_reported",
         context.client,

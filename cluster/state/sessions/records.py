@@ -55,6 +55,7 @@ class Session(Record, frozen=True):
     by_earlier_passkey: bool = False  # it is confirmed only by a passkey of unknown origin
     mailed: bytes = b""  # the digest of the code that was emailed for this session
     by_unvouched_passkey: bool = False  # it was opened with a passkey that rules for passkeys refuse
+    self_enrolled: bool = False  # its user is in SELF_ENROLLED
 
 
 class Link(Record, frozen=True):
@@ -83,8 +84,9 @@ class OwnAccess(Record, frozen=True):
 
 
 SESSIONS: Final = Table(
-    "sessions", Session, later_fields=3, in_order=True
+    "sessions", Session, later_fields=4, in_order=True
 )  # in portals and the console, by `expiring.key_of`
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`
+SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=True)  # by user id: see `self_enrollment`
 OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=1, of_user=True)  # by user id

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
+from cluster.state.browsers import forgetting
 from cluster.state.challenges import challenge_ends, challenges
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES
 from cluster.state.core.commands import Command
@@ -39,6 +40,7 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
     for event in result.events:
         if event.kind in _WATCHED and event.user_id and _revokes(before, transaction, event):
             _end_sessions(transaction, event.user_id, command.session if isinstance(command, OfSession) else b"")
+            forgetting.forget_all(transaction, event.user_id, context)
             ended = _end_challenge(transaction, event.user_id, context)
             withheld = outbox.withhold_links(transaction, event.user_id, context) if event.kind in _OF_THEFT else ()
             result = replace(result, events=(*result.events, *ended, *withheld))

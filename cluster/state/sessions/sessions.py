@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
+from cluster.state.browsers.records import BROWSERS
 from cluster.state.core import expiring
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused
@@ -20,6 +21,7 @@ from cluster.state.sessions.records import (
     OWN_ACCESS,
     PHONE_TRIES,
     PHONE_TRIES_MS,
+    SELF_ENROLLED,
     SESSION_MS,
     SESSIONS,
     SESSIONS_MAX,
@@ -63,6 +65,8 @@ def begin(
     session = Session(
         user_id, context.client_short, proof, until_ms, confirmed, in_console, used_ms, for_pin, by_earlier_passkey
     )
+    if transaction.packed(SELF_ENROLLED, user_id.encode()) is not None:
+        session = replace(session, self_enrolled=True)
     transaction.write(SESSIONS, key, session)
     write_access(transaction, user_id, replace(own, sessions=(*open_, key)))
     kind = "console_opened" if in_console else "session_opened"
@@ -123,7 +127,9 @@ def write_access(transaction: Transaction, user_id: str, own: OwnAccess) -> None
 
 
 def drop(transaction: Transaction, user_id: str) -> None:
-    """End the user's sessions, link and activation codes, when the user is deleted or renamed."""
+    """End the user's sessions, link, activation codes and remembered browsers, when the user is deleted or renamed."""
+    if transaction.packed(BROWSERS, user_id.encode()) is not None:
+        transaction.delete(BROWSERS, user_id.encode())
     own = transaction.read(OWN_ACCESS, user_id.encode())
     if own is not None:
         for each in own.sessions:

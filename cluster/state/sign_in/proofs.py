@@ -4,8 +4,17 @@ from typing import Final
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.core.context import Reads
-from cluster.state.core.results import BYPASS, LINK, PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE
+from cluster.state.core.results import (
+    ACCEPTANCES,
+    BYPASS,
+    LINK,
+    PHONE_CALL,
+    RECOVERY_CODE,
+    REMEMBERED_BROWSER,
+    TEXT_MESSAGE,
+)
 from cluster.state.sessions.records import Proof
+from cluster.state.sign_in.records import Attempt
 from cluster.state.tokens.records import TOKENS, TokenType
 
 _PROOFS: Final = {
@@ -14,6 +23,7 @@ _PROOFS: Final = {
     TEXT_MESSAGE: Proof.TEXT_MESSAGE,
     PHONE_CALL: Proof.PHONE_CALL,
     LINK: Proof.LINK,
+    REMEMBERED_BROWSER: Proof.NONE,
 }
 
 
@@ -27,3 +37,12 @@ def proof_of(reads: Reads, token_id: str) -> Proof:
     if reads.read(APP_DEVICES, token_id.encode()) is not None:
         return Proof.APP
     return Proof.PASSKEY if token.type is TokenType.PASSKEY else Proof.CODE
+
+
+def method_used(reads: Reads, attempt: Attempt) -> Proof:
+    """The device's or phone's method with which an attempt succeeded.
+
+    It is NONE after a rejection, an exemption, a recovery code or a bypass, and if the device has been deleted.
+    """
+    is_known = attempt.token_id in (PHONE_CALL, TEXT_MESSAGE) or reads.packed(TOKENS, attempt.token_id.encode())
+    return proof_of(reads, attempt.token_id) if is_known and attempt.reason in ACCEPTANCES else Proof.NONE

@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.browsers import forgetting
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
@@ -151,6 +152,7 @@ def set_user_role(transaction: Transaction, command: SetUserRole, context: Conte
         strict = context.is_strict if before is None else before.strict
         transaction.write(STAFF, key, StaffRole(command.role, context.now_ms, context.client_short, strict))
     sessions.end_others(transaction, command.user_id)
+    forgetting.forget_all(transaction, command.user_id, context)
     links.end(transaction, command.user_id, only_shown=True)  # anyone who saw it could otherwise enroll as staff
     return Result(Code.OK, events=(context.change("role_set", command.role or "none", command.user_id),))
 

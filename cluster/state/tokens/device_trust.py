@@ -20,6 +20,8 @@ def added_by(context: Context, session: Session | None = None) -> AddedBy:
         return AddedBy.UNKNOWN
     if session is None:
         return AddedBy.OPERATOR if context.is_operator_certificate else AddedBy.HELPDESK
+    if session.self_enrolled and (session.confirmed or session.proof is Proof.LINK):
+        return AddedBy.SELF_ENROLLED
     if session.proof is Proof.LINK:
         return AddedBy.LINK
     if not session.confirmed:
@@ -34,7 +36,7 @@ def is_trusted(token: Token) -> bool:
 
 def counts_as_two(passkey: Token) -> bool:
     """Whether a passkey is enough for changes in the portal. Passkeys from earlier releases remain so."""
-    return is_trusted(passkey) or passkey.added_by is AddedBy.UNKNOWN
+    return is_trusted(passkey) or passkey.added_by in {AddedBy.UNKNOWN, AddedBy.SELF_ENROLLED}
 
 
 def opens_console(token: Token, staff: StaffRole) -> bool:

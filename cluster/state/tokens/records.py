@@ -44,6 +44,7 @@ class AddedBy(IntEnum):
     TWO_PROOFS = 3
     ONE_PROOF = 4  # in the portal, while the setting `self_code_alone` was on
     HELPDESK = 5  # by a helpdesk's certificate, or by any staff member in the console
+    SELF_ENROLLED = 6  # by a user who enrolled after only a password: see `sessions.self_enrollment`
 
 
 class Token(Record, frozen=True):

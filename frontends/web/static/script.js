@@ -41,6 +41,7 @@ if (window.PublicKeyCredential) {
   for (const text of document.querySelectorAll("[data-without-passkeys]")) text.hidden = true;
   for (const form of document.querySelectorAll("form[data-passkey]")) {
     form.hidden = false;
+    if ("focus" in form.dataset) form.querySelector("button").focus();
     form.addEventListener("submit", async event => {
       event.preventDefault();
       const button = form.querySelector("button");

@@ -1,0 +1,105 @@
+"""The calls of browsers.proto that front ends make."""
+
+import re
+from collections.abc import Sequence
+from hashlib import sha256
+from typing import Any, Final, TypeAlias
+
+from grpc import aio
+
+from cluster.services.core import fields
+from cluster.services.core.gate import current_caller
+from cluster.services.core.state_gateway import StateGateway
+from cluster.services.errors import invalid
+from cluster.services.sign_in.authentication import access_of, client_info
+from cluster.state.browsers.commands import RememberBrowser, UseBrowser
+from cluster.state.browsers.forgetting import remembered
+from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX
+from cluster.state.core import expiring
+from cluster.state.rules import enforcement
+from cluster.state.sessions import links
+from cluster.state.sessions.commands import RequestSetupLink
+from cluster.state.sessions.records import Proof
+from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1 import browsers_pb2 as messages
+from watchword.v1 import challenges_pb2_grpc
+
+# ruff: noqa: N802 - methods are named as in the contract
+
+Context: TypeAlias = aio.ServicerContext[Any, Any]
+
+SECRET_BYTES: Final = 32
+
+
+class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
+    """A mixin of ChallengesService, which sets the attribute."""
+
+    _gateway: StateGateway
+
+    async def RememberBrowser(
+        self, request: messages.RememberBrowserRequest, context: Context
+    ) -> messages.RememberBrowserResponse:
+        if len(request.name.encode()) > NAME_BYTES_MAX or not request.name.isprintable():
+            raise invalid("name", f"must be at most {NAME_BYTES_MAX} bytes of printable text")
+        user_id, method = fields.user_id(request.user_id), next(iter(_methods([request.method])), Proof.NONE)
+        command = RememberBrowser(
+            user_id, _digest(request.secret), method, request.name, *client_info(request.client), request.needs_factor
+        )
+        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        state = self._gateway.state
+        found = (each for each in remembered(state, user_id, state.position.stamp_ms) if each.id == result.token_id)
+        return messages.RememberBrowserResponse(until_ms=next((each.until_ms for each in found), 0))
+
+    async def UseBrowser(self, request: messages.UseBrowserRequest, context: Context) -> messages.UseBrowserResponse:
+        """Decide in the log, so that a node that lags behind a revocation accepts no browser."""
+        command = UseBrowser(
+            fields.user_id(request.user_id),
+            _digest(request.secret),
+            _methods(request.methods),
+            request.max_age_seconds * 1000 if request.HasField("max_age_seconds") else None,
+            *client_info(request.client),
+            request.needs_factor,
+        )
+        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        if not result.token_id:
+            return messages.UseBrowserResponse(decision=authentication.DECISION_REJECT)
+        method, signed_in_ms = map(int, result.token_id.split())
+        return messages.UseBrowserResponse(
+            decision=authentication.DECISION_ACCEPT,
+            method=authentication.Proof.ValueType(method),
+            signed_in_ms=signed_in_ms,
+        )
+
+    async def RequestSetupLink(
+        self, request: messages.RequestSetupLinkRequest, context: Context
+    ) -> messages.RequestSetupLinkResponse:
+        user_id, access = fields.user_id(request.user_id), access_of(request.client)
+        command = RequestSetupLink(user_id, request.by_email, *client_info(request.client), request.needs_factor)
+        result = await self._gateway.change(command, request.request_id, context, access=access)
+        if request.by_email or not result.token_id:
+            return messages.RequestSetupLinkResponse(granted=bool(result.token_id))
+        state, place = self._gateway.state, enforcement.place_of(command, access)
+        rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
+        drawn = links.drawn_for(state, current_caller().identity, request.request_id, user_id)
+        return messages.RequestSetupLinkResponse(
+            granted=True,
+            secret=links.text_of(bytes.fromhex(result.token_id)[: expiring.MINUTE_BYTES] + drawn),
+            methods=(authentication.Proof.ValueType(each) for each in sorted(METHODS) if not rule or rule.allows(each)),
+        )
+
+
+def _methods(values: Sequence[int]) -> tuple[Proof, ...]:
+    """Those of the methods that can be remembered."""
+    return tuple(each for each in sorted(METHODS) if each in values)
+
+
+def browser_id(text: str) -> str:
+    if not re.fullmatch("[0-9a-f]{16}", text):
+        raise invalid("browser_id", "must be the id of a remembered browser")
+    return text
+
+
+def _digest(secret: bytes) -> bytes:
+    if len(secret) != SECRET_BYTES:
+        raise invalid("secret", f"must be {SECRET_BYTES} bytes")
+    return sha256(secret).digest()

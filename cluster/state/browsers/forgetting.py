@@ -1,0 +1,51 @@
+"""Lists and forgets remembered browsers. Whatever ends a user's sessions calls `forget_all`."""
+
+from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser
+from cluster.state.browsers.records import BROWSERS, REMEMBER_WITHIN_MS, Browser, Browsers
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import RESULT_OK, Code, Result
+from cluster.state.core.store import Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.sessions import sessions
+from cluster.state.sign_in.records import ATTEMPTS
+from cluster.state.users.records import existing_user
+
+
+def remembered(reads: Reads, user_id: str, now_ms: int) -> tuple[Browser, ...]:
+    """The user's browsers that have not expired, oldest first."""
+    own = reads.read(BROWSERS, user_id.encode()) or Browsers()
+    return tuple(each for each in own.browsers if now_ms < each.until_ms)
+
+
+def forget_all(transaction: Transaction, user_id: str, context: Context) -> None:
+    """Forget the user's browsers, and make sure that no sign-in that has just succeeded can add one."""
+    if context.command_version < ForgetBrowser.SINCE:
+        return
+    key = user_id.encode()
+    if any(context.now_ms < each.at_ms + REMEMBER_WITHIN_MS for each in transaction.read(ATTEMPTS, key) or ()):
+        transaction.write(BROWSERS, key, Browsers(spent_ms=context.now_ms))
+    elif transaction.packed(BROWSERS, key) is not None:
+        transaction.delete(BROWSERS, key)
+
+
+@handles(ForgetBrowser)
+def forget_browser(transaction: Transaction, command: ForgetBrowser, context: Context) -> Result:
+    """It also succeeds if the browser is not remembered. NOT_FOUND: `user_id`."""
+    existing_user(transaction, command.user_id)
+    return _forget(transaction, command.user_id, command.browser_id, context)
+
+
+@handles(ForgetOwnBrowser)
+def forget_own_browser(transaction: Transaction, command: ForgetOwnBrowser, context: Context) -> Result:
+    session = sessions.session_of(transaction, command.session, context.now_ms)
+    return _forget(transaction, session.user_id, command.browser_id, context)
+
+
+def _forget(transaction: Transaction, user_id: str, browser_id: str, context: Context) -> Result:
+    browsers = remembered(transaction, user_id, context.now_ms)
+    found = next((each for each in browsers if each.id == browser_id), None)
+    if found is None:
+        return RESULT_OK
+    left = tuple(each for each in browsers if each is not found)
+    transaction.write(BROWSERS, user_id.encode(), Browsers(left, context.now_ms))
+    return Result(Code.OK, events=(context.change("browser_forgotten", f"{found.id} {found.key}", user_id),))

@@ -1,0 +1,45 @@
+"""The records and the table of remembered browsers. The rules in `core.records` apply."""
+
+from typing import Final
+
+from cluster.state.core.records import Record
+from cluster.state.core.store import Table
+from cluster.state.sessions.records import Proof
+
+BROWSERS_MAX: Final = 10  # of one user; one more replaces the oldest
+DIGEST_BYTES: Final = 32
+NAME_BYTES_MAX: Final = 64
+REMEMBER_WITHIN_MS: Final = 5 * 60 * 1000  # after the second factor
+# A recovery code or a bypass works once, so a sign-in with one is never remembered.
+METHODS: Final = frozenset({Proof.CODE, Proof.PASSKEY, Proof.PHONE_CALL, Proof.TEXT_MESSAGE, Proof.APP})
+_ID_BYTES: Final = 8
+
+
+class Browser(Record, frozen=True):
+    """A browser that is remembered for one application. `digest` is the SHA-256 of the secret in its cookie."""
+
+    digest: bytes
+    key: str  # of the application, as rules know it
+    application: str  # as users know it
+    name: str  # such as "Firefox (Windows)"
+    proof: Proof  # this and the next two fields describe the original sign-in
+    token_id: str
+    signed_in_ms: int
+    until_ms: int  # fixed: using the browser does not extend it
+
+    @property
+    def id(self) -> str:
+        return self.digest[:_ID_BYTES].hex()
+
+
+class Browsers(Record, frozen=True):
+    """A user's remembered browsers, oldest first. Expired ones are removed when the record is next written.
+
+    No sign-in up to `spent_ms` can be remembered anymore: it has been remembered already, or was revoked since.
+    """
+
+    browsers: tuple[Browser, ...] = ()
+    spent_ms: int = 0
+
+
+BROWSERS: Final = Table("browsers", Browsers, of_user=True)  # by user id

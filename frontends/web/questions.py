@@ -1,0 +1,78 @@
+"""What a service asks of the sign-in page, and what it gets back."""
+
+from dataclasses import dataclass
+
+import msgspec
+from starlette.requests import Request
+
+from frontends.methods import ALL, BY_PHONE, CODE
+from frontends.web.pages import ANY_SITE
+from frontends.web.site import address_of, trusted_address_of
+from watchword.access import AccessContext
+from watchword.browser_calls import SignIn
+
+VALID_S = 300  # from the first page to the last answer
+
+
+class Question(msgspec.Struct, frozen=True, array_like=True):
+    """A request for a user's second factor.
+
+    - `user`: the name in the cluster. `shown` is the name that the user knows.
+    - `application`: what the user signs in to, for the page and the audit trail. Access rules know it as `key`.
+    - `context`: data that the service needs after the user has answered.
+    - `without_password`: no password has been checked, so the page must reveal nothing about the user.
+    - `leads_to`: the site to which the browser is redirected afterwards, such as `https://wiki.example.org`.
+    - `phones`: a first factor was checked, so calls, text messages and approval requests are allowed.
+    - `passkeys`: passkeys are accepted too.
+    - `methods`: no other method is offered or accepted.
+    - `needs_factor`: the application takes every acceptance as proof of a second factor, so no rule exempts the user.
+    - `max_age_s`: a remembered browser counts only if its second factor is more recent than this.
+    """
+
+    user: str
+    shown: str
+    application: str
+    context: bytes = b""
+    without_password: bool = False
+    leads_to: str = ""
+    phones: bool = False
+    passkeys: bool = False
+    methods: tuple[str, ...] = tuple(sorted(ALL))
+    key: str = ""
+    needs_factor: bool = False
+    max_age_s: int | None = None
+
+    @property
+    def phone_methods(self) -> tuple[str, ...]:
+        """The methods that the page may start."""
+        return tuple(each for each in self.methods if each in BY_PHONE and self.phones)
+
+    @property
+    def form_action(self) -> tuple[str, ...]:
+        """The other sites to which the page's forms may redirect."""
+        return (ANY_SITE, self.leads_to) if self.leads_to else ()
+
+    def sign_in(self, request: Request) -> SignIn:
+        """Describe the sign-in for the cluster. The IP address is that of each request, not of the first."""
+        access = AccessContext(self.key or self.application, trusted_address_of(request), not self.without_password)
+        return SignIn(self.user, access, self.application, address_of(request), self.needs_factor)
+
+
+@dataclass(frozen=True, slots=True)
+class Answered:
+    """The result of a question.
+
+    - `accepted`: if false, the user has clicked "This wasn't me", or has `given_up` at an obstacle.
+    - `at_s`: when the answered page was shown. If the form arrives twice, it is the same, and so is the token.
+    - `method`: one of the question's methods, or empty if a rule has admitted the user without a second factor.
+    - `remembered_s`: in a remembered browser, when the user gave that second factor; otherwise 0.
+    - `remember_s`: for how long the user may now have the browser remembered.
+    """
+
+    accepted: bool
+    question: Question
+    at_s: int
+    method: str = CODE
+    remembered_s: int = 0
+    remember_s: int = 0
+    given_up: bool = False

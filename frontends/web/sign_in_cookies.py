@@ -1,0 +1,60 @@
+"""The cookies of the sign-in page. It works without them, but then asks for a second factor each time."""
+
+import base64
+from hashlib import sha256
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from frontends.web.forms import FormSealer
+from frontends.web.questions import Question
+from frontends.web.visits import forget, put
+
+SECRET_BYTES: Final = 32
+METHOD: Final = "__Host-method"  # the method that was last used in this browser, by any user
+METHOD_S: Final = 365 * 86_400
+PAUSED_S: Final = 20 * 60  # for enrolling; a portal session lasts 15 minutes
+PART_CHARACTERS: Final = 3_800  # browsers keep 4,096 bytes of a cookie
+PARTS: Final = 2
+
+
+def remembered_secret(request: Request, question: Question) -> bytes:
+    """Return the secret by which this browser is remembered for the user and the application, or an empty value."""
+    try:
+        secret = base64.b16decode(request.cookies.get(_name_for(question), ""))
+    except ValueError:
+        return b""
+    return secret if len(secret) == SECRET_BYTES else b""
+
+
+def remember(answer: Response, question: Question, secret: bytes, seconds: int) -> None:
+    put(answer, _name_for(question), base64.b16encode(secret).decode(), seconds)
+
+
+def _name_for(question: Question) -> str:
+    """Each user and application has its own cookie, so that several users can share a browser."""
+    return f"__Host-remember-{sha256(f'{question.key} {question.user}'.encode()).hexdigest()[:12]}"
+
+
+class PausedQuestions:
+    """Keeps a question while its user enrolls in the portal, which may be another program with other keys."""
+
+    def __init__(self, forms: FormSealer, purpose: str) -> None:
+        self._forms = forms
+        self._purpose = f"{purpose} paused"
+        self._names = [f"__Host-{purpose}-paused-{number}" for number in range(PARTS)]
+
+    def pause(self, answer: Response, question: Question) -> None:
+        """Set the cookies, unless the question is too large. The user then has to start again in the application."""
+        sealed = self._forms.seal(self._purpose, question, PAUSED_S)
+        if len(sealed) <= PARTS * PART_CHARACTERS:
+            for number, name in enumerate(self._names):
+                put(answer, name, sealed[number * PART_CHARACTERS :][:PART_CHARACTERS], PAUSED_S)
+
+    def find(self, request: Request) -> Question | None:
+        return self._forms.open(self._purpose, "".join(request.cookies.get(each, "") for each in self._names), Question)
+
+    def forget(self, answer: Response) -> None:
+        for name in self._names:
+            forget(answer, name)

@@ -1,0 +1,87 @@
+"""The client's calls for remembered browsers, and for setup links that users ask for on a sign-in page."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from watchword.access import AccessContext
+from watchword.calls import Calls, newer_call
+from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1 import browsers_pb2 as browsers
+from watchword.verification import describe_client, name_of, text
+
+
+@dataclass(frozen=True, slots=True)
+class SignIn:
+    """Who signs in to what. The fields are the arguments of the same names in `Client.assess`."""
+
+    user_id: str
+    access: AccessContext
+    application: str
+    address: str = ""
+    needs_factor: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Remembered:
+    """The sign-in after which a browser was remembered. `method` is named as in `Verification.method`."""
+
+    method: str
+    signed_in_ms: int
+
+
+def _proof(method: str) -> authentication.Proof.ValueType:
+    return authentication.Proof.Value(f"PROOF_{method}")
+
+
+class BrowserCalls(Calls):
+    """A part of `watchword.client.Client`. browsers.proto describes the arguments."""
+
+    async def remember_browser(self, sign_in: SignIn, secret: bytes, method: str, name: str = "") -> int:
+        """Remember the browser in which the user has just given a second factor. Returns its expiry, or else 0."""
+        request = browsers.RememberBrowserRequest(secret=secret, method=_proof(method), name=text("name", name))
+        self._describe(request, sign_in)
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.challenges.RememberBrowser, request)).until_ms
+
+    async def use_browser(
+        self, sign_in: SignIn, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
+    ) -> Remembered | None:
+        """Sign the user in by a remembered browser. If this returns None, ask for the second factor."""
+        proofs = map(_proof, methods)
+        request = browsers.UseBrowserRequest(secret=secret, methods=proofs, max_age_seconds=max_age_s)
+        self._describe(request, sign_in)
+        with newer_call():
+            used = await self._call(lambda stubs: stubs.challenges.UseBrowser, request)
+        if used.decision != authentication.DECISION_ACCEPT:
+            return None
+        return Remembered(name_of(authentication.Proof, used.method, "PROOF_"), used.signed_in_ms)
+
+    async def request_setup_link(
+        self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
+    ) -> browsers.RequestSetupLinkResponse:
+        """Get a user who has never had a factor a link to the portal, as `Client.assess` has offered."""
+        request = browsers.RequestSetupLinkRequest(by_email=by_email)
+        self._describe(request, sign_in, request_id)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.challenges.RequestSetupLink, request)
+
+    async def forget_browser(self, user_id: str, browser_id: str, *, request_id: str | None = None) -> None:
+        """Forget one of a user's browsers, which `explain_person` lists. For the helpdesk."""
+        request = browsers.ForgetBrowserRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            browser_id=text("browser_id", browser_id),
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.administration.ForgetBrowser, request)
+
+    def _describe(
+        self,
+        request: browsers.RememberBrowserRequest | browsers.UseBrowserRequest | browsers.RequestSetupLinkRequest,
+        sign_in: SignIn,
+        request_id: str | None = None,
+    ) -> None:
+        request.request_id = self._request_id(request_id)
+        request.user_id = text("user_id", sign_in.user_id)
+        request.needs_factor = sign_in.needs_factor
+        describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
