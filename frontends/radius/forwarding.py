@@ -97,7 +97,7 @@ class Forwarding:
     async def _relay(self, attempt: Attempt, required: Requirement, progress: Progress | None) -> Answer:
         request = attempt.request
         typed = replace(attempt.typed, raw=(request.password() or b"") if request.value(Type.USER_PASSWORD) else b"")
-        challenge = progress and UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes)))
+        challenge = UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes))) if progress else None
         match await await_until(attempt.deadline, self._previous.check(attempt.user, typed, request, challenge)):
             case Refused() as refused:
                 return Rejected("forwarded", refused.attributes)

@@ -43,14 +43,11 @@ def shown(text: str, revision: int, settings: Mapping[str, Any], rules: str = ""
     """The stored text, with its revision, and the cluster's settings and access rules."""
     head = "# Keep this line: it protects changes that others make meanwhile.\n"
     stamp = f'revision = "{revision}-{digest_of(settings)}{f"-r{rules_revision}" if rules_revision else ""}"\n'
+    # The rules come last, with their comments. A list that was written inline would then belong to the settings.
     listed = parsed(rules.encode()).get("rules")
-    last = (
-        (rules if _means(f"[settings]\n{rules}", {"settings": {}, "rules": listed}) else dumped({"rules": listed}))
-        if listed
-        else ""
-    )
-    if last and not last.startswith(("[", "#", "\n")):  # short rules are written inline, which must precede all tables
-        stamp, last = f"{stamp}{last}", ""
+    last = rules if listed else ""
+    if listed and not _means(f"[settings]\n{rules}", {"settings": {}, "rules": listed}):
+        last = "\n".join(f"[[rules]]\n{dumped(each)}" for each in listed)
     return "\n".join(filter(None, (head + stamp, text, dumped({"settings": settings}), last)))
 
 
@@ -72,7 +69,7 @@ def written(data: bytes) -> Written:
 
 
 def have_same_rules(one: str, other: str) -> bool:
-    return parsed(one.encode()).get("rules", []) == parsed(other.encode()).get("rules", [])
+    return bool(parsed(one.encode()).get("rules", []) == parsed(other.encode()).get("rules", []))
 
 
 def with_table(text: str, name: str, table: Tables) -> str:

@@ -172,7 +172,8 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         lease, state = fields.lease_name(request.lease), await self._gateway.fresh(context)
         answer, size = messages.ListMembershipsResponse(), 0
         for number, key in enumerate(state.keys_from(MEMBERSHIPS, _after(request.after)), 1):
-            if groups := dict(state.read(MEMBERSHIPS, key) or ()).get(lease):
+            stored = state.read(MEMBERSHIPS, key)
+            if groups := dict(stored or ()).get(lease):
                 size += answer.accounts.add(user_id=key.decode(), groups=groups).ByteSize()
             if number == 5 * PAGE or size > PAGE_BYTES:
                 answer.next_after = key.decode()
