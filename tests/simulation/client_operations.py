@@ -82,7 +82,9 @@ def operations_of(book: CallBook, shown: Mapping[str, ShownCode]) -> list[Operat
     found: list[Operation] = []
     for call in calls:
         asked = _asked(call, tokens, shown)
-        if asked is not None:
+        # A refusal by an access rule changes nothing. The ledger checks it against the rules.
+        is_refused = call.answer is not None and call.answer[1] in {Reason.RULE_DENIED, Reason.RULE_METHOD}
+        if asked is not None and not is_refused:
             answers = [(call.answer, call.answered_s), *call.repeated] if call.answer is not None else []
             told = [(answer, at) for answer, at in answers if answer is not None and at < book.lost_s]
             found += [_operation(call, asked, _words(call, asked[0], answer), at) for answer, at in told]

@@ -50,7 +50,7 @@ def test_nobody_is_accepted_by_a_phone_that_said_nothing_or_rings_twice(seed: in
 
 
 @pytest.mark.parametrize(("seed", "source"), [(1, None), (2, "archive")])
-def test_revisions_secrets_and_machines_survive_faults_and_restores(seed: int, source: str | None) -> None:
+def test_revisions_secrets_machines_and_rules_survive_faults_and_restores(seed: int, source: str | None) -> None:
     outcome = run_seed(seed, nodes=3, severity=0.7, source=source, site=True)
     assert outcome.failure is None, report(outcome)
     for done in (
