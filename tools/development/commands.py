@@ -46,7 +46,7 @@ def up(
     ] = False,
     phones: Annotated[
         bool,
-        typer.Option("--phones", help="Also run simulated phones, and the voice and SMS connectors."),
+        typer.Option("--phones", help="Also run simulated phones for calls and texts. With --web, serve a demo page."),
     ] = False,
 ) -> int:
     """Run a development cluster on this machine.

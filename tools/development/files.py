@@ -76,6 +76,11 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return self.web_port + 2
 
     @property
+    def demo(self) -> Address:
+        """The demo page has the metrics port of the last possible node, if there is no such node."""
+        return Address(LOOPBACK if self.nodes < NODES_MAX else SIMULATORS, self.web_port - 1)
+
+    @property
     def radius_ports(self) -> tuple[int, int]:
         """For authentication and accounting. They are UDP ports, so they don't collide with those of the pages."""
         return self.web_port, self.web_port + 1

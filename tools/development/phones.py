@@ -11,7 +11,7 @@ import os
 from dataclasses import dataclass, field
 from importlib.util import find_spec
 from multiprocessing.synchronize import Event
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from cluster.node.errors import DirectoryError
 from tools.development.files import DevelopmentDirectory
@@ -20,12 +20,15 @@ from tools.telephones.behaviour import BEHAVIOURS, PEOPLE, PREFIX, YES
 from watchword.client import Client
 from watchword.v1.phones_pb2 import Country
 
+if TYPE_CHECKING:
+    from tools.development.demo.routes import Demo
+
 SMPP: Final = "development-sms"  # the name of a secret
 
 
 @dataclass(slots=True)
 class DevelopmentPhones(DevelopmentProgram):
-    """The simulated phones. `app` is the URL of the Watchword app, and is empty without `--web`.
+    """The simulated phones. `app` is the URL of the Watchword app; it and `demo` need `--web`.
 
     `ready` is set once the connectors accept jobs and the simulated apps are activated.
     """
@@ -33,6 +36,7 @@ class DevelopmentPhones(DevelopmentProgram):
     option = "--phones"
     place: DevelopmentDirectory = field(kw_only=True)
     app: str = field(kw_only=True)
+    demo: Demo | None = None
     ready: Event = field(default_factory=multiprocessing.get_context("fork").Event)
 
     @classmethod
@@ -67,7 +71,7 @@ class DevelopmentPhones(DevelopmentProgram):
             def tell(line: str) -> None:
                 print(line, file=terminal)
 
-            return asyncio.run(run(self.place, self.app, self.ready.set, tell))
+            return asyncio.run(run(self.place, self.demo, self.ready.set, tell))
 
     def is_ready(self) -> bool:
         return self.ready.is_set() or self.has_ended()
@@ -76,9 +80,13 @@ class DevelopmentPhones(DevelopmentProgram):
         number = f"{PREFIX[:3]} {PREFIX[3:5]} {PREFIX[5:]}"
         return [
             "phones",
-            *(f"  {number}{ending}  {behaviour.text}" for ending, behaviour in BEHAVIOURS.items()),
+            *(
+                f"  {number}{ending}  {behaviour.text}"
+                for ending, behaviour in BEHAVIOURS.items()
+                if self.app or not behaviour.by_hand
+            ),
             *(f"  {person:16} {behaviour}" for person, behaviour in (PEOPLE.items() if self.app else ())),
-            "  Calls, text messages and approval requests are shown here.",
+            "  Calls, text messages and approval requests are shown in the terminal.",
         ]
 
     def first_steps(self) -> list[str]:

@@ -1,11 +1,11 @@
-"""The process behind `watchword up --phones`: simulated phones and apps, and an SMS center."""
+"""The process behind `watchword up --phones`: simulated phones and apps, an SMS center, and the demo page."""
 
 import asyncio
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import structlog
 
@@ -19,7 +19,8 @@ from tools.development import agent
 from tools.development.files import LOOPBACK, DevelopmentDirectory
 from tools.development.program import is_listening, until_serving
 from tools.telephones.app import LOOK_S, run_people
-from tools.telephones.behaviour import Behaviour
+from tools.telephones.behaviour import Behaviour, behaviour_of
+from tools.telephones.handset import Handset
 from tools.telephones.message_centre import MessageCentre
 from tools.telephones.telephone import Telephones
 from watchword.client import Client
@@ -27,10 +28,15 @@ from watchword.credentials import Credentials
 from watchword.errors import WatchwordError
 from watchword.profile import load_profile
 
+if TYPE_CHECKING:
+    from tools.development.demo.routes import Demo
+
 RETRY_S: Final = 0.3
 
 
-async def run(place: DevelopmentDirectory, app: str, ready: Callable[[], None], tell: Callable[[str], None]) -> int:
+async def run(
+    place: DevelopmentDirectory, demo: "Demo | None", ready: Callable[[], None], tell: Callable[[str], None]
+) -> int:
     """Run until SIGTERM. `tell` receives a line of text for each call, text message and approval request."""
 
     def on_call(caller: str, number: str, behaviour: Behaviour) -> None:
@@ -38,16 +44,20 @@ async def run(place: DevelopmentDirectory, app: str, ready: Callable[[], None], 
 
     def on_text(_sender: str, number: str, words: str) -> None:
         tell(f"phone    {number} gets a text: {words}")
+        if behaviour_of(number).by_hand:
+            telephones.handset.text = words
 
     log, trunk, center = structlog.get_logger(), place.layout.sip_trunk, place.layout.sms_center
     async with (
         Client(load_profile(place.profile)) as client,
-        Telephones.open(trunk.host, trunk.port, on_call=on_call),
+        Telephones.open(trunk.host, trunk.port, on_call=on_call) as telephones,
         MessageCentre.open(center.host, on_text, center.port),
     ):
         await until_serving(client)
-        apps = asyncio.Event()
-        working = asyncio.gather(_run_apps(client, place, app, apps.set, tell), asyncio.Event().wait())
+        apps, app = asyncio.Event(), demo.web.app if demo else ""
+        working = asyncio.gather(
+            _run_apps(client, place, app, apps.set, tell), _serve_demo(demo, client, telephones.handset)
+        )
         waiting = asyncio.ensure_future(_tell_when_ready(client, {VOICE, TEXTS}, apps, ready))
         try:
             with handling_signals(working.cancel, log):
@@ -57,6 +67,15 @@ async def run(place: DevelopmentDirectory, app: str, ready: Callable[[], None], 
         finally:
             waiting.cancel()
     raise AssertionError("it runs until it is canceled")
+
+
+async def _serve_demo(demo: "Demo | None", client: Client, handset: Handset) -> None:
+    """Run until canceled, with or without a demo."""
+    if demo is not None:
+        from tools.development.demo.server import serve
+
+        await serve(demo, client, handset)
+    await asyncio.Event().wait()
 
 
 async def _tell_when_ready(client: Client, names: set[str], apps: asyncio.Event, ready: Callable[[], None]) -> None:

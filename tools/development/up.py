@@ -8,15 +8,17 @@ import ipaddress
 import multiprocessing
 import os
 import signal
+import subprocess
 import sys
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import chain
 from multiprocessing.context import ForkProcess
 from pathlib import Path
 from types import FrameType
-from typing import NoReturn, Self
+from typing import TYPE_CHECKING, NoReturn, Self
 
 from cluster.node.certificates.listening import listen
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
@@ -34,6 +36,7 @@ from cluster.node.signals import STOPS, ignore_sighup, terminal_check
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from tools.development.agent import DevelopmentAgent, Preparation
+from tools.development.demo.nodes import KILL, START, NodeSwitches
 from tools.development.files import DevelopmentDirectory, open_or_make
 from tools.development.mail import DevelopmentMail
 from tools.development.phones import DevelopmentPhones
@@ -45,6 +48,9 @@ from tools.session import PROFILE_DEFAULT
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.profile import load_profile
+
+if TYPE_CHECKING:
+    from tools.development.demo.routes import Demo
 
 POLL_S = 0.1
 READY_S = 120.0
@@ -60,7 +66,7 @@ def up_command(directory: Path, *, nodes: int | None, port: int | None, web: boo
     """Run the cluster in `directory`, which is made if there is none, until SIGINT or SIGTERM; return the exit code.
 
     `web`: with web programs, and the connectors that their pages need. `phones`: with simulated telephones, and the
-    connectors that call them.
+    connectors that call them. With both, the demo page is served too.
     """
     stop = StopRequest()
     for number in (*STOPS, signal.SIGHUP):
@@ -69,7 +75,7 @@ def up_command(directory: Path, *, nodes: int | None, port: int | None, web: boo
         place = open_or_make(RealFiles(), directory, nodes, port)
         lock = DirectoryLock.take(place.path)
         configurations = checked_configurations(place)
-        beside = _programs(place, output, web=web, phones=phones)
+        beside, demo = _programs(place, configurations, output, web=web, phones=phones)
     except (NodeError, DatastoreError) as error:
         return print_node_error(error, output)
     except OSError as error:
@@ -78,29 +84,56 @@ def up_command(directory: Path, *, nodes: int | None, port: int | None, web: boo
     if place.layout.nodes % 2 == 0:
         count = place.layout.nodes
         output.note(f"{count} nodes survive the loss of {(count - 1) // 2}, as many as {count - 1}: use an odd number")
-    with DevelopmentCluster(place, configurations, output, lock, beside) as cluster:
+    with DevelopmentCluster(place, configurations, output, lock, beside, demo) as cluster:
         cluster.print_addresses()
         cluster.run(stop)
     lock.release()
     return cluster.exit_code
 
 
-def _programs(place: DevelopmentDirectory, output: Output, *, web: bool, phones: bool) -> list[DevelopmentProgram]:
-    """The agent, and the simulators that the options ask for. Raises NodeError."""
+def _programs(
+    place: DevelopmentDirectory,
+    configurations: dict[str, LoadedConfiguration],
+    output: Output,
+    *,
+    web: bool,
+    phones: bool,
+) -> tuple[list[DevelopmentProgram], Demo | None]:
+    """The agent and the simulators that the options ask for, and the demo. Raises NodeError."""
     simulators: list[DevelopmentProgram] = []
     preparations: list[Preparation] = []
-    app = ""
     if web:
         from tools.development.web import DevelopmentWeb
 
-        pages = DevelopmentWeb.make(place)
+        pages = DevelopmentWeb.make(place, with_demo=phones)
         simulators.append(DevelopmentMail.make(place, pages.lines()))
         preparations.append(pages.prepare)
-        app = pages.app
     if phones:
-        simulators.append(telephones := DevelopmentPhones.make(place, app))
+        simulators.append(telephones := DevelopmentPhones.make(place, pages.app if web else ""))
         preparations.append(telephones.prepare)
-    return [DevelopmentAgent.make(place, preparations, output), *simulators]
+    programs = [DevelopmentAgent.make(place, preparations, output), *simulators]
+    if not (web and phones):
+        return programs, None
+    from tools.development.demo.routes import Demo
+
+    details = [*_addresses(configurations, programs), "", "In another terminal:", *_first_steps(place, programs)]
+    endpoints = {name: str(each.client) for name, each in configurations.items()}
+    telephones.demo = Demo(pages.demo, pages, NodeSwitches([*configurations]), endpoints, details)
+    return programs, telephones.demo
+
+
+def _addresses(configurations: dict[str, LoadedConfiguration], programs: Iterable[DevelopmentProgram]) -> Iterator[str]:
+    for name, configuration in configurations.items():
+        metrics = f"  metrics {configuration.metrics}" if configuration.metrics else ""
+        yield f"{name}  clients {configuration.client}  peers {configuration.peer}{metrics}"
+    yield from chain.from_iterable(each.lines() for each in programs)
+
+
+def _first_steps(place: DevelopmentDirectory, programs: Iterable[DevelopmentProgram]) -> Iterator[str]:
+    profile = "" if place.profile == PROFILE_DEFAULT.absolute() else f" --profile {shown_path(place.profile)}"
+    steps = chain.from_iterable(each.first_steps() for each in programs)
+    for command in ("user add alice", "token add alice --type totp", "verify alice", *steps):
+        yield f"  {program()}{profile} {command}"
 
 
 def checked_configurations(place: DevelopmentDirectory) -> dict[str, LoadedConfiguration]:
@@ -165,8 +198,25 @@ class StopRequest:
         return self.made
 
 
+class RestartedNode:
+    """A node that the demo has started again. It can't be a fork, since this process has used gRPC by then."""
+
+    def __init__(self, config: Path) -> None:
+        command = [sys.executable, "-P", "-c", "from tools.main import main; main()", "serve", "--config", str(config)]
+        self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True)  # noqa: S603
+        self.pid, self.terminate, self.kill = self._process.pid, self._process.terminate, self._process.kill
+
+    @property
+    def exitcode(self) -> int | None:
+        return self._process.poll()
+
+    def join(self, timeout_s: float | None = None) -> None:
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(timeout_s)
+
+
 class DevelopmentCluster:
-    """The nodes' processes. A node that ends is not restarted, and the cluster ends with its last node.
+    """The nodes' processes. Only the demo restarts a node, and otherwise the cluster ends with its last node.
 
     The processes are forks of this one, made after it has imported the modules of a node. Each process would need most
     of a second to import them itself.
@@ -179,13 +229,16 @@ class DevelopmentCluster:
         output: Output,
         lock: DirectoryLock,
         programs: Sequence[DevelopmentProgram] = (),
+        demo: Demo | None = None,
     ) -> None:
+        self._demo = demo
+        self._killed: set[str] = set()  # by the demo, which can start them again
         self._place = place
         self._configurations = configurations
         self._output = output
         self._lock = lock
         self._programs = list(programs)
-        self._running: dict[str, ForkProcess] = {}
+        self._running: dict[str, ForkProcess | RestartedNode] = {}
         self.exit_code = EXIT_STOPPED
 
     def __enter__(self) -> Self:
@@ -195,8 +248,9 @@ class DevelopmentCluster:
         unblocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)  # a new process has our handlers at first
         try:
             for name, configuration in self._configurations.items():
-                self._running[name] = fork.Process(target=self._serve, args=(configuration.path, unblocked), name=name)
-                self._running[name].start()
+                node = fork.Process(target=self._serve, args=(configuration.path, unblocked), name=name)
+                node.start()
+                self._running[name] = node
             for program in self._programs:
                 program.start(fork, partial(self._leave, unblocked))
         finally:
@@ -226,22 +280,21 @@ class DevelopmentCluster:
     def print_addresses(self) -> None:
         place = shown_path(self._place.path)
         print(f"Watchword development cluster in {place}; logs: {place}/*/log")
-        for name, configuration in self._configurations.items():
-            metrics = f"  metrics {configuration.metrics}" if configuration.metrics else ""
-            print(f"{name}  clients {configuration.client}  peers {configuration.peer}{metrics}")
-        for line in chain.from_iterable(each.lines() for each in self._programs):
+        for line in () if self._demo else _addresses(self._configurations, self._programs):  # the demo shows them
             print(line)
         print(f"profile  {shown_path(self._place.profile)}", flush=True)
 
     def run(self, stop: StopRequest) -> None:
         """Wait until `stop` is set, or until no node runs any more."""
         self._wait_until_ready(stop)
-        while self._running and not stop.wait(POLL_S):
+        while (self._running or self._killed) and not stop.wait(POLL_S):
             self._report_ended_nodes()
+            if self._demo:
+                self._follow_demo(self._demo.switches)
             if stop.reload:
                 stop.reload = False
                 self._reload()
-        if not self._running:
+        if not (self._running or self._killed):
             if self._started_separately():
                 self._output.note("the nodes that this command started have ended")
             else:
@@ -276,14 +329,26 @@ class DevelopmentCluster:
         )
 
     def _print_first_steps(self) -> None:
-        profile = (
-            "" if self._place.profile == PROFILE_DEFAULT.absolute() else f" --profile {shown_path(self._place.profile)}"
-        )
-        print("Ready. Try, in another terminal:")
-        steps = chain.from_iterable(each.first_steps() for each in self._programs)
-        for command in ("user add alice", "token add alice --type totp", "verify alice", *steps):
-            print(f"  {program()}{profile} {command}")
-        print(f"Ctrl-C stops the cluster; `{self._command()}` continues with the same data.", flush=True)
+        stopping = f"Ctrl-C stops the cluster; `{self._command()}` continues with the same data."
+        if self._demo:
+            lines = [f"Ready. {stopping}", f"Open the demo: {self._demo.url}/"]
+        else:
+            lines = ["Ready. Try, in another terminal:", *_first_steps(self._place, self._programs), stopping]
+        print("\n".join(lines), flush=True)
+
+    def _follow_demo(self, switches: NodeSwitches) -> None:
+        """Kill and start nodes as the demo asks. Only children of this process are killed."""
+        for action, name in switches.requests():
+            configuration = self._configurations[name]
+            if action == KILL and name in self._running:
+                killed = self._running.pop(name)
+                killed.kill()
+                killed.join()
+                self._killed.add(name)
+            elif action == START and name not in self._running and not holder_of(configuration.directory):
+                self._running[name] = RestartedNode(configuration.path)
+                self._killed.discard(name)
+        switches.publish(self._running)
 
     def _command(self) -> str:
         """Return the command line that starts this cluster."""

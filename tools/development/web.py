@@ -2,6 +2,7 @@
 
     DIR/web/addresses.json    the addresses for browsers, plug-ins and a stand-in for Microsoft Entra ID
     DIR/web/apps.json         the authenticator secrets of the demo users in users.py
+    DIR/web/demo-secret       the client secret of the demo's sample application
     DIR/web/web.pem web.key   copies of the site's certificate from the cluster's root, and of its key
     DIR/web/stand-in.pem      the stand-in's key; the site has only its public part
     DIR/app/chromium          starts a browser that trusts the certificate
@@ -42,6 +43,7 @@ from tools.agent.certificates import is_due
 from tools.agent.directory import profile_path
 from tools.development import agent
 from tools.development.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, SIMULATORS, DevelopmentDirectory
+from tools.development.demo import application
 from tools.development.mail import BOX
 from tools.development.site import add_missing
 from tools.development.users import prepare_people
@@ -57,6 +59,7 @@ CLIENT: Final = "7a0c0de0-0000-4000-8000-000000000002"
 STAND_IN_KEY: Final = "development"
 ADDRESSES_FILE: Final = "addresses.json"
 APPS_FILE: Final = "apps.json"
+DEMO_SECRET_FILE: Final = "demo-secret"  # noqa: S105 - a file's name
 NAME: Final = "localhost"
 PLUGIN: Final = "dev"  # the application, and its secret
 CERTIFICATE, KEY, STAND_IN = "development-certificate", "development-key", "development-stand-in"  # secrets
@@ -70,24 +73,30 @@ FILES_OF_0_2_0: Final = {
 
 @dataclass(frozen=True, slots=True)
 class DevelopmentWeb:
-    """The pages of a development cluster. `base` is their URL for programs, and `url` the one that browsers use."""
+    """The pages of a development cluster. `base` is their URL for programs, and `url` the one that browsers use.
+
+    `demo` is the URL of the demo page, if it is served.
+    """
 
     place: DevelopmentDirectory
     directory: Path
     base: str
     url: str
     app: str
+    demo: str
 
     @classmethod
-    def make(cls, place: DevelopmentDirectory) -> DevelopmentWeb:
+    def make(cls, place: DevelopmentDirectory, *, with_demo: bool) -> DevelopmentWeb:
         """Create the directories. Raises AddressError if a port is in use."""
         port, app_port = place.layout.web_port, place.layout.app_port
         listen(Address(LOOPBACK, port), "the address of --web", OTHER_PORTS).close()
         listen(Address(LOOPBACK, app_port), "the address of the app", OTHER_PORTS).close()
+        if with_demo:
+            listen(place.layout.demo, "the address of the demo", OTHER_PORTS).close()
         for name in ("web", "app"):
             (place.path / name).mkdir(mode=0o700, exist_ok=True)
         urls = (f"https://{LOOPBACK}:{port}", f"https://{NAME}:{port}", f"https://{NAME}:{app_port}")
-        return cls(place, place.path / "web", *urls)
+        return cls(place, place.path / "web", *urls, f"http://{place.layout.demo}" if with_demo else "")
 
     def lines(self) -> list[str]:
         """What `watchword up` prints about the pages."""
@@ -107,6 +116,7 @@ class DevelopmentWeb:
         issued = cache(self._issue_certificate)
         first_values: dict[str, Callable[[], bytes]] = {
             PLUGIN: partial(changes.new_value, PLUGIN),
+            application.CLIENT: partial(changes.new_value, application.CLIENT),
             CERTIFICATE: lambda: issued().chain_pem,
             KEY: lambda: issued().key_pem,
             STAND_IN: self._stand_in_keys,
@@ -148,7 +158,17 @@ class DevelopmentWeb:
             "applications": {
                 PLUGIN: {"kind": "plugin", "secret": f"secret:{PLUGIN}", "networks": [LOOPBACK, agent.LOOPBACK_V6]},
                 "entra": {"kind": "entra", "tenant_id": TENANT, "client_id": CLIENT, "stand_in": stand_in},
+                **({application.CLIENT: self._sample_application()} if self.demo else {}),
             },
+        }
+
+    def _sample_application(self) -> reading.Tables:
+        return {
+            "kind": "oidc",
+            "name": "Sample application",
+            "secret": f"secret:{application.CLIENT}",
+            "redirect_uris": [f"{self.demo}{application.CALLBACK}"],
+            "password_checked": True,
         }
 
     def _stand_in(self) -> dict[str, str]:
@@ -208,6 +228,8 @@ class DevelopmentWeb:
         certificate = self.directory / "web.pem"
         _write(certificate, value_of(tables["web"], "certificate_file"))
         _write(self.directory / "web.key", secrets.get(KEY, b""))
+        if self.demo:
+            _write(self.directory / DEMO_SECRET_FILE, value_of(tables["applications"][application.CLIENT], "secret"))
         plugin = value_of(tables["applications"][PLUGIN], "secret").decode(errors="replace").strip()
         addresses = {
             "base": self.base,

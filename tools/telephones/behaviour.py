@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 PREFIX: Final = "+493023125"  # from a range that the German regulator reserves for films
+BY_HAND: Final = "011"  # the ending of the demo's phone
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +30,7 @@ class Behaviour:
     ringing_tone: bool = False  # send a ringback tone as early media
     in_band: bool = False
     hangs_up_s: float | None = None  # the delay after answering, or after playing the sound
+    by_hand: bool = False  # a person answers it, if there is a `Handset`
 
 
 BEHAVIOURS: Final = {
@@ -42,6 +44,7 @@ BEHAVIOURS: Final = {
     "008": Behaviour("never answers", answers=False),
     "009": Behaviour("answers, reports fraud", keys="0#1"),
     "010": Behaviour("tri-tones before any answer", sound="tritone", is_early=True, refusal=404),
+    BY_HAND: Behaviour("rings on the demo page", answers=False, by_hand=True),
 }
 
 # Users who have the Watchword app.

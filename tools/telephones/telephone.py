@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final, cast
 
 from tools.telephones.behaviour import Behaviour, behaviour_of
+from tools.telephones.handset import Handset
 from tools.telephones.sound import PACKET_S, RINGING_TONE, SOUNDS, Sound, answer, key_tones, offered, silence
 
 RINGS_S: Final = 0.5
@@ -95,6 +96,7 @@ class Telephones(asyncio.DatagramProtocol):
     ) -> None:
         self._host, self._on_call, self._behaviour, self._on_key = host, on_call, behaviour, on_key
         self._calls: dict[str, Call] = {}
+        self.handset = Handset()
         self.answers_s: list[float] = []  # the delay between each # and the caller's response
         self._transport: asyncio.DatagramTransport | None = None
 
@@ -191,6 +193,8 @@ class Telephones(asyncio.DatagramProtocol):
             self._reply(call, behaviour.refusal)
             return
         self._reply(call, 180)
+        if behaviour.by_hand:
+            await self._follow_handset(call, to, events)
         if not behaviour.answers:
             return
         await asyncio.sleep(RINGS_S)
@@ -208,9 +212,30 @@ class Telephones(asyncio.DatagramProtocol):
             await asyncio.sleep(LISTENS_S if key == "#" else RINGS_S / 5)
         if behaviour.hangs_up_s is not None:
             await asyncio.sleep(behaviour.hangs_up_s)
-            self._send(self._bye(call), call.caller)
-            self._calls.pop(call.invitation.get("call-id"), None)
-            sound.close()
+            self._hang_up(call)
+
+    async def _follow_handset(self, call: Call, to: Address, events: int) -> None:
+        """Do what the person does, until either side hangs up."""
+        with self.handset.call(caller_of(call.invitation)) as actions:
+            key = await actions.get()
+            if key is None:
+                self._reply(call, 486)
+                return
+            sound = await self._open_sound(call, 200, events)
+            await self._until_acknowledged(call)
+            await asyncio.sleep(LISTENS_S)
+            while key is not None:
+                if key:
+                    await sound.press(key, to)
+                    await asyncio.sleep(RINGS_S / 5)
+                key = await actions.get()
+            self._hang_up(call)
+
+    def _hang_up(self, call: Call) -> None:
+        self._send(self._bye(call), call.caller)
+        self._calls.pop(call.invitation.get("call-id"), None)
+        if call.sound is not None:
+            call.sound.close()
 
     async def _open_sound(self, call: Call, status: int, events: int) -> Sound:
         """Open the call's RTP socket if necessary, and reply with an SDP answer that contains its address."""

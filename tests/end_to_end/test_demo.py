@@ -1,0 +1,134 @@
+"""The demo page of `watchword up --web --phones`, used in Chromium as a newcomer would."""
+
+import asyncio
+import re
+from pathlib import Path
+
+import httpx
+import pytest
+from playwright.sync_api import Page, expect, sync_playwright
+from starlette.responses import PlainTextResponse
+
+from tests.debian_packages import program
+from tests.end_to_end.running import Cluster, wait_for
+from tests.web.browsing import press, sees
+from tests.web.test_browser import look
+from tools.development.demo.server import guarded
+from tools.telephones.handset import Handset
+
+URL = "http://127.0.0.1:7417"
+WAIT_MS = 60_000
+# A page that waits for a call has a navigation pending, during which Playwright can't read it.
+REPORT_CALLS = """document.addEventListener("readystatechange", () => {
+  const number = document.querySelector(".number")?.textContent ?? "";
+  if (document.querySelector("h1")?.textContent.includes("calling")) console.log("calling" + number);
+})"""
+
+
+@pytest.mark.parametrize(
+    ("method", "headers", "status"),
+    [
+        ("GET", {}, 200),
+        ("POST", {"origin": URL}, 200),
+        ("GET", {"host": "rebound.example.org:7417"}, 403),
+        ("POST", {"host": "rebound.example.org:7417", "origin": URL}, 403),
+        ("POST", {"origin": "http://127.0.0.1:8000"}, 403),
+        ("POST", {"origin": "null"}, 403),
+        ("POST", {}, 403),
+        ("POST", {"origin": URL, "content-length": "5000"}, 403),
+    ],
+)
+async def test_only_the_own_page_is_answered(method: str, headers: dict[str, str], status: int) -> None:
+    app = guarded(PlainTextResponse("done"), URL, "https://localhost:7418")
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url=URL) as http:
+        answer = await http.request(method, "/", headers=headers)
+    assert answer.status_code == status
+    assert "frame-ancestors 'none'" in answer.headers["content-security-policy"]
+
+
+def test_keys_count_only_during_a_call() -> None:
+    phone = Handset()
+    phone.press("#")
+    with phone.call("+493023125000") as actions:
+        assert (phone.state, actions.empty()) == ("ringing", True)
+        phone.press("#")
+        assert (phone.state, actions.get_nowait()) == ("answered", "#")
+    phone.hang_up()
+    with pytest.raises(asyncio.QueueEmpty):
+        actions.get_nowait()
+
+
+def answer_call(demo: Page, page: Page, button: str) -> None:
+    """Press the button that causes a call, and answer that on the demo's phone."""
+    with page.expect_console_message(lambda message: message.text.startswith("calling")) as shown:
+        page.get_by_role("button", name=button, exact=True).click(no_wait_after=True)
+    number = shown.value.text.removeprefix("calling")
+    demo.bring_to_front()
+    demo.get_by_text("Incoming call").first.wait_for()
+    for key in ("Answer", *number, "#"):
+        press(demo, key)
+    page.bring_to_front()
+
+
+def sign_in(demo: Page) -> Page:
+    with demo.context.expect_page() as opened:
+        press(demo, "Open the application")
+    page = opened.value
+    answer_call(demo, page, "Sign in")
+    sees(page, "You’re signed in")
+    return page
+
+
+def enroll(demo: Page) -> None:
+    press(demo, "Send the enrollment email")
+    with demo.context.expect_page() as opened:
+        demo.frame_locator("iframe").get_by_role("link").first.click()
+    look(demo, "demo-invited")
+    page = opened.value
+    press(page, "Get started")
+    press(page, "Add phone number")
+    page.get_by_label("Phone number").fill(demo.locator("#steps .whole").inner_text())
+    answer_call(demo, page, "Call me")
+    sees(page, "backup method")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(400)
+def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_path: Path) -> None:
+    chromium = program("chromium-headless-shell", "chromium-headless-shell")
+    cluster = Cluster.start(tmp_path / "cluster", "--web", "--phones")
+    try:
+        cluster.up.says("Open the demo")
+        lines = cluster.up.output.splitlines()
+        (url,) = re.findall(r"https?://\S+", cluster.up.output)
+        assert (len(lines) <= 5, lines[-1].endswith(url)) == (True, True), lines
+        with sync_playwright() as playwright, playwright.chromium.launch(executable_path=chromium) as browser:
+            context = browser.new_context(ignore_https_errors=True)
+            context.set_default_timeout(WAIT_MS)
+            context.add_init_script(REPORT_CALLS)
+            demo = context.new_page()
+            demo.goto(url)
+            enroll(demo)
+            look(sign_in(demo), "demo-signed-in")
+
+            leader = demo.locator("#nodes li").filter(has_text="Leader")
+            name = leader.locator("strong").inner_text()
+            process = Path("/proc", (cluster.directory / name / "pid").read_text().strip())
+            press(demo, f"Kill {name}")
+            wait_for(lambda: not process.exists(), "the end of the leader")
+            leader.filter(has_not_text=name).wait_for()
+            assert f"while {name} was offline" in sign_in(demo).inner_text("main")
+            demo.locator("#steps").get_by_text("You signed in while a server was down").wait_for()
+            look(demo, "demo-done")
+
+            for other in {"node-1", "node-2", "node-3"} - {name}:  # the demo outlives all nodes
+                press(demo, f"Kill {other}")
+            for each in ("node-1", "node-2", "node-3"):
+                press(demo, f"Start {each}")
+            expect(demo.locator("#nodes .tag").filter(has_text="Follower")).to_have_count(2, timeout=WAIT_MS)
+            demo.goto(f"{url}application")
+            look(demo, "demo-application")
+        started = [Path("/proc", each.read_text().strip()) for each in cluster.directory.glob("node-*/pid")]
+        assert (cluster.stop(), any(map(Path.exists, started))) == (0, False)
+    finally:
+        cluster.close()
