@@ -9,9 +9,9 @@ from pathlib import Path
 
 from connectors.configuration import errors_in, load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
-from connectors.look import Look, look_of
+from connectors.look import SVG, Look, look_of
 from connectors.mail.access_tokens import AccessTokens
-from connectors.mail.message import Letterhead, parse_address
+from connectors.mail.message import LOGO_URL, Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
 from connectors.mail.option_warnings import warnings_about_options
 from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
@@ -61,7 +61,6 @@ class Configuration:
     templates: Templates
     enrolment_url: str  # empty if self-enrollment is off
     notices: tuple[str, ...] = ()  # warnings for the administrator, such as about unused or suspicious templates
-    look: Look = field(default_factory=Look)
 
     def sample(self, kind: str, language: str) -> Text:
         """Render an email with example values."""
@@ -77,7 +76,9 @@ def load_configuration(path: Path) -> Configuration:
     base = path.absolute().parent
     own = base / options.templates if options.templates else None
     with errors_in(path):
-        templates = Templates.load(own, options.language, known(options))
+        look = look_of(options, base)
+        logo = look.logo if look.logo and look.logo.media_type != SVG else None  # Gmail and Outlook show no SVG
+        templates = Templates.load(own, options.language, _known(look, has_logo=logo is not None))
         url = _enrolment_url(options.enrolment)
         notices = _unused(base)
         if own:
@@ -87,11 +88,10 @@ def load_configuration(path: Path) -> Configuration:
             options,
             base / options.profile,
             _server(options.server, base),
-            Letterhead(_address("sender", options.sender), _reply_to(options)),
+            Letterhead(_address("sender", options.sender), _reply_to(options), logo),
             templates,
             url,
             (*warnings_about_options(options, templates, base), *notices),
-            look_of(options, base),
         )
 
 
@@ -101,9 +101,15 @@ def _unused(base: Path) -> tuple[str, ...]:
     return (f'{base / "templates"} is not used: write templates = "templates" at the top of the file',) if there else ()
 
 
-def known(options: Options) -> dict[str, str]:
+def _known(look: Look, *, has_logo: bool) -> dict[str, str]:
     """The values that every template can use."""
-    return {"organisation": options.organisation, "contact": options.contact}
+    return {
+        "organisation": look.name,
+        "contact": look.contact,
+        "help_url": look.help_url,
+        "accent_color": look.accent,
+        "logo": LOGO_URL if has_logo else "",
+    }
 
 
 def _address(option: str, text: str) -> Address:

@@ -7,7 +7,11 @@ from email.headerregistry import Address
 from email.message import EmailMessage
 from email.policy import SMTP
 
+from connectors.look import Logo
 from connectors.mail.templates import Text
+
+_LOGO_ID = "logo@watchword"
+LOGO_URL = f"cid:{_LOGO_ID}"  # an attached image, since email clients block remote ones
 
 # RFC 5322, section 3.4.1, without quoted local parts and domain literals; RFC 6531 for non-ASCII characters.
 _ATOM = r'[^\s\x00-\x1f\x7f"(),.:;<>@\[\]\\]+'
@@ -21,10 +25,11 @@ _HOST = re.compile(r"[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+)*")
 
 @dataclass(frozen=True, slots=True)
 class Letterhead:
-    """The sender of all emails, and the address for replies."""
+    """The sender of all emails, the address for replies, and the logo for HTML that refers to LOGO_URL."""
 
     sender: Address
     reply_to: Address | None = None
+    logo: Logo | None = None
 
 
 def parse_address(text: str) -> Address | None:
@@ -66,5 +71,11 @@ def compose(text: Text, to: Address, letterhead: Letterhead, identifier: str, cr
     message.set_content(text.plain, cte="quoted-printable")
     if text.html:
         message.add_alternative(text.html, subtype="html", cte="quoted-printable")
-        message.set_boundary(f"=_{identifier.strip('<>').partition('@')[0]}")
+        unique = identifier.strip("<>").partition("@")[0]
+        message.set_boundary(f"=_{unique}")
+        if letterhead.logo and LOGO_URL in text.html:
+            *_, html = message.iter_parts()
+            kind, subtype = letterhead.logo.media_type.split("/")
+            html.add_related(letterhead.logo.data, kind, subtype, cid=f"<{_LOGO_ID}>", disposition="inline")
+            html.set_boundary(f"=_related_{unique}")
     return message

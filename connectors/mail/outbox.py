@@ -4,6 +4,7 @@ import asyncio
 import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Any, Final, NoReturn, Protocol
 
 from structlog.typing import FilteringBoundLogger
@@ -19,6 +20,10 @@ from watchword.v1.people_pb2 import (
     MAIL_KIND_CHOOSE_PIN,
     MAIL_KIND_ENROLMENT,
     MAIL_KIND_UPDATED_USER,
+    METHOD_APP,
+    METHOD_PASSKEY,
+    METHOD_PHONE_CALL,
+    METHOD_TEXT_MESSAGE,
     FinishMailRequest,
     HeldLease,
     ListMailResponse,
@@ -37,6 +42,12 @@ FIRST_WAIT_S: Final = 60.0
 WAIT_S_MAX: Final = 4 * 3600.0
 ATTEMPTS_MAX: Final = 30  # four days (RFC 5321, section 4.5.4.1)
 # The names of the templates, such as "new-user" for MAIL_KIND_NEW_USER.
+METHOD_NAMES: Final = {
+    METHOD_PHONE_CALL: "call",
+    METHOD_TEXT_MESSAGE: "text",
+    METHOD_APP: "app",
+    METHOD_PASSKEY: "passkey",
+}
 TEMPLATE_NAMES: Final = {MailKind.Value(f"MAIL_KIND_{kind.upper().replace('-', '_')}"): kind for kind in KINDS}
 WITH_LINK: Final = frozenset({MAIL_KIND_ENROLMENT, MAIL_KIND_CHOOSE_PIN})
 
@@ -188,16 +199,8 @@ class Outbox:
         if to is None:
             return Delivery(Fate.NEVER, "the email address is not valid")
         configuration = self._configuration
-        values = {
-            "user": mail.user_id,
-            "display_name": mail.display_name or mail.user_id,
-            "pin": mail.pin,
-            "codes_alone": mail.codes_alone,
-            "url": link_of(configuration.enrolment_url, mail),
-            "changed": list(mail.changed),
-        }
         try:
-            text = _text_of(configuration.templates, mail, values)
+            text = _text_of(configuration.templates, mail, _values_of(mail, configuration.enrolment_url))
         except (ConfigurationError, KeyError):
             return Delivery(Fate.LATER, "its template can't be filled in")
         identifier = message_id(mail.mail_id, self._cluster_id)
@@ -244,6 +247,27 @@ class Outbox:
             self._log.warning("mail_server_unavailable", error=error)
         await self._cluster.put_connector(lease, json.dumps({"trouble": error}).encode())
         self._recorded_error = error
+
+
+def _values_of(mail: Mail, enrolment_url: str) -> dict[str, Any]:
+    """Return the values for an email's template. docs/mail.md describes them."""
+    return {
+        "user": mail.user_id,
+        "display_name": mail.display_name or mail.user_id,
+        "pin": mail.pin,
+        "codes_alone": mail.codes_alone,
+        "url": link_of(enrolment_url, mail),
+        "expires": datetime.fromtimestamp(mail.link_expires_ms / 1000, UTC) if mail.link_expires_ms else "",
+        "reminder": mail.reminder,
+        "was_enrolled": mail.was_enrolled,
+        "method": METHOD_NAMES.get(mail.method, "code"),
+        "phone_ending": mail.phone_ending,
+        "changed": list(mail.changed),
+        "changed_at": datetime.fromtimestamp(mail.created_ms / 1000, UTC),
+        "device_change": mail.device_change,
+        "device_kind": mail.device_kind,
+        "device_name": mail.device_name,
+    }
 
 
 def _text_of(templates: Templates, mail: Mail, values: Mapping[str, Any]) -> Text:

@@ -8,6 +8,7 @@ A language's folder has a `.txt` file for each kind of email (`new-user`, `enrol
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from difflib import get_close_matches
 from functools import partial
 from itertools import product
@@ -26,6 +27,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES, built_in, fallbacks
+from connectors.look import DEFAULT_ACCENT
 from connectors.mail.line_breaks import with_line_breaks
 from connectors.mail.template_warnings import (
     EXAMPLE_LINK,
@@ -41,18 +43,27 @@ from watchword.text_files import UnusableFile, text_of, ungarbled
 
 FOLDER: Final = "mail"
 LAYOUT: Final = Path(__file__).parent / "layout.html"
+PARTS: Final = LAYOUT.with_name("parts.html")
 DEFAULT_LANGUAGE: Final = "en"
 SUBJECT: Final = "Subject: "
 _SUBJECT: Final = re.compile(r"Subject\s?:\s?", re.IGNORECASE)  # French has a space before the colon, too
 SAMPLE_USER: Final = {"user": "anna", "display_name": "Anna Berg"}  # without a display name, both are the user name
+# What a template gets if a value is not configured, or a node is too old to report it.
+DEFAULTS: Final[Mapping[str, Any]] = {
+    **dict.fromkeys(("logo", "help_url", "method", "phone_ending", "expires", "changed_at"), ""),
+    **dict.fromkeys(("device_change", "device_kind", "device_name"), ""),
+    **dict.fromkeys(("reminder", "was_enrolled"), False),
+    "accent_color": DEFAULT_ACCENT,
+}
+_SAMPLE_TIME: Final = datetime(2030, 1, 31, 9, 30, tzinfo=UTC)
 # The values for each kind of template, besides those of the user and the organization. These examples are for previews.
 SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
     "new-user": {"pin": SHOWN_PIN, "codes_alone": False, "url": ""},
-    "enrolment": {"url": EXAMPLE_LINK},
+    "enrolment": {"url": EXAMPLE_LINK, "expires": _SAMPLE_TIME},
     # Later releases may add kinds of changes. If a template can't handle one, the built-in template is used.
-    "updated-user": {"changed": ["phone", "mail", "pin"]},
+    "updated-user": {"changed": ["phone", "mail", "pin"], "changed_at": _SAMPLE_TIME},
     "initial-pin": {"pin": SHOWN_PIN, "codes_alone": False},
-    "choose-pin": {"url": EXAMPLE_LINK},
+    "choose-pin": {"url": EXAMPLE_LINK, "expires": _SAMPLE_TIME},
     "confirmation": {"pin": SHOWN_PIN},
 }
 LIKENESS_MIN: Final = 0.8  # the similarity needed to suggest a name for a mistyped variable
@@ -63,6 +74,7 @@ _FURTHER_SAMPLES: Final[Mapping[str, Sequence[Mapping[str, Any]]]] = {
         {"pin": pin, "url": url, "codes_alone": codes_alone}
         for pin, url, codes_alone in product(("", PIN_WITH_ZEROS), ("", EXAMPLE_LINK), (False, True))
     ],
+    "enrolment": [{"reminder": True}, {"was_enrolled": True}],
     "updated-user": [{"changed": ["pin"]}],
     "initial-pin": [{"pin": ""}, {"codes_alone": True, "pin": PIN_WITH_ZEROS}],
 }
@@ -123,7 +135,7 @@ class Templates:
         def included(name: str) -> tuple[str, str, None] | None:
             """A template that another one includes or extends, such as `layout.html` or `de/enrolment.html`."""
             *folders, file = split_template_path(name)
-            ours = LANGUAGES.joinpath(*folders, FOLDER, file) if folders else LAYOUT
+            ours = LANGUAGES.joinpath(*folders, FOLDER, file) if folders else PARTS if file == PARTS.name else LAYOUT
             for path in (ours,) if own is None else (own.joinpath(*folders, file), ours):
                 if path.name == file and path.is_file():
                     files.add(path)
@@ -179,7 +191,7 @@ class Templates:
         """Warn of templates that refer to an empty value, or omit one. `with_links` means self-enrollment is on."""
         for (_, kind), parts in self._found.items():
             for template in filter(None, (parts.subject, parts.plain, parts.html)):
-                filled = partial(_filled_with, template, {**self._known, **SAMPLES[kind], **SAMPLE_USER})
+                filled = partial(_filled_with, template, {**DEFAULTS, **self._known, **SAMPLES[kind], **SAMPLE_USER})
                 found = [*unset_options(filled, [name for name, text in self._known.items() if not text])]
                 if kind == "new-user" and template is not parts.subject:
                     found += gaps_in_first_mail(filled, with_links=with_links)
@@ -212,10 +224,25 @@ class Templates:
             ConfigurationError: the template can't be filled in. The message may quote a value, so don't log it.
         """
         tags = [*fallbacks(language), *fallbacks(self._language), DEFAULT_LANGUAGE]
-        parts = next(parts for tag in tags if (parts := self._found.get((tag, kind))) is not None)
-        given = {**self._known, **values}
+        tag = next(tag for tag in tags if (tag, kind) in self._found)
+        parts = self._found[tag, kind]
+        given = {**DEFAULTS, "display_name": values.get("user", ""), **self._known, **values}
+        given |= {name: _written(value, tag) for name, value in given.items() if isinstance(value, datetime)}
         html = _fill(parts.html, given) if parts.html is not None else ""
         return Text(" ".join(_fill(parts.subject, given).split()), _fill(parts.plain, given).strip() + "\n", html)
+
+
+def _written(time: datetime, tag: str) -> str:
+    """Format a time for a template's language, in this machine's time zone."""
+    from babel import Locale, UnknownLocaleError
+    from babel.dates import format_date, format_time
+
+    try:
+        locale = Locale.parse(tag, sep="-")
+    except (UnknownLocaleError, ValueError):
+        locale = Locale(DEFAULT_LANGUAGE)
+    local = time.astimezone()
+    return f"{format_date(local, 'long', locale)}, {format_time(local.time(), 'short', locale=locale)} {local.tzname()}"
 
 
 def _check_layout(path: Path) -> None:

@@ -475,6 +475,14 @@ class Mail(_message.Message):
     CODES_ALONE_FIELD_NUMBER: _builtins.int
     LINK_SECRET_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    LINK_EXPIRES_MS_FIELD_NUMBER: _builtins.int
+    REMINDER_FIELD_NUMBER: _builtins.int
+    WAS_ENROLLED_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    PHONE_ENDING_FIELD_NUMBER: _builtins.int
+    DEVICE_CHANGE_FIELD_NUMBER: _builtins.int
+    DEVICE_KIND_FIELD_NUMBER: _builtins.int
+    DEVICE_NAME_FIELD_NUMBER: _builtins.int
     mail_id: _builtins.str
     """32 hexadecimal digits, the same in all attempts. The Message-ID contains it."""
     kind: Global___MailKind.ValueType
@@ -504,6 +512,21 @@ class Mail(_message.Message):
     """
     display_name: _builtins.str
     """As in Person. Only in responses to TakeMail."""
+    link_expires_ms: _builtins.int
+    """This and the following fields are only in responses to TakeMail. When the link expires: Unix time in milliseconds."""
+    reminder: _builtins.bool
+    """Whether the user has been sent a link before, and has not enrolled yet."""
+    was_enrolled: _builtins.bool
+    """Whether the user has, or once had, a factor."""
+    method: Global___Method.ValueType
+    """The method that the user is asked for first, and the last digits of the phone number."""
+    phone_ending: _builtins.str
+    device_change: _builtins.str
+    """If `changed` has "device": "added", "removed" or "lost"; "authenticator", "hardware", "passkey" or "app"; and the
+    device's name or serial number. Each may be empty.
+    """
+    device_kind: _builtins.str
+    device_name: _builtins.str
     @_builtins.property
     def changed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For MAIL_KIND_UPDATED_USER: what has changed, out of "phone", "mail", "pin", "device" and "recovery_codes"."""
@@ -527,10 +550,18 @@ class Mail(_message.Message):
         codes_alone: _builtins.bool = ...,
         link_secret: _builtins.str = ...,
         display_name: _builtins.str = ...,
+        link_expires_ms: _builtins.int = ...,
+        reminder: _builtins.bool = ...,
+        was_enrolled: _builtins.bool = ...,
+        method: Global___Method.ValueType = ...,
+        phone_ending: _builtins.str = ...,
+        device_change: _builtins.str = ...,
+        device_kind: _builtins.str = ...,
+        device_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "begun_ms", b"begun_ms", "changed", b"changed", "codes_alone", b"codes_alone", "created_ms", b"created_ms", "display_name", b"display_name", "error", b"error", "failed", b"failed", "kind", b"kind", "language", b"language", "link_secret", b"link_secret", "mail_id", b"mail_id", "next_ms", b"next_ms", "pin", b"pin", "to", b"to", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "begun_ms", b"begun_ms", "changed", b"changed", "codes_alone", b"codes_alone", "created_ms", b"created_ms", "device_change", b"device_change", "device_kind", b"device_kind", "device_name", b"device_name", "display_name", b"display_name", "error", b"error", "failed", b"failed", "kind", b"kind", "language", b"language", "link_expires_ms", b"link_expires_ms", "link_secret", b"link_secret", "mail_id", b"mail_id", "method", b"method", "next_ms", b"next_ms", "phone_ending", b"phone_ending", "pin", b"pin", "reminder", b"reminder", "to", b"to", "user_id", b"user_id", "was_enrolled", b"was_enrolled"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -11,7 +11,7 @@ from google.protobuf.descriptor import FieldDescriptor
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.challenges.phones import country_of, dialled_digits
+from cluster.services.challenges.phones import country_of, dialled_digits, last_digits
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
@@ -22,22 +22,26 @@ from cluster.services.errors import CallError, invalid
 from cluster.services.roles import READERS
 from cluster.services.sign_in import hashing
 from cluster.services.sign_in.hashing import HashPool
+from cluster.state.apply import State
 from cluster.state.challenges.commands import BeginFacts, TellFormerPhone
 from cluster.state.challenges.records import LEASE_OF, RANDOM_BYTES
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.commands import ApproveConnector, PutConnector
+from cluster.state.core import expiring
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
-from cluster.state.mail.records import Mail
+from cluster.state.mail.records import INVITED, Mail
 from cluster.state.sessions import links
+from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import OathPin
+from cluster.state.sign_in import working_factors
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import InitialPin, MovePerson, Presence, PutPerson
 from cluster.state.users.details import changed_fields
 from cluster.state.users.fields import ALLOWED, FIELDS, PHONES
-from cluster.state.users.records import Method
+from cluster.state.users.records import USERS, Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
 from watchword.v1 import people_pb2_grpc
@@ -156,10 +160,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         await self._gateway.change(command, request.request_id, context, drawn)
         state = self._gateway.state
         taken = mail_reads.begun_by(state, request.request_id, command.epoch)
-        codes_alone = state.settings.oath_pin != OathPin.REQUIRED
-        mails = [mail_message(key, mail, with_pin=True, codes_alone=codes_alone) for key, mail in taken]
-        for each in mails:
-            each.display_name = user_reads.get_person(state, each.user_id).display_name
+        mails = [_taken_message(state, key, mail) for key, mail in taken]
         return messages.TakeMailResponse(mails=mails, waiting=max(0, mail_reads.waiting(state) - len(taken)))
 
     async def FinishMail(self, request: messages.FinishMailRequest, context: Context) -> messages.FinishMailResponse:
@@ -309,17 +310,30 @@ def person_values(person: messages.Person) -> tuple[tuple[str, str], ...]:
     return tuple(sorted(values))
 
 
-def mail_message(
-    key: bytes, mail: Mail, *, with_pin: bool = False, codes_alone: bool = False, failed: bool = False
-) -> messages.Mail:
+def _taken_message(state: State, key: bytes, mail: Mail) -> messages.Mail:
+    """Return an email with its secrets, and with what its text says about the user."""
+    message, user_key = mail_message(key, mail), mail.user_id.encode()
+    person, user = user_reads.get_person(state, mail.user_id), state.read(USERS, user_key)
+    message.pin, message.codes_alone = mail.pin, state.settings.oath_pin != OathPin.REQUIRED
+    if mail.link:
+        link = state.read(LINKS, expiring.key_of(mail.link))
+        message.link_secret, message.link_expires_ms = links.text_of(mail.link), link.until_ms if link else 0
+    message.display_name, message.phone_ending = person.display_name, last_digits(person.phone).lstrip("…")
+    message.method = messages.Method.ValueType(working_factors.asked_first(state, user_key, person))
+    message.was_enrolled = user is not None and user.had_token
+    message.reminder = not message.was_enrolled and state.packed(INVITED, user_key) is not None
+    if mail.device:
+        message.device_change, message.device_kind, message.device_name = mail.device
+    return message
+
+
+def mail_message(key: bytes, mail: Mail, *, failed: bool = False) -> messages.Mail:
     return messages.Mail(
         mail_id=key.hex(),
         kind=messages.MailKind.ValueType(mail.kind),
         user_id=mail.user_id,
         to=mail.to,
         language=mail.language,
-        pin=mail.pin if with_pin else "",
-        link_secret=links.text_of(mail.link) if with_pin and mail.link else "",
         changed=mail.changed,
         created_ms=mail.created_ms,
         begun_ms=mail.begun_ms,
@@ -327,5 +341,4 @@ def mail_message(
         attempts=mail.attempts,
         failed=failed,
         error=mail.error,
-        codes_alone=codes_alone,
     )

@@ -21,6 +21,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
 from cluster.state.mail.records import (
+    INVITED,
     MAIL_ERROR_CHARACTERS_MAX,
     MAIL_WAIT_MS_MAX,
     MAILS,
@@ -40,6 +41,7 @@ from cluster.state.users.records import PEOPLE, Person
 
 RETRIED_MAX: Final = 1_000  # by one command
 LOOKED_AT_MAX: Final = 5_000  # by one command, which takes some milliseconds
+DETAILS_SINCE: Final = 7  # the command version
 _NUMBER_BYTES: Final = 8
 
 
@@ -53,6 +55,7 @@ def put(
     *,
     pin: str = "",
     changed: tuple[str, ...] = (),
+    device: tuple[str, ...] = (),
 ) -> None:
     """Add an email to the outbox. FAILED_PRECONDITION: `mails_max`."""
     if _is_full(transaction, user_id):
@@ -61,7 +64,8 @@ def put(
     request = f"{context.client}\n{context.request_id}\n{kind}\n{to}".encode()
     number = blake2b(request, digest_size=_NUMBER_BYTES).digest()
     key = context.now_ms.to_bytes(_NUMBER_BYTES, "big") + number
-    transaction.write(MAILS, key, Mail(kind, user_id, to, language, context.now_ms, pin, changed))
+    device = device if context.command_version >= DETAILS_SINCE else ()
+    transaction.write(MAILS, key, Mail(kind, user_id, to, language, context.now_ms, pin, changed, device=device))
     transaction.write(USER_MAILS, user_id.encode(), (*_mail_ids(transaction, user_id), key))
 
 
@@ -95,10 +99,10 @@ def notify_of_pin(transaction: Transaction, user_id: str, context: Context) -> t
 
 
 def notify_of(
-    transaction: Transaction, user_id: str, person: Person, changed: str, context: Context
+    transaction: Transaction, user_id: str, person: Person, changed: str, context: Context, device: tuple[str, ...] = ()
 ) -> tuple[Event, ...]:
     """Notify a user of a change in the portal, even if the user has notifications turned off."""
-    return _notify(transaction, user_id, person, (person.mail,), (changed,), context, always=True)
+    return _notify(transaction, user_id, person, (person.mail,), (changed,), context, always=True, device=device)
 
 
 def _notify(
@@ -110,6 +114,7 @@ def _notify(
     context: Context,
     *,
     always: bool = False,
+    device: tuple[str, ...] = (),
 ) -> tuple[Event, ...]:
     """Notify a user at these email addresses. If the outbox is full, an event records that no email is sent."""
     addresses = [address for address in dict.fromkeys(addresses) if address]
@@ -118,7 +123,16 @@ def _notify(
     if _is_full(transaction, user_id, len(addresses)):
         return (context.event("mail_failed", user_id),)
     for address in addresses:
-        put(transaction, MailKind.UPDATED_USER, user_id, address, person.language, context, changed=changed)
+        put(
+            transaction,
+            MailKind.UPDATED_USER,
+            user_id,
+            address,
+            person.language,
+            context,
+            changed=changed,
+            device=device,
+        )
     return ()
 
 
@@ -249,6 +263,9 @@ def finish_mail(transaction: Transaction, command: FinishMail, context: Context)
         transaction.write(MAILS, command.mail_id, replace(tried, begun_ms=begun_ms, next_ms=next_ms))
         return Result(Code.OK)
     transaction.delete(MAILS, command.mail_id)
+    is_invitation = mail.link and mail.kind is not MailKind.CHOOSE_PIN
+    if is_invitation and command.outcome is Outcome.SENT and context.command_version >= DETAILS_SINCE:
+        transaction.write(INVITED, mail.user_id.encode(), True)
     if command.outcome is Outcome.FAILED and not _is_to_former_address(transaction, mail):
         transaction.write(MAILS_FAILED, command.mail_id, replace(tried, link=b""))
     else:

@@ -42,11 +42,13 @@ class Mail(Record, frozen=True):
     attempts: int = 0  # the number of failed attempts
     error: str = ""
     link: bytes = b""  # the secret of a link to the portal, until the email is sent
+    device: tuple[str, ...] = ()  # since command version 7: what happened to a device, its kind, and its name
 
 
-MAILS: Final = Table("mails", Mail, later_fields=1, in_order=True)  # waiting emails, by id
-MAILS_FAILED: Final = Table("mails_failed", Mail, later_fields=1, in_order=True)  # permanently failed emails, by id
+MAILS: Final = Table("mails", Mail, later_fields=2, in_order=True)  # waiting emails, by id
+MAILS_FAILED: Final = Table("mails_failed", Mail, later_fields=2, in_order=True)  # permanently failed emails, by id
 USER_MAILS: Final = Table(
     "user_mails", tuple[bytes, ...], of_user=True
 )  # the ids of a user's emails in both tables, by user id
 UNWELCOMED: Final = Table("unwelcomed", bool, of_user=True)  # users who still await their welcome email, by user id
+INVITED: Final = Table("invited", bool, of_user=True)  # users who were sent a link to enroll, by user id

@@ -80,6 +80,7 @@ def remove_device(transaction: Transaction, command: RemoveDevice, context: Cont
     token = _own(transaction, session.user_id, command.token_id)
     if token.status is TokenStatus.ACTIVE:
         own_rights.keep_a_factor(transaction, session.user_id, context, but=command.token_id)
+    device = ("removed", *own_rights.described(transaction, command.token_id))
     if token.serial:
         lifecycle.take(transaction, command.token_id, token)
         transaction.write(TOKENS, command.token_id.encode(), replace(token, user_id=""))
@@ -88,7 +89,7 @@ def remove_device(transaction: Transaction, command: RemoveDevice, context: Cont
         deleted_tokens.remember(transaction, token, context)
         lifecycle.remove_token(transaction, command.token_id, token)
         kind = "token_deleted"
-    told = own_rights.tell(transaction, session.user_id, "device", context)
+    told = own_rights.tell(transaction, session.user_id, "device", context, device)
     done = context.done(kind, session.user_id, command.token_id)
     return replace(done, events=(*done.events, *told))
 

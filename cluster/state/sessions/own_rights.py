@@ -2,6 +2,7 @@
 
 from typing import Final, Literal
 
+from cluster.state.app.records import APP_DEVICES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -10,6 +11,7 @@ from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import DEVICE_NAME_BYTES_MAX, Proof, Session
 from cluster.state.settings.records import OwnRules
 from cluster.state.sign_in import working_factors
+from cluster.state.tokens.records import TOKENS, TokenType
 from cluster.state.users.records import NOBODY, PEOPLE
 
 Right = Literal["devices", "recovery_codes", "pin", "phones", "method"]
@@ -57,16 +59,28 @@ def device_name(name: str) -> str:
 def added(transaction: Transaction, user_id: str, token_id: str, kind: str, context: Context) -> Result:
     """Finish adding a working device: invalidate the emailed link, notify the user, and return the result."""
     links.end(transaction, user_id)
-    events = (context.event(kind, user_id, token_id), *tell(transaction, user_id, "device", context))
+    told = tell(transaction, user_id, "device", context, ("added", *described(transaction, token_id)))
+    events = (context.event(kind, user_id, token_id), *told)
     return Result(Code.OK, Reason.ACCEPTED, token_id, events=events)
 
 
-def tell(transaction: Transaction, user_id: str, changed: str, context: Context) -> tuple[Event, ...]:
+def described(reads: Reads, token_id: str) -> tuple[str, str]:
+    """Return the kind and the name of a device, for an email about it."""
+    token = reads.read(TOKENS, token_id.encode())
+    assert token is not None, "the caller has just read or written it"
+    if token.type is TokenType.PASSKEY:
+        return "passkey" if reads.packed(APP_DEVICES, token_id.encode()) is None else "app", token.name
+    return "hardware" if token.serial else "authenticator", token.name or token.serial
+
+
+def tell(
+    transaction: Transaction, user_id: str, changed: str, context: Context, device: tuple[str, ...] = ()
+) -> tuple[Event, ...]:
     """Notify the user of a change by email, unless the settings turn that off."""
     if not context.rules.own.notices:
         return ()
     person = transaction.read(PEOPLE, user_id.encode()) or NOBODY
-    return outbox.notify_of(transaction, user_id, person, changed, context)
+    return outbox.notify_of(transaction, user_id, person, changed, context, device)
 
 
 def keep_a_factor(transaction: Transaction, user_id: str, context: Context, *, but: str = "") -> None:

@@ -47,7 +47,9 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
             working_factors.mark_enrolled(transaction, key)
         barred = dict.fromkeys((*person.barred, *sorted(phone.partition("x")[0] for phone in lost)))
         transaction.write(PEOPLE, key, replace(person, barred=tuple(barred)[-BARRED_MAX:]))
-    return Result(Code.OK, events=(*events, *own_rights.tell(transaction, command.user_id, "device", context)))
+    return Result(
+        Code.OK, events=(*events, *own_rights.tell(transaction, command.user_id, "device", context, ("lost", "", "")))
+    )
 
 
 @handles(ReleasePhones)

@@ -151,7 +151,7 @@ def test_an_initial_pin_arrives_and_is_in_no_log(
     add(cluster, "anna", language="de-AT")
     running = connector(directory / "mail.toml")
     (message,) = postfix.arrived("anna")
-    assert message["Subject"] == "Ihr zweiter Faktor bei Example Ltd"
+    assert message["Subject"] == "Die zweistufige Überprüfung ist aktiviert – Example Ltd"
     pin = pin_in(message)
     assert pin in text_of(message, "html")
     running.says("mail_sent")
@@ -168,14 +168,14 @@ def test_enrolment_mail_and_notice_of_a_new_address_at_both_addresses(
     typed("user set emil --mail emil.b@example.org")
     connector(directory / "mail.toml")
     (enrolment,) = postfix.arrived("dora")
-    assert enrolment["Subject"] == "Please set up your second factor at Example Ltd"
+    assert enrolment["Subject"] == "Set up two-step verification for Example Ltd"
     for kind in ("plain", "html"):
         assert "https://mfa.example.org/enrol" in text_of(enrolment, kind)
         assert "PIN" not in text_of(enrolment, kind)
     for name in ("emil", "emil.b"):
         (updated,) = postfix.arrived(name)
-        assert updated["Subject"] == "Changed: your details for signing in at Example Ltd"
-        assert "have just been changed: mail address." in text_of(updated)
+        assert updated["Subject"] == "Your security info was changed for Example Ltd"
+        assert "- Your email address was changed" in text_of(updated)
 
 
 def test_a_mail_whose_result_was_lost_is_sent_again_and_audited(
@@ -209,7 +209,7 @@ def test_the_commands_of_the_manual_and_a_mail_that_failed(
 ) -> None:
     _, preview, trial, connect, status = commands_of("mail.md")
     assert connect == "connector mail --config mail.toml"
-    assert "Guten Tag anna," in typed(preview)
+    assert "Guten Tag Anna Berg," in typed(preview)
     typed(trial)
     assert pin_in(postfix.arrived("you")[0]) == "274915"
     refused = typed("mail test nobody@example.org --config mail.toml", code=1)

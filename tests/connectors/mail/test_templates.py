@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from connectors.errors import ConfigurationError
 from connectors.languages import LANGUAGES
 from connectors.mail.configuration import load_configuration
+from connectors.mail.message import compose
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import KINDS, Templates
 from tools.people.mail import Template
@@ -373,3 +375,44 @@ def test_a_senders_address_with_a_cyrillic_letter_is_named(tmp_path: Path) -> No
     options = 'profile = "a"\nsender = "it@\u0441orp.test"\n[server]\nhost = "x.test"\n'
     (tmp_path / "mail.toml").write_text(options)
     assert "type its address again" in "".join(load_configuration(tmp_path / "mail.toml").notices)
+
+
+@pytest.mark.parametrize("language", ["en", "de", "fr"])
+def test_each_situation_has_its_own_text(language: str) -> None:
+    templates, link = Templates.load(None, "en", KNOWN), {**NEW, "url": "https://x.test/enrol"}
+    device = {**NEW, "changed": ["device"]}
+    cases = [
+        *(("new-user", {**NEW, "method": method}) for method in ("code", "call", "text", "app", "passkey")),
+        *(("enrolment", {**link, flag: True}) for flag in ("first", "reminder", "was_enrolled")),
+        *(("updated-user", {**device, "device_change": change}) for change in ("", "added", "removed", "lost")),
+        *(
+            ("updated-user", {**device, "device_change": "added", "device_kind": kind})
+            for kind in ("authenticator", "hardware", "passkey", "app")
+        ),
+    ]
+    texts = [templates.fill(kind, language, values) for kind, values in cases]
+    assert len({each.plain for each in texts}) == len({each.html for each in texts}) == len(cases)
+    assert len({each.subject for each in texts[5:8]}) == 3, "a reminder says so in its subject"
+
+
+def test_times_are_in_the_language_and_names_stay_text() -> None:
+    values = {**NEW, "display_name": "<b>Anna", "changed": ["device"], "device_change": "added", "device_name": "<i>"}
+    values["changed_at"] = datetime(2030, 3, 15, 12, tzinfo=UTC)
+    text = Templates.load(None, "en", KNOWN).fill("updated-user", "de-AT", values)
+    assert ("März 2030" in text.plain, "März 2030" in text.html, "(<i>)" in text.plain) == (True, True, True)
+    assert ("<b>" in text.html, "<i>" in text.html) == (False, False)
+
+
+@pytest.mark.parametrize(("logo", "is_attached"), [(b"\x89PNG\r\n\x1a\n", True), (b"<svg ></svg>", False)])
+def test_emails_have_the_organizations_look(tmp_path: Path, logo: bytes, is_attached: bool) -> None:
+    (tmp_path / "logo").write_bytes(logo)
+    options = 'logo = "logo"\naccent_color = "#7a1f5c"\nhelp_url = "https://help.example.org"\n[server]\nhost = "mx"\n'
+    configuration = load_configuration(
+        write(tmp_path, "mail.toml", f'profile = "p"\nsender = "w@example.org"\n{options}')
+    )
+    text, head = configuration.sample("enrolment", "en"), configuration.letterhead
+    assert ("#7a1f5c" in text.html, 'href="https://help.example.org"' in text.html) == (True, True)
+    first, second = (compose(text, head.sender, head, "<a@b>", 0) for _ in range(2))
+    images = [part.get_content() for part in first.walk() if part["content-id"]]
+    assert (images, "cid:" in text.html) == ([logo] * is_attached, is_attached)
+    assert first.as_bytes() == second.as_bytes()
