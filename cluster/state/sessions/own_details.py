@@ -137,6 +137,9 @@ def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, contex
     values: dict[str, Any] = {own.tested_field: challenge.phone.number}
     if challenge.method not in methods_of(transaction, person):
         values["allowed"] = tuple(sorted({*person.allowed, challenge.method}))
+    is_only_method = not person.method and not working_factors.has_device(transaction, session.user_id.encode())
+    if is_only_method and context.is_strict:
+        values["method"] = challenge.method  # otherwise sign-ins would ask for a code that the user can't have
     changed = user_details.change_own(transaction, session.user_id, values, context)
     return replace(changed, reason=Reason.ACCEPTED)
 
