@@ -61,6 +61,7 @@ class Configuration:
     templates: Templates
     enrolment_url: str  # empty if self-enrollment is off
     notices: tuple[str, ...] = ()  # warnings for the administrator, such as about unused or suspicious templates
+    look: Look = field(default_factory=Look)
 
     def sample(self, kind: str, language: str) -> Text:
         """Render an email with example values."""
@@ -92,6 +93,7 @@ def load_configuration(path: Path) -> Configuration:
             templates,
             url,
             (*warnings_about_options(options, templates, base), *notices),
+            look,
         )
 
 

@@ -15,6 +15,8 @@ from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
+from babel import Locale, UnknownLocaleError
+from babel.dates import format_date, format_time
 from jinja2 import (
     FunctionLoader,
     StrictUndefined,
@@ -234,9 +236,6 @@ class Templates:
 
 def _written(time: datetime, tag: str) -> str:
     """Format a time for a template's language, in this machine's time zone."""
-    from babel import Locale, UnknownLocaleError
-    from babel.dates import format_date, format_time
-
     try:
         locale = Locale.parse(tag, sep="-")
     except (UnknownLocaleError, ValueError):

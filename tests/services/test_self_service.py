@@ -469,3 +469,16 @@ async def test_who_has_only_a_phone_gets_a_text_by_a_link_for_a_pin(people: Peop
     assert not (await people.open(challenge_id=begun.challenge_id)).session
     opened = await people.open(pin_link=link, passcode=text.answer)
     assert (opened.method, opened.confirmed) == (authentication_pb2.PROOF_TEXT_MESSAGE, False)
+
+
+async def test_emails_know_reminders_the_links_expiry_and_the_device(people: People, node: DirectNode) -> None:
+    await people.add("anna", mail="anna@example.org")
+    (first,) = await people.mails()
+    assert (first.reminder, first.link_expires_ms) == (False, node.now_ms + Settings().self_link_ms)
+    people.pass_time(8 * 24 * 3600)  # the first link has expired
+    await people.ask(people.administration.SendEnrolment, codes_pb2.SendEnrolmentRequest, user_id="anna")
+    (second,) = await people.mails()
+    assert (second.reminder, second.was_enrolled) == (True, False)
+    await people.add_app(await people.press(second.link_secret, bytes(32)), "Pixel")
+    (notice,) = await people.mails()
+    assert (notice.device_change, notice.device_kind, notice.device_name) == ("added", "authenticator", "Pixel")

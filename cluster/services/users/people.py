@@ -41,7 +41,7 @@ from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import InitialPin, MovePerson, Presence, PutPerson
 from cluster.state.users.details import changed_fields
 from cluster.state.users.fields import ALLOWED, FIELDS, PHONES
-from cluster.state.users.records import USERS, Method
+from cluster.state.users.records import Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
 from watchword.v1 import people_pb2_grpc
@@ -313,14 +313,14 @@ def person_values(person: messages.Person) -> tuple[tuple[str, str], ...]:
 def _taken_message(state: State, key: bytes, mail: Mail) -> messages.Mail:
     """Return an email with its secrets, and with what its text says about the user."""
     message, user_key = mail_message(key, mail), mail.user_id.encode()
-    person, user = user_reads.get_person(state, mail.user_id), state.read(USERS, user_key)
+    person = user_reads.get_person(state, mail.user_id)
     message.pin, message.codes_alone = mail.pin, state.settings.oath_pin != OathPin.REQUIRED
     if mail.link:
         link = state.read(LINKS, expiring.key_of(mail.link))
         message.link_secret, message.link_expires_ms = links.text_of(mail.link), link.until_ms if link else 0
     message.display_name, message.phone_ending = person.display_name, last_digits(person.phone).lstrip("…")
     message.method = messages.Method.ValueType(working_factors.asked_first(state, user_key, person))
-    message.was_enrolled = user is not None and user.had_token
+    message.was_enrolled = working_factors.has_enrolled(state, user_key)
     message.reminder = not message.was_enrolled and state.packed(INVITED, user_key) is not None
     if mail.device:
         message.device_change, message.device_kind, message.device_name = mail.device
