@@ -31,7 +31,7 @@ FIRST_STEPS = """\b
 First steps:
   watchword up                            start a cluster on this machine
   watchword user add alice                in a second terminal
-  watchword token add alice --type totp   scan the QR code with a phone
+  watchword token add alice               scan the QR code with a phone
   watchword verify alice                  type the code that the phone shows"""
 
 # The garbage collector's threshold. With Python's default, collections during imports took a tenth of the run time of a

@@ -18,7 +18,7 @@ from watchword.errors import InvalidArgument
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import cluster_pb2 as cluster
-from watchword.v1 import settings_pb2
+from watchword.v1 import console_pb2, phones_pb2, settings_pb2
 from watchword.v1.challenges_pb2 import Challenge
 from watchword.v1.leases_pb2 import Lease
 from watchword.v1.people_pb2 import METHOD_APP
@@ -223,7 +223,7 @@ def test_the_next_command_can_be_pasted(watchword: Run, node: FakeNode, monkeypa
     monkeypatch.setattr("sys.executable", "/opt/my programs/python")
     node.answers["AddUser"] = [administration.AddUserResponse(user=administration.User(user_id="eve müller"))]
     following = watchword("user", "add", "eve müller")[1].splitlines()[1]
-    assert shlex.split(following) == ["/opt/my programs/watchword", "token", "add", "eve müller", "--type", "totp"]
+    assert shlex.split(following) == ["/opt/my programs/watchword", "token", "add", "eve müller"]
 
 
 def test_a_user_who_exists_is_named(watchword: Run, node: FakeNode) -> None:
@@ -450,3 +450,43 @@ def test_an_unexpected_error_does_not_repeat_arguments(watchword: Run, monkeypat
     code, _, err = watchword("verify", "alice", "987654")
     assert (code, "987654" in err, err.count("\n")) == (4, False, 1)
     assert "Traceback" in watchword("verify", "alice", "987654", "-v")[2]
+
+
+def test_a_locked_user_is_shown_as_locked_and_is_not_said_to_be_unblocked(watchword: Run, node: FakeNode) -> None:
+    locked = administration.User(user_id="dora", state=USER.state, lockout=administration.Lockout(locked=True))
+    problem = console_pb2.Hindrance(kind=console_pb2.HINDRANCE_KIND_LOCKED)
+    node.answers |= {
+        "GetUser": [administration.GetUserResponse(user=locked)],
+        "GetSettings": [settings_pb2.GetSettingsResponse()],
+        "ExplainPerson": [console_pb2.ExplainPersonResponse(hindrances=[problem])],
+        "UnblockUser": [phones_pb2.UnblockUserResponse()],
+        "UnlockUser": [administration.UnlockUserResponse()],
+    }
+    lines = watchword("user", "show", "dora")[1].splitlines()
+    assert ("locked" in lines[0].lower(), lines[3].split("\t")[:2]) == (True, ["dora", "locked"])
+    assert watchword("user", "unblock", "dora")[1].startswith("dora is not blocked, but is locked")
+    assert watchword("user", "unlock", "dora")[1] == "unlocked dora\n"
+
+
+@pytest.mark.parametrize(
+    ("typed", "offered"), [("user show al", ["alice"]), ("settings set oath_p", ["oath_pin"])], ids=["user", "setting"]
+)
+def test_completion_offers_users_and_settings(
+    watchword: Run,
+    node: FakeNode,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    typed: str,
+    offered: list[str],
+) -> None:
+    users = [administration.User(user_id=name) for name in ("alice", "al$(id)")]
+    node.answers["ListUsers"] = [administration.ListUsersResponse(users=users)]
+    for name, value in {
+        "_WATCHWORD_COMPLETE": "complete_bash",
+        "COMP_WORDS": f"watchword {typed}",
+        "COMP_CWORD": "3",
+    }.items():
+        monkeypatch.setenv(name, value)
+    with pytest.raises(SystemExit):
+        watchword()
+    assert capsys.readouterr().out.split() == offered

@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from tools.completion import setting_names
 from tools.output import ExitCode, is_terminal
 from tools.session import Session, command, group
 from tools.times import as_written, milliseconds_in
@@ -142,7 +143,9 @@ async def set_(
     session: Session,
     words: Annotated[
         list[str],
-        typer.Argument(metavar="NAME VALUE…", help="Also as NAME=VALUE.", show_default=False),
+        typer.Argument(
+            metavar="NAME VALUE…", help="Also as NAME=VALUE.", show_default=False, autocompletion=setting_names
+        ),
     ],
     lose_passkeys: Annotated[
         bool,

@@ -132,7 +132,7 @@ def _addresses(configurations: dict[str, LoadedConfiguration], programs: Iterabl
 def _first_steps(place: DevelopmentDirectory, programs: Iterable[DevelopmentProgram]) -> Iterator[str]:
     profile = "" if place.profile == PROFILE_DEFAULT.absolute() else f" --profile {shown_path(place.profile)}"
     steps = chain.from_iterable(each.first_steps() for each in programs)
-    for command in ("user add alice", "token add alice --type totp", "verify alice", *steps):
+    for command in ("user add alice", "token add alice", "verify alice", *steps):
         yield f"  {program()}{profile} {command}"
 
 

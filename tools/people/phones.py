@@ -423,11 +423,15 @@ async def block(
 async def unblock(session: Session, user: UserArgument) -> ExitCode:
     """Let a blocked user sign in again.
 
-    It is not an error if the user is not blocked.
+    It is not an error if the user is not blocked. For a user who is locked out, use `watchword user unlock`.
 
     With --json: {"user_id", "blocked_until_ms"}, which is null
     """
     async with session.client() as client:
+        before = (await client.get_user(user)).user
         await client.unblock_user(user)
-    session.output.answer({"user_id": user, "blocked_until_ms": None}, f"unblocked {user}")
+    line = f"unblocked {user}" if before.HasField("block") else f"{user} is not blocked"
+    if before.lockout.locked or before.locked_without_password_until_ms:
+        line += f", but is locked after failed sign-ins; run: {session.command_line('user', 'unlock', user)}"
+    session.output.answer({"user_id": user, "blocked_until_ms": None}, line)
     return ExitCode.OK

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from tools.completion import user_names
 from tools.output import ExitCode, error_document, exit_code_of
 from tools.prompt import STANDARD_INPUT, read_lines
 from tools.session import Session
@@ -20,7 +21,12 @@ if TYPE_CHECKING:
 
 UsersArgument = Annotated[
     list[str],
-    typer.Argument(metavar="USER…", help="One or more users; - reads names from standard input.", show_default=False),
+    typer.Argument(
+        metavar="USER…",
+        help="One or more users; - reads names from standard input.",
+        show_default=False,
+        autocompletion=user_names,
+    ),
 ]
 Change = Callable[["Client", str], Awaitable[dict[str, Any]]]
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from tools.completion import user_names
 from tools.output import ExitCode, is_terminal
 from tools.people.token_view import COLUMNS, CORE, token_document, token_row
 from tools.people.typed_secret import typed_secret
@@ -51,10 +52,7 @@ def register(app: typer.Typer) -> None:
 async def add(
     session: Session,
     user: UserArgument,
-    type_: Annotated[
-        Type,
-        typer.Option("--type", help="Time-based (totp) or counter-based (hotp).", show_default=False),
-    ],
+    type_: Annotated[Type, typer.Option("--type", help="Time-based (totp) or counter-based (hotp).")] = Type.TOTP,
     secret: Annotated[
         str | None,
         typer.Option(
@@ -94,7 +92,7 @@ async def add(
 
     With --json: {"token_id", "uri"}, and "doubts" if there are warnings about the secret
 
-    For example: watchword token add alice --type totp
+    For example: watchword token add alice
     """
     from watchword.v1 import administration_pb2 as administration
 
@@ -184,7 +182,7 @@ async def confirm(session: Session, token_id: TokenArgument, code: CodeArgument)
 @command(tokens, "list", has_table=True)
 async def list_(
     session: Session,
-    user: Annotated[str, typer.Argument(metavar="[USER]", show_default=False)] = "",
+    user: Annotated[str, typer.Argument(metavar="[USER]", show_default=False, autocompletion=user_names)] = "",
     unassigned: Annotated[bool, typer.Option("--unassigned", help="List the unassigned tokens.")] = False,
     serial: Annotated[
         str, typer.Option(help="Show the token with this serial number, and its user.", metavar="SERIAL")

@@ -55,11 +55,12 @@ def role_of(user: "administration.User") -> str | None:
 def user_row(user: "administration.User") -> tuple[str, ...]:
     lockout = user.lockout
     until = (moment(lockout.locked_until_ms) or "until unlocked") if lockout.locked else ""
+    barred = "blocked" if user.HasField("block") else "locked" if lockout.locked else ""
     return (
         user.user_id,
-        state_of(user),
+        barred if barred and state_of(user) == "enabled" else state_of(user),
         str(user.token_count),
-        str(lockout.failures),
+        "" if lockout.locked else str(lockout.failures),  # a lock resets the count
         until,
         moment(user.created_ms),
     )

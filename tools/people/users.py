@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from tools.completion import user_names
 from tools.output import ExitCode
 from tools.people import token_view
 from tools.people.person_options import (
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
     from watchword.v1 import administration_pb2 as administration
     from watchword.v1.people_pb2 import Person, Presence
 
-UserArgument = Annotated[str, typer.Argument(metavar="USER", show_default=False)]
+UserArgument = Annotated[str, typer.Argument(metavar="USER", show_default=False, autocompletion=user_names)]
 
 users = group("user", "Add, show, change and disable users.")
 
@@ -59,6 +60,7 @@ class State(StrEnum):
 def register(app: typer.Typer) -> None:
     app.add_typer(users)
     command(app, "unlock")(unlock)
+    command(users, "unlock")(unlock)
 
 
 @command(users, "add")
@@ -84,7 +86,7 @@ async def add(
 ) -> ExitCode:
     """Add a user.
 
-    The user can sign in after you add a token: `watchword token add USER --type totp`. With --welcome, users without a
+    The user can sign in after you add a token: `watchword token add USER`. With --welcome, users without a
     phone number get a link to the portal, where they enroll their own device (docs/portal.md).
 
     With --json: the user as described in docs/command-line.md, and "doubts" if there are warnings about a value
@@ -104,7 +106,7 @@ async def add(
         from connectors.typed_values import username_warning
 
         notes += filter(None, [username_warning(user)])
-    following = session.command_line("token", "add", added.user_id, "--type", "totp")
+    following = session.command_line("token", "add", added.user_id)
     steps = ["a welcome email will be sent"] if welcome else ["next:", f"  {following}"]
     return _answer(session, user_document(added), notes, f"added {added.user_id}; {steps[0]}", *steps[1:])
 
@@ -198,12 +200,14 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
     async with session.client() as client:
         found = await client.get_user(user)
         is_required = (await client.get_settings()).oath_pin == settings_pb2.OATH_PIN_REQUIRED
+        summary = [] if session.output.as_json else await _problem_lines(client, user)
     document = user_document(found.user)
     document["tokens"] = [token_view.token_document(token) for token in found.tokens]
     document["attempts"] = [attempt_document(attempt) for attempt in found.attempts]
     if session.output.as_json:
         session.output.answer(document)
         return ExitCode.OK
+    session.output.answer({}, *summary)
     session.output.table(COLUMNS, [user_row(found.user)], CORE)
     missing = [f"no PIN, which this cluster requires: `watchword user enroll {user}` emails a link to choose one"]
     session.output.answer(
@@ -215,6 +219,22 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
     attempts = [attempt_row(attempt) for attempt in document["attempts"]]
     session.output.table(ATTEMPT_COLUMNS, attempts, ATTEMPT_CORE, empty="no sign-ins")
     return ExitCode.OK
+
+
+async def _problem_lines(client: "Client", user: str) -> list[str]:
+    """Return the console's sentence about the user's main sign-in problem; nothing if the cluster can't provide it."""
+    from datetime import UTC, datetime
+
+    from frontends.console.clock import Clock
+    from frontends.console.hindrances import title_of
+
+    try:
+        problems = (await client.explain_person(user)).hindrances
+    except WatchwordError:
+        return []
+    now = datetime.now(UTC).astimezone()
+    titles = (title_of(each, Clock(now.tzinfo or UTC, now), "a device").striptags() for each in problems)
+    return [next(titles, "No sign-in problems found."), ""]
 
 
 @command(users, "list", has_table=True)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from tools.completion import user_names
 from tools.output import ExitCode
 from tools.prompt import secret_argument
 from tools.session import EndpointOption, Session, command
@@ -37,7 +38,9 @@ def register(app: typer.Typer) -> None:
 
 async def verify(
     session: Session,
-    user: Annotated[str, typer.Argument(help="The user's name.", metavar="USER", show_default=False)],
+    user: Annotated[
+        str, typer.Argument(help="The user's name.", metavar="USER", show_default=False, autocompletion=user_names)
+    ],
     passcode: Annotated[
         str | None,
         typer.Argument(

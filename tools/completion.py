@@ -1,0 +1,45 @@
+"""Shell completion of values: usernames, which come from the cluster, and the names of settings."""
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import typer
+
+from tools.session import Common, Session
+from watchword.errors import WatchwordError
+
+TIMEOUT_S = 1.0
+NAMES_MAX = 100
+_PLAIN = re.compile(r"\w[\w.@+-]*")
+
+
+def user_names(context: typer.Context, incomplete: str) -> list[str]:
+    """Return the users whose names begin with the typed text, or none if the cluster does not answer at once."""
+    import asyncio
+
+    profiles = (each.params.get("profile") for each in _with_parents(context))
+    session = Session(Common(next((Path(each) for each in profiles if each), None), as_json=True))
+
+    async def listed() -> list[str]:
+        async with session.client(timeout_s=TIMEOUT_S) as client:
+            return [each.user_id for each in (await client.list_users(prefix=incomplete, page_size=NAMES_MAX)).users]
+
+    with suppress(WatchwordError):
+        # Users' names are other people's text, and shells insert a completion without quoting it.
+        return [name for name in asyncio.run(listed()) if _PLAIN.fullmatch(name)]
+    return []
+
+
+def setting_names(incomplete: str) -> list[str]:
+    from watchword.v1.settings_pb2 import Settings
+
+    return [name for name in sorted(Settings.DESCRIPTOR.fields_by_name) if name.startswith(incomplete)]
+
+
+def _with_parents(context: Any) -> Iterator[Any]:
+    while context is not None:
+        yield context
+        context = context.parent
