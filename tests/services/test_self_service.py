@@ -475,7 +475,8 @@ async def test_emails_know_reminders_the_links_expiry_and_the_device(people: Peo
     await people.add("anna", mail="anna@example.org")
     (first,) = await people.mails()
     assert (first.reminder, first.link_expires_ms) == (False, node.now_ms + Settings().self_link_ms)
-    people.pass_time(8 * 24 * 3600)  # the first link has expired
+    people.pass_time(8 * 24 * 3600)  # the first link has expired, and so has the lease
+    people.epoch = 0
     await people.ask(people.administration.SendEnrolment, codes_pb2.SendEnrolmentRequest, user_id="anna")
     (second,) = await people.mails()
     assert (second.reminder, second.was_enrolled) == (True, False)

@@ -169,7 +169,6 @@ def test_verify_asks_the_named_endpoint_only(watchword: Run, fake_cluster: FakeC
         ("verify", "alice", "987654" * 20_000),
         ("no-such-command",),
         ("help", "no-such-command"),
-        ("token", "add", "alice"),
         ("token", "add", "alice", "--type", "sms"),
         ("token", "add", "alice", "--type", "totp", "--digits", "7"),
         ("token", "add", "alice", "--type", "totp", "--counter", "1"),

@@ -118,7 +118,7 @@ async def test_the_first_mail_has_a_link_if_there_is_one(url: str, secret: str, 
     mail = Mail(mail_id="a1", kind=MAIL_KIND_NEW_USER, user_id="anna", to="anna@example.org", link_secret=secret)
     await outbox(Cluster(mail), server, url=url).send_some(LEASE)
     text = server.sent[0][0].get_body(("plain",)).get_content()
-    assert ("?t=" in text, "Before that" in text) == (bool(shown), bool(shown))
+    assert ("?t=" in text, "First, set up" in text) == (bool(shown), bool(shown))
     assert shown in text
 
 

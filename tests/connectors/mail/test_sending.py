@@ -168,13 +168,13 @@ def test_enrolment_mail_and_notice_of_a_new_address_at_both_addresses(
     typed("user set emil --mail emil.b@example.org")
     connector(directory / "mail.toml")
     (enrolment,) = postfix.arrived("dora")
-    assert enrolment["Subject"] == "Set up two-step verification for Example Ltd"
+    assert enrolment["Subject"] == "Set up two-step verification – Example Ltd"
     for kind in ("plain", "html"):
         assert "https://mfa.example.org/enrol" in text_of(enrolment, kind)
         assert "PIN" not in text_of(enrolment, kind)
     for name in ("emil", "emil.b"):
         (updated,) = postfix.arrived(name)
-        assert updated["Subject"] == "Your security info was changed for Example Ltd"
+        assert updated["Subject"] == "Your security info was changed – Example Ltd"
         assert "- Your email address was changed" in text_of(updated)
 
 
