@@ -7,12 +7,14 @@ from pathlib import Path
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "radius.md"
 GATEWAYS = PAGE.with_name("gateways")
+MOVING = PAGE.with_name("moving") / "radius.md"
 BLOCK = re.compile(r"^ *```(?P<kind>sh run=|toml )(?P<name>[a-z-]+)\n(?P<text>.*?)^ *```$", re.MULTILINE | re.DOTALL)
 DICTIONARY = re.compile(r"^ +VENDOR .*?END-VENDOR \w+$", re.MULTILINE | re.DOTALL)
 
 
 def blocks() -> dict[str, str]:
-    return {match["name"]: match["text"] for match in BLOCK.finditer(PAGE.read_text())}
+    text = PAGE.read_text() + MOVING.read_text()
+    return {match["name"]: match["text"] for match in BLOCK.finditer(text)}
 
 
 def dictionary() -> str:

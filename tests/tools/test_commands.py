@@ -489,3 +489,9 @@ def test_completion_offers_users_and_settings(
     with pytest.raises(SystemExit):
         watchword()
     assert capsys.readouterr().out.split() == offered
+
+
+def test_a_new_token_is_time_based_by_default(watchword: Run, node: FakeNode) -> None:
+    node.answers["AddToken"] = [administration.AddTokenResponse(token_id="t1", uri="otpauth://totp/alice?secret=AA")]
+    assert watchword("token", "add", "alice", "--json")[0] == 0
+    assert node.asked("AddToken")[0].type == administration.TOKEN_TYPE_TOTP

@@ -36,7 +36,7 @@ def unknown_in(line: str) -> str:
     return next((option for option in options if option not in known), "")
 
 
-@pytest.mark.parametrize("line", ["watchword user unlock anna", "watchword user list --nobody"])
+@pytest.mark.parametrize("line", ["watchword user unfreeze anna", "watchword user list --nobody"])
 def test_a_wrong_command_is_found(line: str) -> None:
     assert unknown_in(line)
 

@@ -42,8 +42,8 @@ from frontends.site import reading, services
 from tools.agent.certificates import is_due
 from tools.agent.directory import profile_path
 from tools.development import agent
-from tools.development.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, SIMULATORS, DevelopmentDirectory
 from tools.development.demo import application
+from tools.development.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, SIMULATORS, DevelopmentDirectory
 from tools.development.mail import BOX
 from tools.development.site import add_missing
 from tools.development.users import prepare_people

@@ -31,6 +31,10 @@ class Method(StrEnum):
 METHODS = {Method.TEXT: "TEXT_MESSAGE", Method.CALL: "PHONE_CALL", Method.APP: "APP"}
 TIMEOUT_S_MAX = 30.0
 
+UserArgument = Annotated[
+    str, typer.Argument(help="The user's name.", metavar="USER", show_default=False, autocompletion=user_names)
+]
+
 
 def register(app: typer.Typer) -> None:
     command(app, "verify", is_decision=True)(verify)
@@ -38,9 +42,7 @@ def register(app: typer.Typer) -> None:
 
 async def verify(
     session: Session,
-    user: Annotated[
-        str, typer.Argument(help="The user's name.", metavar="USER", show_default=False, autocompletion=user_names)
-    ],
+    user: UserArgument,
     passcode: Annotated[
         str | None,
         typer.Argument(
