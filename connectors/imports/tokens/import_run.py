@@ -67,7 +67,7 @@ class TokenImport:
         create_users: bool = False,
     ) -> None:
         self._file = file
-        self._report = lambda problem: report(_labeled(problem, file.labels))
+        self._report: Report = lambda problem: report(_labeled(problem, file.labels))
         self._domain = domain
         self._progress = progress
         assigner = Assigner(assignments)

@@ -151,7 +151,7 @@ def test_an_initial_pin_arrives_and_is_in_no_log(
     add(cluster, "anna", language="de-AT")
     running = connector(directory / "mail.toml")
     (message,) = postfix.arrived("anna")
-    assert message["Subject"] == "Die zweistufige Überprüfung ist aktiviert – Example Ltd"
+    assert message["Subject"] == "Zweistufige Überprüfung einrichten – Example Ltd"
     pin = pin_in(message)
     assert pin in text_of(message, "html")
     running.says("mail_sent")
