@@ -154,7 +154,7 @@ class Agent:
             # It may have failed elsewhere meanwhile.
             if self._checks.noted(await self._client.follow_site()) != delivery.progress:
                 delivery = await self._client.deliver_site()
-            listening = {each for each in self._running.values() if each.plan.listen}
+            listening = {each for each in self._running.values() if each.plan.listen or each.plan.command == "web"}
             await self._run(delivery)
             await self._report()
             if listening - set(self._running.values()):
