@@ -255,7 +255,8 @@ class Machine:
     def _supervisor(self) -> psutil.Process | None:
         with contextlib.suppress(FileNotFoundError, psutil.NoSuchProcess):
             process = psutil.Process(int((self.home / "pid").read_text()))
-            if str(self.home) in process.cmdline():  # otherwise it has ended, or its number was used again
+            words = process.cmdline()  # they are empty for a moment whenever it starts its next program
+            if str(self.home) in words or (not words and process.status() != psutil.STATUS_ZOMBIE):
                 return process
         return None
 
