@@ -57,7 +57,7 @@ def console_service(options: ConsoleOptions, site: Site) -> Service:
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, client, site.log)
     console = Console(site, Visits(site.forms, Console.service, Visit, VISIT_S), client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())
-    networks = options.networks and tuple(parse_network(each, "console.networks") for each in options.networks)
+    networks = tuple(parse_network(each, "console.networks") for each in options.networks or ()) or None
     return Service("console", (*pages, Route("/", console_start)), uploads=(IMPORT,), networks=networks)
 
 

@@ -69,7 +69,7 @@ class Entrance:
 
     def acme_options(self) -> Tables:
         """The options of the job that orders a certificate."""
-        return self.given["acme"] | {"host": self.host, "account": Reference(self.account, "secret", (self.account,))}
+        return {**self.given["acme"], "host": self.host, "account": Reference(self.account, "secret", (self.account,))}
 
 
 def _is_loopback(listen: str) -> bool:

@@ -48,9 +48,9 @@ def machine(lab: Lab, request: pytest.FixtureRequest) -> Iterator[Machine]:
     machine = lab.new(f"debian{request.param}", request.param, bases.server(request.param))
     machine.start()
     machine.install(packages.built(request.param))
-    machine.write("/root/answers.toml", ANSWERS.format(host=machine.host))
-    machine.write("/root/get.py", GET)
-    machine.run("watchword setup --answers answers.toml; echo password | watchword secret set directory")
+    machine.write("/srv/answers.toml", ANSWERS.format(host=machine.host))
+    machine.write("/srv/get.py", GET)
+    machine.run("watchword setup --answers /srv/answers.toml; echo password | watchword secret set directory")
     apply(machine, MORE)
     yield machine
     sys.stderr.write(machine.journal(100))
@@ -63,7 +63,7 @@ def apply(machine: Machine, more: str = "", edit: str = "") -> None:
 
 def get(machine: Machine, path: str, source: str = "127.0.0.1", root: str = "") -> str:
     """The status and the page, from port 443; empty if there is no answer."""
-    return machine.attempt(f"python3 get.py {machine.host} {path} '{root}'", source).stdout
+    return machine.attempt(f"python3 /srv/get.py {machine.host} {path} '{root}'", source).stdout
 
 
 def pid_of(machine: Machine, unit: str) -> int:
@@ -131,23 +131,23 @@ def test_the_drill_needs_no_profile_of_its_own(machine: Machine) -> None:
 
 
 def test_the_certificate_comes_from_acme(machine: Machine) -> None:
-    folder = machine.path("/root/pebble")
+    folder = machine.path("/srv/pebble")
     certified(folder, "127.0.0.1")
     shutil.copy(program("pebble", "pebble"), folder)
     options = {"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000", "httpPort": 80}
     machine.write(
-        "/root/pebble/json", json.dumps({"pebble": options | {"certificate": "cert.pem", "privateKey": "key.pem"}})
+        "/srv/pebble/json", json.dumps({"pebble": options | {"certificate": "cert.pem", "privateKey": "key.pem"}})
     )
-    machine.run("cd pebble; systemd-run --same-dir --unit pebble -E PEBBLE_VA_NOSLEEP=1 ./pebble -config json")
-    wait_for(lambda: (root := get_root(machine)) and not machine.write("/root/root.pem", root), "pebble")
-    machine.run("watchword secret set pebble --file pebble/ca.pem")
+    machine.run("cd /srv/pebble; systemd-run --same-dir --unit pebble -E PEBBLE_VA_NOSLEEP=1 ./pebble -config json")
+    wait_for(lambda: (root := get_root(machine)) and not machine.write("/srv/root.pem", root), "pebble")
+    machine.run("watchword secret set pebble --file /srv/pebble/ca.pem")
     apply(machine, '[web.acme]\ndirectory = "https://127.0.0.1:14000/dir"\nca_file = "secret:pebble"\n')
-    wait_for(lambda: get(machine, "/", root="root.pem").startswith("200"), "a trusted certificate", pause_s=1)
+    wait_for(lambda: get(machine, "/", root="/srv/root.pem").startswith("200"), "a trusted certificate", pause_s=1)
     wait_for(lambda: "temporary" not in machine.attempt("watchword status").stderr, "the warning to go")
 
 
 def get_root(machine: Machine) -> str:
-    return machine.attempt("python3 get.py 127.0.0.1:15000 /roots/0 ''", "127.0.0.1").stdout.removeprefix("200 ")
+    return machine.attempt("python3 /srv/get.py 127.0.0.1:15000 /roots/0 ''", "127.0.0.1").stdout.removeprefix("200 ")
 
 
 def test_services_return_after_their_own_end_and_after_the_agents(machine: Machine) -> None:
@@ -163,6 +163,6 @@ def test_services_start_after_a_loss_of_power_while_the_cluster_is_down(machine:
     machine.kill()
     machine.start()
     wait_for(lambda: all_run(machine), "all services")
-    assert get(machine, "/health", root="root.pem").startswith("503")
+    assert get(machine, "/health", root="/srv/root.pem").startswith("503")
     machine.run("systemctl start watchword")
-    wait_for(lambda: get(machine, "/health", root="root.pem").startswith("200"), "the pages to reach the cluster")
+    wait_for(lambda: get(machine, "/health", root="/srv/root.pem").startswith("200"), "the pages to reach the cluster")

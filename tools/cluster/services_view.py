@@ -24,13 +24,7 @@ def problems_of(found: ListMachinesResponse) -> Iterator[str]:
         for each in machine.report.programs:
             if each.problem and each.problem not in machine.report.problem:
                 yield f"{each.name} is not running on {machine.name}: {each.problem}"
-    for each in certificates_of(found):
-        if each["problem"]:
-            yield f"the certificate for {each['host']} can't be ordered by ACME: {each['problem']}"
-        if each["expires_soon"]:
-            day = datetime.fromtimestamp(each["expires_ms"] / 1000, UTC).date()
-            advice = "check ACME" if each["source"] == "acme" else "store a new one with `watchword secret set`"
-            yield f"the certificate for {each['host']} is valid only until {day}: {advice}"
+    yield from _certificate_problems(found)
     for service in found.services:
         if not any(service in each.services for each in found.machines):
             yield f"no machine runs the service {service}: start `watchword agent`, or use `watchword machine set`"
@@ -44,6 +38,16 @@ def certificates_of(found: ListMachinesResponse) -> list[dict[str, Any]]:
     reports.sort(key=lambda each: (each.host, bool(each.problem), each.expires_soon, each.temporary))
     fields = ("host", "source", "temporary", "expires_ms", "expires_soon", "problem")
     return [*{each.host: {name: getattr(each, name) for name in fields} for each in reports}.values()]
+
+
+def _certificate_problems(found: ListMachinesResponse) -> Iterator[str]:
+    for each in certificates_of(found):
+        if each["problem"]:
+            yield f"the certificate for {each['host']} can't be ordered by ACME: {each['problem']}"
+        if each["expires_soon"]:
+            day = datetime.fromtimestamp(each["expires_ms"] / 1000, UTC).date()
+            advice = "check ACME" if each["source"] == "acme" else "store a new one with `watchword secret set`"
+            yield f"the certificate for {each['host']} is valid only until {day}: {advice}"
 
 
 def warnings_of(found: ListMachinesResponse) -> Iterator[str]:

@@ -97,9 +97,8 @@ async def status(
     problems = [*problems_of(session, view, answers), *services_view.problems_of(site)]
     problems += await ask_about_rules(session, answers)
     if session.output.as_json:
-        session.output.answer(
-            view.document() | {"certificates": services_view.certificates_of(site), "services": services}
-        )
+        certificates = services_view.certificates_of(site)
+        session.output.answer(view.document() | {"certificates": certificates, "services": services})
     else:
         is_healthy = view.quorum and not needs_repair(view, problems) and all(each["serving"] for each in view.nodes)
         healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
@@ -118,11 +117,9 @@ async def status(
             session.output.table(LEASE_COLUMNS, [lease_row(lease) for lease in view.leases])
     for line in problems:
         session.output.note(line)
-    for line in services_view.warnings_of(site):
-        session.output.note(f"warning: {line}")
     for unsafe in view.unsafe_settings:
         session.output.note(f"warning: {unsafe['text']}")
-    for line in reminders_of(session, view, site):
+    for line in (*services_view.warnings_of(site), *reminders_of(session, view, site)):
         session.output.note(f"warning: {line}")
     if view.waiting_changes:
         session.output.note("warning: a directory wants to change staff: review it with `watchword user approve`")
