@@ -24,11 +24,11 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     code: Text = "Code from your authenticator:"
-    new_pin: Text = "Your PIN must be changed. New PIN:"
-    new_pin_again: Text = "The new PIN once more:"
-    next_code: Text = "The next code from your authenticator, not the one you just used:"
-    pins_differ: Text = "The two were not the same. New PIN:"
-    pin_refused: Text = "This PIN is not allowed, or was yours before. Another one:"
+    new_pin: Text = "You need to change your PIN. New PIN:"
+    new_pin_again: Text = "Confirm your new PIN:"
+    next_code: Text = "Wait for a new code from your authenticator, and enter it:"
+    pins_differ: Text = "The PINs don't match. New PIN:"
+    pin_refused: Text = "This PIN is not allowed, or you have used it before. New PIN:"
     choose: Text = "Type {methods}:"  # instead of a prompt for a code, if an access rule allows no codes
     denied: Text = "You don't have access to this application. Contact your helpdesk."
     locked: Text = "Your account is locked until {time} after too many wrong codes."

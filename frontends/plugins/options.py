@@ -13,12 +13,12 @@ class PluginPrompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
 
     calling: Text = "Answer your phone, and press #:"
     number: Text = "Type this number on the phone:"
-    asking: Text = "Your app asks you. Say yes there."
+    asking: Text = "Approve the sign-in in the Watchword app."
     asking_number: Text = "Type this number in your app: {number}"
     texted: Text = "Code from the text message to"
     not_reached: Text = "We couldn't reach you."  # precedes the prompt for a code
     rejected: Text = "That did not work. Wait for the next code, and try again."
-    expired: Text = "That took too long. Sign in again from the beginning."
+    expired: Text = "Your sign-in has expired. Sign in again."
 
 
 class PluginClientOptions(Struct, frozen=True, forbid_unknown_fields=True):

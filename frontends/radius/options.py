@@ -83,7 +83,7 @@ class Prompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     code_or_any: Text = "Code, or type phone, text or app:"
     calling: Text = "We are calling {where}. Press # there, then Enter here."
     calling_number: Text = "We are calling {where}. Type {number} and # there, then press Enter here."
-    asking: Text = "Your app asks you. Say yes there, then press Enter here."
+    asking: Text = "Approve the sign-in in the Watchword app, then press Enter here."
     asking_number: Text = "Type {number} in your app, then press Enter here."
     still_ringing: Text = "Not yet."  # precedes one of the four prompts above
     texted: Text = "We sent a code to {where}. Code:"

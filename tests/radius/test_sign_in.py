@@ -67,7 +67,7 @@ async def test_a_pin_that_is_due_is_changed_by_challenges(tmp_path: Path) -> Non
     async with serving(tmp_path, client(), cluster) as running:
         seen = await rounds(running.port, "alice", PASSCODE, "1357", "1358", "13-57", "1357", NEXT)
     assert [code for code, _ in seen] == [CHALLENGE] * 5 + [ACCEPT]
-    assert "not the same" in seen[2][1]
+    assert "don't match" in seen[2][1]
     assert cluster.asked[-1] == ("alice", "2468", NEXT, "1357")
 
 
@@ -82,7 +82,7 @@ async def test_a_pin_that_is_not_allowed_is_asked_for_again(tmp_path: Path, refu
     cluster = FakeCluster(codes={PASSCODE, NEXT}, accepted=PIN_DUE, pin_fails=refusal)
     async with serving(tmp_path, client(), cluster) as running:
         seen = await rounds(running.port, "alice", PASSCODE, "1111", "1111", NEXT)
-        assert seen[-1] == (CHALLENGE, "This PIN is not allowed, or was yours before. Another one:")
+        assert seen[-1] == (CHALLENGE, "This PIN is not allowed, or you have used it before. New PIN:")
 
 
 async def test_a_wrong_next_code_is_rejected(tmp_path: Path) -> None:

@@ -109,6 +109,7 @@ def show(page: Page, answer: HTMLResponse) -> None:
     page.unroute_all()
     page.route("**/*", fulfil)
     page.goto(f"{BASE}/")
+    page.evaluate("document.querySelectorAll('details').forEach(each => each.open = true)")  # axe skips closed ones
 
 
 def problems_of(page: Page, name: str, axe: Axe | None, width: int, colours: Any) -> Iterator[str]:
