@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import UTC, date, datetime
 from pathlib import Path
+from random import Random
 from typing import Any
 
 from cluster.services.core.state_gateway import StateGateway
@@ -139,6 +140,7 @@ class Organization(Site):
 @asynccontextmanager
 async def organization(folder: Path) -> AsyncIterator[Organization]:
     node = RecordingNode()
+    node.random_bytes = Random(0).randbytes  # its own sequence ends after 255 calls
     async with AsyncExitStack() as stack:
         stack.callback(node.hashes.close)
         sessions = ConsoleSessions(StateGateway(node), lambda: node.now_ms)

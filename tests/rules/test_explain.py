@@ -3,6 +3,7 @@
 import secrets
 from collections import Counter
 from contextlib import AsyncExitStack
+from dataclasses import replace
 from ipaddress import ip_address, ip_network
 from pathlib import Path
 from random import Random
@@ -102,7 +103,8 @@ class Paths:
             found["PASSKEY"] = passkey and (await sign_in(passkey=passkey, address=address)).session
         else:
             access = AccessContext(application, address, password_checked=True)
-            assert await self.web.assess(user, access=access) == explained
+            # `last_method` only says which method a page shows first.
+            assert replace(await self.web.assess(user, access=access), last_method="") == explained
             found["PASSWORD"] = explained.accepted
             if not explained.accepted:
                 found |= await self._second_factors(user, access, passkey)
