@@ -7,7 +7,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.connectors.directory.servers import certified
 from tests.debian_packages import program
 from tests.install import bases, packages
 from tests.install.machines import Lab, Machine, wait_for
@@ -131,16 +130,18 @@ def test_the_drill_needs_no_profile_of_its_own(machine: Machine) -> None:
 
 
 def test_the_certificate_comes_from_acme(machine: Machine) -> None:
-    folder = machine.path("/srv/pebble")
-    certified(folder, "127.0.0.1")
-    shutil.copy(program("pebble", "pebble"), folder)
+    machine.run(
+        "mkdir /srv/pebble; cd /srv/pebble; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=pebble"
+        " -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem"
+    )
+    shutil.copy(program("pebble", "pebble"), machine.path("/srv/pebble"))
     options = {"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000", "httpPort": 80}
     machine.write(
         "/srv/pebble/json", json.dumps({"pebble": options | {"certificate": "cert.pem", "privateKey": "key.pem"}})
     )
     machine.run("cd /srv/pebble; systemd-run --same-dir --unit pebble -E PEBBLE_VA_NOSLEEP=1 ./pebble -config json")
     wait_for(lambda: (root := get_root(machine)) and not machine.write("/srv/root.pem", root), "pebble")
-    machine.run("watchword secret set pebble --file /srv/pebble/ca.pem")
+    machine.run("watchword secret set pebble --file /srv/pebble/cert.pem")
     apply(machine, '[web.acme]\ndirectory = "https://127.0.0.1:14000/dir"\nca_file = "secret:pebble"\n')
     wait_for(lambda: get(machine, "/", root="/srv/root.pem").startswith("200"), "a trusted certificate", pause_s=1)
     wait_for(lambda: "temporary" not in machine.attempt("watchword status").stderr, "the warning to go")
