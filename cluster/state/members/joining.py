@@ -11,7 +11,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.members import membership
+from cluster.state.members import failovers, membership
 from cluster.state.members.commands import Invite, Join
 from cluster.state.members.records import (
     INVITATION_ID_BYTES,
@@ -92,6 +92,8 @@ def _join_by_code(transaction: Transaction, name: str, invitation: Invitation, c
     """Hold a node to the name and the services for which its join code has admitted it."""
     if name != invitation.name:
         raise Refused(Code.INVALID_ARGUMENT, "name")
+    if failovers.may_rejoin(transaction, name) and machines.is_taken(transaction, name):
+        return  # its agent has followed the new cluster, and keeps its certificate
     if machines.is_taken(transaction, name):
         raise Refused(Code.ALREADY_EXISTS, "machine")
     machines.enroll(transaction, name, invitation.services, context)
