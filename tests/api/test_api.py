@@ -79,11 +79,11 @@ async def test_a_node_that_lags_behind_does_not_answer_a_revoked_key(scripts):
 async def test_keys_and_the_api_are_limited_to_their_networks(scripts):
     key, anywhere = await scripts.key(networks=["10.1.0.0/16"]), await scripts.key("anywhere")
     assert await scripts.outcome(key, USERS, address="10.1.2.3") == OK
+    outside = await scripts.outcome(anywhere, USERS, address="203.0.113.9")
+    assert outside == (403, "OTHER_NETWORK"), "the API answered the internet"
     assert await scripts.outcome(key, USERS, headers={"x-forwarded-for": "10.1.2.3"}) == (403, "UNLISTED_PROXY")
     claimed = {api_keys.ADDRESS_METADATA: "10.1.2.3"}
     assert await scripts.outcome(key, USERS, headers=claimed) == (403, "OTHER_NETWORK"), "a key worked elsewhere"
-    outside = await scripts.outcome(anywhere, USERS, address="203.0.113.9")
-    assert outside == (403, "OTHER_NETWORK"), "the API answered the internet"
 
 
 async def test_a_key_has_only_its_roles(scripts):

@@ -122,7 +122,7 @@ async def test_only_simple_binds_with_name_password_and_tls_are_taken(proxy):
         assert await application.ask(frame) == Code.AUTH_METHOD_NOT_SUPPORTED, "SASL or NTLM was taken"
     for name, password in ((SERVICE, ""), (ALICE, ""), ("", PASSWORD)):
         assert await application.bind(name, password) == Code.UNWILLING_TO_PERFORM, "an empty field was passed on"
-    assert await application.bind(ALICE, f",{code(0)}") == REFUSED
+    assert await application.bind(ALICE, f",{code(0)}") == REFUSED, "an empty password was passed on"
     assert proxy.reasons() == ["empty_password"], "an empty password was passed on"
     assert await application.bind(SERVICE, f"{SERVICE_PASSWORD}\0x") == REFUSED
     assert await application.bind("", "") == 0

@@ -7,7 +7,7 @@ from cluster.state.api_keys import keys
 from cluster.state.api_keys.records import ApiKey
 from cluster.state.apply import State
 from cluster.state.core.context import Context
-from frontends.api.service import Api
+from frontends.api.service import Api, api_service
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Scenario, Test
 
@@ -54,7 +54,7 @@ API = (
     _call("lagging", ApiKeysService.catch_up, "await self._gateway.barrier(context)", "pass",
           "a_node_that_lags_behind_does_not_answer_a_revoked_key", "a revoked key read a report"),
     _call("key-networks", _identity_of, "if found.networks and", "if False and", _NETWORKS, "worked elsewhere"),
-    _call("networks", Api.api_call, "ip_address(address) in each", "True", _NETWORKS, "answered the internet"),
+    _call("networks", api_service, ", networks=networks", "", _NETWORKS, "answered the internet"),
     _call("key-roles", _authorise, "if not is_allowed(", "if False and not is_allowed(",
           "a_key_has_only_its_roles", "a key read without the role"),
     _call("any-method", _authorise, "method not in FOR_KEYS", "False",

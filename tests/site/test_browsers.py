@@ -47,8 +47,8 @@ def test_behind_haproxy_each_service_has_its_own_process_and_keys():
     assert all(each.services == (name,) and not each.listen for name, each in pages.items())
     keys = [options_of(each)["state_keys"][0] for each in pages.values()]
     assert len(set(keys)) == len(keys), "two services share a state key"
-    with_key = {name for name, each in found.items() if "secrets/web-key.pem.managed" in each.files}
-    assert with_key == {"haproxy", "ldap"}, "only those that speak TLS need the key"
+    with_key = [name for name, each in found.items() if "secrets/web-key.pem.managed" in each.files]
+    assert with_key == ["ldap", "haproxy"]  # the LDAP proxy has no certificate of its own here
     assert found["haproxy"].listen == ("0.0.0.0:443", "0.0.0.0:8443")
     assert "192.168.0.0/16" in options_of(found["console"])["console"]["networks"], "the console answers everyone"
 

@@ -54,6 +54,7 @@ INPUT = {"verify": code(0), "pin set": "735219", "secret set": "a secret"}
 # Commands that can't succeed here, with the reason that they must give. It must not be one of their defaults.
 REFUSALS = {
     "agent": "no certificate for an agent",
+    "api-key revoke": "there is no API key",
     "application add": "give one of --radius",
     "application remove": "there is no application",
     "application show": "there is no application",
