@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import msgspec
 
-from bench.population import populated, token_id, user_id
+from bench.population import display_name, populated, token_id, user_id
 from cluster.node.events.lines import CHAIN_START, Line, Note, chained, timestamp
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import file_name
@@ -45,6 +45,7 @@ READS: Final[dict[str, tuple[str, Any]]] = {
     "people, all": ("FindPeople", messages.FindPeopleRequest()),
     "people, some": ("FindPeople", messages.FindPeopleRequest(text="user0123")),
     "people, one": ("FindPeople", messages.FindPeopleRequest(text="4930 1004711")),
+    "people, by display name": ("FindPeople", messages.FindPeopleRequest(text="mueller anna")),
     "people, locked": ("FindPeople", messages.FindPeopleRequest(states=[messages.PERSON_STATE_LOCKED])),
     "people, without a factor": ("FindPeople", messages.FindPeopleRequest(states=[messages.PERSON_STATE_NO_FACTOR])),
     "people, never signed in": (
@@ -82,6 +83,7 @@ def _known() -> Iterator[Record]:
             mail=f"{number}@example.org",
             method=Method.OATH_TOKEN,
             group=f"department {number % 40}",
+            display_name=display_name(number),
             source="directory",
             source_id=f"{number:032x}",
         )

@@ -30,15 +30,18 @@ import httpx
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
-from bench.population import Person, user_id
+from bench.population import Person, display_name, user_id
 from bench.ports import LOOPBACK, free_ports
 from bench.priority import FIRST, LAST, WEB, weigh, weighing
 from bench.stream import profile_of
+from frontends.site.texts import dumped
 from frontends.web.signing import new_key_file
 from tests.web.entra import StandIn, form_in
 from tools.cluster.client_files import making_files
+from tools.site import changes
 from watchword.client import Client
-from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_FRONTEND, ROLE_HELPDESK, ROLE_PORTAL
+from watchword.v1 import people_pb2
+from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_FRONTEND, ROLE_OPERATOR, ROLE_PORTAL
 from watchword.v1.console_pb2 import FindPeopleRequest
 from watchword.v1.settings_pb2 import Settings
 
@@ -72,7 +75,12 @@ redirect_uri = "{microsoft.redirect_uri}"
 keys_file = "microsoft.json"
 """
 # The console's pages, with a person where one is named.
-CONSOLE = ("", "/people", "/people?text=user0123", "/people?state=locked", "/person?user={user}", "/sign-ins", "/mail")
+CONSOLE = (
+    *("", "/people", "/people?text=user0123", "/people?text=mueller", "/people?state=locked", "/person?user={user}"),
+    *("/sign-ins", "/mail", "/person/lost?user={user}", "/person/verify?user={user}", "/tokens", "/applications"),
+    *("/rules", "/rules/explain?user={user}&application=vpn", "/servers"),
+)
+NAMED = 2_000  # people with a display name; bench.console_reads searches 100,000 of them
 ROOMS = ("portal", "console", "entra")  # the portal's paths are the others
 
 Figures = dict[str, list[float]]
@@ -97,11 +105,31 @@ async def measure_new(directory: Path) -> dict[str, Any]:
             base, web = await stack.enter_async_context(_web_program(cluster, operator, microsoft))
             await operator.set_settings(Settings(console_code_alone=True))
             for number in AT_PAGES[:READERS]:
-                await operator.set_user_role(user_id(number), ROLE_HELPDESK)
+                await operator.set_user_role(user_id(number), ROLE_OPERATOR)
+            await _fill_pages(operator)
             pids = {"nodes": cluster.pids(), "web": [web], "browsers": [os.getpid()]}
             return await _measure(base, microsoft, load, pids)
     finally:
         await asyncio.to_thread(cluster.stop)
+
+
+async def _fill_pages(operator: Client) -> None:
+    """Give the console display names, applications and rules to show."""
+    for start in range(0, NAMED, 100):
+        names = {
+            user_id(number): people_pb2.Person(display_name=display_name(number))
+            for number in range(start, start + 100)
+        }
+        await operator.put_people([people_pb2.PersonChange(user_id=user, person=each) for user, each in names.items()])
+    addresses = {f"gateway-{number}": f"192.0.2.{number}" for number in range(50)}
+    gateways = {
+        name: {"kind": "radius", "addresses": [each], "secret": f"secret:{name}"} for name, each in addresses.items()
+    }
+    for name in gateways:
+        await changes.store_secret(operator, name, changes.new_value(name))
+    await changes.activate(operator, dumped({"applications": gateways}), 0)
+    rules = [{"name": name, "applications": [name], "groups": [name]} for name in gateways]
+    await operator.replace_rules(dumped({"rules": rules}).encode())
 
 
 @asynccontextmanager

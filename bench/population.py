@@ -21,6 +21,12 @@ def user_id(number: int) -> str:
     return f"user{number:06}@example.org"
 
 
+def display_name(number: int) -> str:
+    first = ("Anna", "Ben", "Chloé", "David", "Emre", "Fatima", "Grace")
+    last = ("Müller", "Smith", "Dubois", "Yılmaz", "García", "Nowak", "Chen", "Rossi", "Berg", "Novák", "Okafor")
+    return f"{first[number % len(first)]} {last[number % len(last)]}-{number % 997}"
+
+
 def token_id(number: int) -> str:
     return f"{number:016}"
 
