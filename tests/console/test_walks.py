@@ -61,7 +61,7 @@ class Office:
         """The setup link in an email to this address."""
         page.goto(f"{self.url}/mailbox")
         link = page.get_by_role("article").filter(has_text=address).locator('a[href*="/enrol"]').first
-        return re.sub("^https://[^/]+", self.url, link.get_attribute("href") or "")
+        return self.url + re.sub("^https://[^/]+", "", link.get_attribute("href") or "")
 
 
 @pytest.fixture(scope="module")
@@ -203,7 +203,7 @@ def looks_at_the_other_pages(office: Office, page: Page) -> None:
     (token,) = office.call("list_tokens", "dora")
     page.goto(f"{office.url}/console/sign-in")
     press(page, "Sign in with a passkey")
-    sees(page, "Dashboard")
+    page.get_by_role("link", name="Dashboard").wait_for()
     page.goto(f"{office.url}/console?language=de")  # its words are the longest
     for name, path in (FURTHER_PAGES | PAGES | {"remove": "/person/remove-device?user=anna&token=t1"}).items():
         page.goto(f"{office.url}/console{path}".replace("anna", "dora").replace("=t1", f"={token.token_id}"))
