@@ -74,6 +74,7 @@ KINDS: Final[Mapping[str, Kind]] = {
     ),
 }
 DETAILS: Final = {
+    "certificate_name": said("Name in the certificate"),
     "url": said("Server URL"),
     "issuer": said("Issuer"),
     "discovery": said("Discovery URL"),

@@ -37,6 +37,7 @@ CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "disable": (lambda client, user, _, id_: client.disable_user(user, request_id=id_), "disabled"),
     "unblock": (lambda client, user, _, id_: client.unblock_user(user, request_id=id_), "unblocked"),
     "release-phones": (lambda client, user, _, id_: client.release_phones(user, request_id=id_), "phones_released"),
+    "forget-browser": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "unremembered"),
     "send-link": (lambda client, user, _, id_: client.send_enrolment(user, request_id=id_), "link_sent"),
     "forget-browser": (lambda client, user, id_, ask: client.forget_browser(user, id_, request_id=ask), "unremembered"),
     "enable-device": (lambda client, _, token, id_: client.enable_token(token, request_id=id_), "device_enabled"),
@@ -72,7 +73,8 @@ class PersonPage:
         except errors.InvalidArgument:  # too long, or with control characters
             found = console.ExplainPersonResponse(hindrances=[console.Hindrance(kind=console.HINDRANCE_KIND_UNKNOWN)])
         devices = {token.token_id: device_of(token) for token in found.tokens}
-        devices["remembered-browser"] = translated(said("Remembered browser"))
+        used = {token_id: each.name for token_id, each in devices.items()}
+        used["remembered-browser"] = translated(said("Remembered browser"))
         called = {token.token_id: token.name or token.serial for token in found.tokens}
         shown: list[Shown] = []
         offered: list[remedies.Button] = []
@@ -81,7 +83,8 @@ class PersonPage:
             buttons = [button for button in remedies.fixes_for(each, found.may) if button not in offered]
             offered += buttons
             title, text = (say(each, staff.clock, device) for say in (hindrances.title_of, hindrances.text_of))
-            if text or buttons or not shown:
+            is_repeated = any((title, text) == earlier[:2] for earlier in shown)
+            if buttons or not shown or (text and not is_repeated):
                 needs_operator = (
                     not buttons
                     and not staff.is_operator
@@ -99,6 +102,7 @@ class PersonPage:
             similar=[] if found.HasField("user") else await similar(staff.client, user),
             device_buttons={token.token_id: remedies.for_device(token, found.may) for token in found.tokens},
             devices=devices,
+            used=used,
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),
             page_of=remedies.page_of,
             accepted=authentication.DECISION_ACCEPT,

@@ -76,6 +76,14 @@ def test_a_token_with_a_number_is_taken_back_and_not_deleted(site: Web, cluster:
     )
 
 
+def test_a_remembered_browser_is_named_and_can_be_forgotten(site: Web, cluster: FakeConsoleCluster) -> None:
+    cluster.people["bert"].attempts.add(decision=authentication.DECISION_ACCEPT, token_id="remembered-browser")
+    visitor = signed_in(site)
+    assert "Remembered browser" in visitor.get("/console/person?user=bert").text
+    visitor.post("/console/person/do", do="forget-browser", user="bert", token="b1")
+    assert cluster.calls == [("forget_browser", "bert", "b1")]
+
+
 def test_a_full_name_leads_to_the_person_and_the_others_are_one_step_away(
     site: Web, cluster: FakeConsoleCluster
 ) -> None:

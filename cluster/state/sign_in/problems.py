@@ -290,7 +290,7 @@ def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
         if method is case.person.method or (not works and method in allowed):
             yield from _of_method(case, method)
     if any(map(case.person.is_barred, case.person.phones)):
-        yield Problem(Kind.PHONE_BARRED, (Remedy.RELEASE_PHONES, Remedy.SEND_LINK))
+        yield Problem(Kind.PHONE_BARRED, (Remedy.SEND_LINK, Remedy.RELEASE_PHONES))
     elif case.person.phones_changed_ms and case.person.phones != case.person.phones_at(case.now_ms):
         until_ms = case.person.phones_changed_ms + PHONE_DELAY_MS
         former = next(iter(case.person.phones_before), "")
@@ -342,7 +342,7 @@ def _without_any(case: _Case) -> Iterator[Problem]:
     remedies = (Remedy.SEND_LINK, Remedy.BYPASS) if case.person.mail else (Remedy.CHANGE_PERSON, Remedy.BYPASS)
     by_phone = case.person.phones and not methods_of(case.state, case.person).isdisjoint(_BY_PHONE)
     if not case.tokens and not by_phone:
-        unused = "phone" if case.person.phones else ""
+        unused = "" if all(map(case.person.is_barred, case.person.phones)) else "phone"
         yield Problem(Kind.NO_FACTOR, (*remedies, Remedy.ASSIGN_TOKEN), case.user.created_ms, detail=unused)
     about_link = tuple(_of_link(case))
     if not about_link and case.person.mail and not by_phone and case.rules.own.enrolment:
