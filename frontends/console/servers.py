@@ -63,7 +63,7 @@ class ServerPages:
         return self.console.page(
             "servers",
             staff,
-            status=status,
+            quorum=status.quorum,
             nodes=nodes,
             online=sum(each.role in ROLES for each in nodes),
             node_roles=ROLES,

@@ -19,6 +19,7 @@ from tests.web.in_process import BASE, OWN, web
 from tools.site import changes
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import settings_pb2
+from watchword.v1.site_pb2 import Drill
 
 SITE = """[web]
 address = "https://mfa.example.org"
@@ -241,6 +242,14 @@ async def test_a_fraud_report_stays_on_the_dashboard_until_it_is_reviewed(desk: 
     assert "reported a sign-in as fraud" in (await desk.get("/person?user=anna")).text
     (at_ms,) = re.findall(r'name="at_ms" value="(\d+)"', page.text)
     assert "Fraud reports" not in (await desk.send(page, "/fraud-report", at_ms=at_ms)).text
+
+
+async def test_the_servers_page_has_the_services_and_the_last_drill(desk: Desk) -> None:
+    await desk.cluster.machine("vpn-1")
+    await desk.operator.record_drill(Drill(failed_step="restore"))
+    said = text_of(await desk.get("/servers"))
+    for each in ("vpn-1 radius Starting", "Last backup never", "failed at the step “restore”"):
+        assert each in said
 
 
 async def test_the_helpdesk_gets_no_page_that_changes_applications_or_rules(desk: Desk) -> None:

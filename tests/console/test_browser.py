@@ -104,7 +104,7 @@ def test_no_page_has_a_barrier_or_breaks_the_policy(desk: Desk) -> None:
         said: list[str] = []
         page.on("console", lambda message: said.append(message.text))
         for name, path in PAGES.items():
-            page.goto(f"{BASE}/console{path}")
+            assert page.goto(f"{BASE}/console{path}").ok, name
             look(page, f"console-{name}")
         page.goto(f"{BASE}/console{PAGES['change']}")
         page.fill("#phone", "0170 1234567")

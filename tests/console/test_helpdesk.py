@@ -90,7 +90,7 @@ def chooses_a_pin(page: Page, cluster: Cluster, mailbox: str, code: str) -> None
     portal.get_by_label("New PIN", exact=True).fill("2468")
     portal.get_by_label("Confirm PIN").fill("2468")
     portal.keyboard.press("Enter")
-    portal.get_by_text("Your PIN works from now on.").wait_for()
+    portal.get_by_text("Your PIN is set.").wait_for()
     find(page, "karla")
     assert "No sign-in problems found." in page.locator(".hindrance").first.inner_text()
     require_pins(cluster, settings_pb2.OATH_PIN_OFF)

@@ -206,7 +206,8 @@ def looks_at_the_other_pages(office: Office, page: Page) -> None:
     page.get_by_role("link", name="Dashboard").wait_for()
     page.goto(f"{office.url}/console?language=de")  # its words are the longest
     for name, path in (FURTHER_PAGES | PAGES | {"remove": "/person/remove-device?user=anna&token=t1"}).items():
-        page.goto(f"{office.url}/console{path}".replace("anna", "dora").replace("=t1", f"={token.token_id}"))
+        url = f"{office.url}/console{path}".replace("anna", "dora").replace("=t1", f"={token.token_id}")
+        assert page.goto(url).ok, name
         assert page.url.partition("?")[0].endswith(f"/console{path.partition('?')[0]}"), name
         seen(page, name)
     page.goto(f"{office.url}/console/people/import?language=fr")

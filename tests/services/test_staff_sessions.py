@@ -202,6 +202,8 @@ async def test_the_explanation_says_what_the_caller_may_do(desk: Desk) -> None:
     ben = await helpdesk.ExplainPerson(console_pb2.ExplainPersonRequest(user_id="ben"))
     assert set(ben.may) == {
         console_pb2.REMEDY_RELEASE_PHONES,
+        console_pb2.REMEDY_REPORT_LOST,
+        console_pb2.REMEDY_VERIFY_CALLER,
         console_pb2.REMEDY_UNLOCK,
         console_pb2.REMEDY_UNBLOCK,
         console_pb2.REMEDY_BYPASS,

@@ -205,6 +205,7 @@ OF_WEB_PROGRAMS: Final = {
     "ambiguous_domains": "Several `domains` map to one, so names in them are rejected. See `domain_aliases`.",
     "decode_twice_not_set": "A plug-in's user name was decoded twice. Set `decode_twice` for this client.",
     "people_unreadable": "`entra.people_file` has changed and is now invalid; the previous bindings stay in use.",
+    "fraud_not_reported": "A user denied a sign-in, but the cluster could not record that for the helpdesk.",
     "sign_in_denied": "A user denied a sign-in as not their own.",
     "sign_in_refused": (
         "A request from Microsoft or an application was rejected; `why` gives the reason. Microsoft's logs have the "
