@@ -203,7 +203,9 @@ def looks_at_the_other_pages(office: Office, page: Page) -> None:
     (token,) = office.call("list_tokens", "dora")
     page.goto(f"{office.url}/console/sign-in")
     press(page, "Sign in with a passkey")
-    page.get_by_role("link", name="Dashboard").wait_for()
+    press(page, "Dashboard")
+    sees(page, "Dashboard")
+    assert "watchword/site" not in page.content(), "the agents' lease was taken for a connector's"
     page.goto(f"{office.url}/console?language=de")  # its words are the longest
     for name, path in (FURTHER_PAGES | PAGES | {"remove": "/person/remove-device?user=anna&token=t1"}).items():
         url = f"{office.url}/console{path}".replace("anna", "dora").replace("=t1", f"={token.token_id}")

@@ -26,7 +26,7 @@ from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import cluster_pb2
 from watchword.v1 import console_pb2 as messages
 
-NODES: Final = "node:"  # the prefix of leases that nodes hold themselves
+NO_CONNECTORS: Final = ("node:", "watchword/")  # the prefixes of the leases that nodes and agents hold
 ARCHIVE_LAGS_MS: Final = 10 * 60 * 1000
 DAY_MS: Final = 24 * 3600 * 1000
 BACKUP_OLD_MS: Final = 8 * DAY_MS
@@ -117,7 +117,7 @@ def _of_nodes(status: cluster_pb2.GetStatusResponse, state: State, now_ms: int) 
 
 def _of_connectors(state: State, now_ms: int) -> Iterator[Problem]:
     for lease in list_leases(state, now_ms):
-        if lease.held or lease.name.startswith(NODES) or lease.until_ms < now_ms - FORGOTTEN_MS:
+        if lease.held or lease.name.startswith(NO_CONNECTORS) or lease.until_ms < now_ms - FORGOTTEN_MS:
             continue
         text = f"the connector {lease.name} is not running: start it; its log says why it stopped"
         calls = lease.name in LEASE_OF.values()
