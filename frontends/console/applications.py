@@ -110,7 +110,9 @@ async def site_of(staff: Staff) -> tuple[GetSiteResponse, Tables]:
 
 def peers_of(options: Mapping[str, Any]) -> list[str]:
     """Return the values that say which program an application is."""
-    found = next(filter(None, map(options.get, ("addresses", "redirect_uris", "networks", "tenant_id"))), [])
+    found: str | list[str] = next(
+        filter(None, map(options.get, ("addresses", "redirect_uris", "networks", "tenant_id"))), []
+    )
     return [found] if isinstance(found, str) else list(found)
 
 

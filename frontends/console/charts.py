@@ -57,8 +57,8 @@ def day_of(hours: Iterable[HourOfSignIns], clock: Clock, now_ms: int) -> tuple[S
 
 def _round_above(number: int) -> int:
     """Return a round, even number that is at least as large."""
-    step = 2 * 10 ** max(0, len(str(number)) - 2)
-    return max(1, math.ceil(number / step)) * int(step)
+    step: int = 2 * 10 ** max(0, len(str(number)) - 2)
+    return max(1, math.ceil(number / step)) * step
 
 
 def rows_of(counts: Mapping[str, int], most_rows: int = 8) -> Sequence[Row]:

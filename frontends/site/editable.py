@@ -42,7 +42,7 @@ def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
     if not _can_be_edited(file, written, editable):
         return ApplicationIndex()
     fixed = {name: each for name, each in tables["applications"].items() if name not in editable}
-    offers, uses = {}, {}
+    offers, uses = {}, dict[str, tuple[str, ...]]()
     for kind in EDITABLE_KINDS:
         if (found := _offer(kind, tables | {"applications": fixed})) is not None:
             offers[kind] = found[0]

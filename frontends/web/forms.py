@@ -10,6 +10,7 @@ import hashlib
 import hmac
 import time
 from collections.abc import Callable, Sequence
+from email.message import Message
 from typing import TypeVar
 from urllib.parse import parse_qsl
 
@@ -50,7 +51,8 @@ async def parts_of(request: Request) -> dict[str, bytes]:
     parts = message.get_payload()
     if not isinstance(parts, list) or len(parts) > FIELDS_MAX:
         raise FormError("not a form")
-    found = ((each.get_param("name", header="content-disposition"), each.get_payload(decode=True)) for each in parts)
+    messages = (each for each in parts if isinstance(each, Message))
+    found = ((each.get_param("name", header="content-disposition"), each.get_payload(decode=True)) for each in messages)
     return {name: value for name, value in found if isinstance(name, str) and isinstance(value, bytes)}
 
 

@@ -111,7 +111,7 @@ def _check_peers(name: str, wanted: Application, index: ApplicationIndex) -> Non
     networks = [_network(each) for each in wanted.peers if each not in kept]
     if wanted.kind == "radius":
         for other in map(_network, index.addresses):
-            if any(each.overlaps(other) and each.prefixlen >= other.prefixlen for each in networks):  # type: ignore[arg-type]
+            if any(each.overlaps(other) and each.prefixlen >= other.prefixlen for each in networks):
                 raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
 
 
