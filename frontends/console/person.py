@@ -39,7 +39,6 @@ CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "release-phones": (lambda client, user, _, id_: client.release_phones(user, request_id=id_), "phones_released"),
     "forget-browser": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "unremembered"),
     "send-link": (lambda client, user, _, id_: client.send_enrolment(user, request_id=id_), "link_sent"),
-    "forget-browser": (lambda client, user, id_, ask: client.forget_browser(user, id_, request_id=ask), "unremembered"),
     "enable-device": (lambda client, _, token, id_: client.enable_token(token, request_id=id_), "device_enabled"),
     "disable-device": (lambda client, _, token, id_: client.disable_token(token, request_id=id_), "device_disabled"),
 }

@@ -156,7 +156,7 @@ def test_containers_survive_the_loss_of_one_volume_and_are_restored_after_the_lo
         containers.start(name)
     before = containers.until_whole()
     assert containers.attempt(FIRST, "id", "-u").stdout == "10001\n"
-    assert "Read-only" in containers.attempt(FIRST, "touch", "/tmp/file").stderr
+    assert "Read-only" in containers.attempt(FIRST, "touch", "/var/tmp").stderr
     site = '[backups]\ndirectory = "/backups/watchword"\n'
     containers.watchword(FIRST, "site", "apply", "/dev/stdin", stdin=site)
     vpn = containers.watchword(SECOND, "application", "add", "vpn", "--radius", containers.places["gateway"].address)

@@ -13,9 +13,9 @@ from unittest import mock
 
 from tests.end_to_end.running import Process
 from tests.radius.asking import free_udp_ports
+from tools import host as hosts
 from tools import main
-from tools.install import host as hosts
-from tools.install.host import AGENT, NODE, Host
+from tools.host import AGENT, NODE, Host
 
 
 @dataclass

@@ -7,7 +7,9 @@ import pytest
 
 from tests.debian_packages import packages, program
 from tests.end_to_end.running import Process, free_ports, wait_for
-from tools.install import kit_file, reminders, sealing
+from tools import sealing
+from tools.cluster import reminders
+from tools.install import kit_file
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.site_pb2 import ListMachinesResponse, RecoveryKit
 

@@ -8,8 +8,8 @@ from pyrad.packet import AccessAccept
 
 from tests.end_to_end.running import wait_for
 from tests.radius.asking import Gateway, access_request, proven
+from tools.host import AGENT, NODE
 from tools.install import draft
-from tools.install.host import AGENT, NODE
 
 SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
 CODES = {0: "755224", 1: "287082", 22: "184416"}  # of RFC 4226's secret, by counter

@@ -52,6 +52,7 @@ PLAIN_TEXTS = (
     "applications.ldap.addresses",
     "console.networks",
     "radius.upstream.servers",
+    "radius.forward.servers",
     "radius.accounting.servers",
     "applications.radius.addresses",
     "applications.radius.exempt_networks",
@@ -61,6 +62,7 @@ PLAIN_TEXTS = (
     "texts.*http.success",
     "texts.*http.failure",
     "radius.upstream.attributes",
+    "radius.forward.attributes",
     "applications.radius.attributes.[*]",
     "applications.radius.groups.[*].[*]",
     "backups.recipients",
@@ -92,7 +94,7 @@ def test_every_program_loads_its_files(tmp_path):
     assert configurations["radius"].clients[0].secret == b"the-test-value-of-the-secret-vpn"
     assert configurations["directory-emea"].access.password == "the-test-value-of-the-secret-emea"
     assert configurations["push"].access.proxy == "http://proxy.example:3128"
-    assert configurations["mail"].enrolment_url == "https://mfa.example.org"
+    assert configurations["mail"].enrolment_url == "https://mfa.example.org/enrol"
     for name, expected in (("web", services.PAGES), ("app", ("app",))):
         site = site_of(configurations[name], Mock(Client), structlog.get_logger())
         assert {each.name for each in services_of(configurations[name], site)} == set(expected)

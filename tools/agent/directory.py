@@ -22,6 +22,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from frontends.site.machine_options import MachineOptions
 from tools.cluster.client_files import PROFILE
+from tools.private_files import replace_file
 from tools.site.machines import CLIENT
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
@@ -80,16 +81,6 @@ def save_kept(directory: Path, kept: Kept) -> None:
         replace_file(key_file, AESGCM.generate_key(256))
     sealed = AESGCM(key_file.read_bytes()).encrypt(nonce, msgspec.msgpack.encode(kept), _PURPOSE)
     replace_file(directory / "last-good", nonce + sealed)
-
-
-def replace_file(path: Path, contents: bytes) -> None:
-    """Replace a private file in one step, durably."""
-    beside = path.with_name(f"{path.name}.new")
-    with open(os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW, 0o600), "wb") as file:
-        file.write(contents)
-        file.flush()
-        os.fsync(file.fileno())
-    beside.replace(path)
 
 
 def make_runtime(directory: Path, options: MachineOptions) -> Path:

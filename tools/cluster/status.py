@@ -128,13 +128,14 @@ async def status(
 
 def reminders_of(session: Session, view: "ClusterView", site: "ListMachinesResponse") -> Iterator[str]:
     """The warnings about the recovery kit and this machine. Root's profile also learns the nodes that have joined."""
-    from tools.install import host, reminders
+    from tools import host
+    from tools.cluster import reminders
 
     yield from reminders.about_kit(site, view.keys.kek_id if view.keys else "", now_ms())
     if session.profile().ca_file.parent == (here := host.this_host()).profile.parent:
         yield from reminders.about_machine(here, [each["id"] for each in view.nodes])
         if view.quorum:
-            here.note_nodes([each["address"] for each in view.nodes if each["address"]])
+            reminders.note_nodes(here, [each["address"] for each in view.nodes if each["address"]])
 
 
 def needs_repair(view: "ClusterView", problems: Sequence[str]) -> bool:

@@ -24,7 +24,7 @@ from datastore.datafile import Identity
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyEncryptionKey
 from datastore.recipients import OpeningKeys
-from tools.install import host as hosts
+from tools import host as hosts
 from tools.install import starting
 from tools.nodes import recovery, service
 from tools.ownership import handing_over

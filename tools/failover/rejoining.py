@@ -14,19 +14,20 @@ from cluster.state.apply import State
 from datastore.backup_files import BackupFiles
 from datastore.keys import key_text, parse_kek
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
-from tools.agent.directory import replace_file
+from tools import sealing
 from tools.backup import creation
 from tools.backup.receiving import target_of
 from tools.cluster.client_files import request_of
 from tools.failover.place import Place
 from tools.failover.revocations import Revocation, revocations
-from tools.install import sealing, starting
-from tools.install.host import NODE
+from tools.host import NODE
+from tools.install import starting
 from tools.nodes import joining
 from tools.nodes.join_codes import redeem
 from tools.nodes.service import start_command
 from tools.output import ExitCode, Output, command_line
 from tools.ownership import handing_over
+from tools.private_files import replace_file
 from tools.prompt import confirmed, is_interactive
 from tools.session import Session
 from watchword import join_token

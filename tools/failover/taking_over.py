@@ -16,7 +16,7 @@ from cluster.state.members import reads as member_reads
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from tools.failover.place import Place
-from tools.install.host import NODE
+from tools.host import NODE
 from tools.nodes.service import start_command
 from tools.output import ExitCode, command_line
 from tools.prompt import confirmed, is_interactive

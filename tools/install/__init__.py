@@ -1,1 +1,1 @@
-"""Installs a machine: `setup`, `join`, `restart`, `leave`, the recovery kit, and `restore --kit`."""
+"""Installs a machine: `setup`, `join`, `restart`, `leave` and the recovery kit."""

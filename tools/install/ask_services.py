@@ -18,11 +18,11 @@ from datastore.files import RealFiles
 from frontends.addresses import parse_network
 from tools.agent import backups, directory
 from tools.backup.directory import list_backups
+from tools.host import Host
 from tools.install import nodes
 from tools.install.certificates import chain_in, check_for_browsers, is_untrusted, pem_in
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
-from tools.install.host import Host
 from tools.site import changes
 from watchword.errors import AlreadyExists, InvalidArgument, Unavailable, WatchwordError
 

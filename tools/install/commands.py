@@ -14,7 +14,7 @@ from tools.session import Session, command, group
 from watchword.errors import FailedPrecondition
 
 if TYPE_CHECKING:
-    from tools.install.host import Host
+    from tools.host import Host
 
 kit = group("kit", "The recovery kit, which restores a cluster from its backups.")
 KitArgument = Annotated[Path, typer.Argument(metavar="KIT", help="The kit's file.", show_default=False)]
@@ -41,7 +41,7 @@ def _changing() -> Iterator["Host"]:
     """This machine, for one command at a time. Errors of the node's files become errors of the command."""
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
-    from tools.install import host
+    from tools import host
 
     here = host.this_host()
     try:
@@ -82,7 +82,7 @@ async def setup(
     With --json: {"administrator": {"user_id", "url", "console"}, "gateway": {"name", "servers", "secret"}, "kit",
     "passphrase", "join"}
     """
-    from tools.install import sealing
+    from tools import sealing
     from tools.install import setup as steps
     from tools.install.dialog import Dialog
 
@@ -222,7 +222,8 @@ async def verify(session: Session, file: KitArgument) -> ExitCode:
 
     With --json: {"removed"}, with the paths of the files
     """
-    from tools.install import host, kits
+    from tools import host
+    from tools.install import kits
 
     async with session.client() as client:
         removed = await kits.verify(client, host.this_host(), file, session.output)

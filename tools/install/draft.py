@@ -11,9 +11,9 @@ import msgspec
 from frontends.site import services, texts
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import PREFIX, plain, references_in
-from tools.agent.directory import replace_file
 from tools.agent.program_files import OPTIONS_FILE
-from tools.install.host import Host
+from tools.host import Host
+from tools.private_files import replace_file
 from watchword.errors import WatchwordError
 
 

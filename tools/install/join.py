@@ -4,8 +4,8 @@ import sys
 from typing import Final
 
 from cluster.node.configuration.options import load_configuration
+from tools.host import Host
 from tools.install import nodes, starting
-from tools.install.host import Host
 from tools.nodes.join_codes import Admission, ExpiredCode, MistypedCode, NameTaken, OtherCluster, UsedCode, redeem
 from tools.output import ExitCode, Output
 from tools.prompt import STANDARD_INPUT, is_interactive, read_secret

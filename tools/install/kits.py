@@ -13,12 +13,13 @@ from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
 from datastore.recipients import new_recovery_key, parse_recovery_key, recipient_text, recovery_text
 from frontends.site import reading, texts
-from tools.agent.directory import replace_file
+from tools import sealing
 from tools.cluster.client_files import making_files
-from tools.install import kit_file, sealing
-from tools.install.host import Host
+from tools.host import Host
+from tools.install import kit_file
 from tools.install.kit_file import KEK, RECOVERY_KEY, ROOT_KEY, Kit
 from tools.output import Output
+from tools.private_files import replace_file
 from tools.prompt import is_interactive, read_secret
 from tools.site import changes
 from watchword.client import Client

@@ -11,8 +11,8 @@ from cluster.node.configuration.options import LoadedConfiguration, load_configu
 from tools.agent.directory import profile_path
 from tools.cluster.renewal import installed
 from tools.cluster.view import UNREACHABLE, Answer, ClusterView, not_asked, view_of
+from tools.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
 from tools.install import starting
-from tools.install.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
 from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output
 from watchword.client import Client

@@ -13,9 +13,9 @@ from cluster.node.errors import NodeError
 from cluster.state.core.names import Address
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, parse_kek
+from tools import sealing
 from tools.cluster.client_files import request_of
-from tools.install import sealing
-from tools.install.host import Host
+from tools.host import Host
 from tools.nodes import joining
 from tools.ownership import hand_over
 from watchword import join_token

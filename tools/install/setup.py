@@ -13,12 +13,12 @@ from cluster.node.configuration.options import load_configuration
 from frontends.site import reading, services, texts
 from tools.cluster.services_view import services_of
 from tools.cluster.settings import settings_document
+from tools.host import DRILL_TIMER, Host
 from tools.install import ask_directory, ask_services, kits, nodes, starting
 from tools.install import draft as drafts
 from tools.install.ask_services import GATEWAY
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
-from tools.install.host import DRILL_TIMER, Host
 from tools.output import ExitCode, Output
 from tools.session import Session
 from tools.site import changes

@@ -61,7 +61,7 @@ def credentials() -> Iterator[None]:
 @contextlib.contextmanager
 def _opened(name: str, file: Path) -> Iterator[Path]:
     """The file of a credential. If the TPM has sealed it, this is a copy in memory."""
-    from tools.install import host, sealing
+    from tools import host, sealing
 
     if name != KEK or not sealing.is_sealed(host.this_host()):
         yield file

@@ -102,7 +102,7 @@ def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> 
     """Restore, and return the exit code."""
     try:
         if kit is not None:
-            from tools.install.restoring import restore_with_kit
+            from tools.restore.with_kit import restore_with_kit
 
             return restore_with_kit(session, asked, kit)
         return _restore(session, asked)

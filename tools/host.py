@@ -8,11 +8,12 @@ import pwd
 import socket
 import subprocess
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from tools.private_files import replace_file
 from watchword.errors import FailedPrecondition, NotAllowed
 
 NODE: Final = "watchword.service"
@@ -75,8 +76,6 @@ class Host:
 
     def begin(self, command: str) -> None:
         """Note that `command` changes this machine from now on, so that it continues if it is run again."""
-        from tools.agent.directory import replace_file
-
         self.etc.mkdir(mode=0o711, parents=True, exist_ok=True)
         replace_file(self.etc / "unfinished", f"{command}\n".encode())
         if not self.is_member:
@@ -87,19 +86,6 @@ class Host:
 
     def finish(self) -> None:
         (self.etc / "unfinished").unlink(missing_ok=True)
-
-    def note_nodes(self, addresses: Sequence[str]) -> None:
-        """Put all nodes into root's profile, so that commands work while this machine's node is down."""
-        from tools.cluster.client_files import profile_text
-        from watchword.profile import load_profile
-
-        known = load_profile(self.profile).endpoints
-        is_generated = self.profile.read_text() == profile_text(known, "root")
-        if is_generated and set(known) != set(addresses):
-            from tools.agent.directory import replace_file
-
-            with contextlib.suppress(OSError):
-                replace_file(self.profile, profile_text(addresses, "root").encode())
 
     def check_installed(self) -> None:
         """Raises NotAllowed or FailedPrecondition."""

@@ -5,7 +5,8 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
-from tools.install.host import DRILL, NODE, Host, set_aside
+from tools.host import DRILL, NODE, Host, set_aside
+from tools.private_files import replace_file
 from watchword.errors import FailedPrecondition
 
 NAME: Final = "watchword.kek"
@@ -21,8 +22,6 @@ _DROP_IN: Final = "# Written by `watchword setup`.\n[Service]\nLoadCredential=\n
 
 def store(host: Host, text: bytes) -> bool:
     """Store a key that is new on this machine, and keep any other one beside it. Returns whether it is sealed."""
-    from tools.agent.directory import replace_file
-
     for name in (PLAIN, SEALED):
         set_aside(host.etc / name)
     if seal(host, text):
@@ -40,8 +39,6 @@ def seal(host: Host, text: bytes) -> bool:
     It is bound to no measurement of the boot, since a firmware update would then stop every node. Debian 12's systemd
     can't open what is bound to no register at all, so it is bound to the debug register, which stays zero.
     """
-    from tools.agent.directory import replace_file
-
     sealed = _creds(text, "encrypt", "--with-key=tpm2", "--tpm2-pcrs=16")
     if sealed is None or _creds(sealed, "decrypt") != text:
         return False

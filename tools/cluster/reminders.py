@@ -1,12 +1,15 @@
 """The warnings of `watchword status` about the recovery kit and this machine's installation."""
 
 import contextlib
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from tools.install import sealing
-from tools.install.host import Host
+from tools import sealing
+from tools.cluster.client_files import profile_text
+from tools.host import Host
+from tools.private_files import replace_file
+from watchword.profile import load_profile
 from watchword.v1.site_pb2 import ListMachinesResponse
 
 RENEW_MS: Final = 90 * 86_400_000
@@ -50,3 +53,11 @@ def _mount_of(path: Path) -> str:
     """The mount point that holds a path. The path itself is not touched, since a share may hang."""
     points = (line.split()[1].replace("\\040", " ") for line in Path("/proc/self/mounts").read_text().splitlines())
     return max((each for each in points if path.is_relative_to(each)), key=len, default="/")
+
+
+def note_nodes(host: Host, addresses: Sequence[str]) -> None:
+    """Put all nodes into root's profile, so that commands work while this machine's node is down."""
+    known = load_profile(host.profile).endpoints
+    if host.profile.read_text() == profile_text(known, "root") and set(known) != set(addresses):
+        with contextlib.suppress(OSError):
+            replace_file(host.profile, profile_text(addresses, "root").encode())

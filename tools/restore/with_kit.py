@@ -19,9 +19,10 @@ from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, parse_kek
 from datastore.recipients import OpeningKeys, parse_recovery_key
-from tools.install import host as hosts
-from tools.install import kits, nodes, sealing, starting
-from tools.install.host import DRILL_TIMER, Host
+from tools import host as hosts
+from tools import sealing
+from tools.host import DRILL_TIMER, Host
+from tools.install import kits, nodes, starting
 from tools.install.kit_file import CA, KEK, RECOVERY_KEY, Kit
 from tools.nodes.joining import options_of
 from tools.output import Output
