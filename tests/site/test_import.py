@@ -80,7 +80,7 @@ def effective(file: Path, command: str) -> Any:
 
     def plain(value: Any, key: str = "") -> Any:
         if isinstance(value, dict):
-            left_out = {"profile", "listen", "checkpoint"}
+            left_out = {"profile", "listen", "checkpoint", "application_key"}  # the site names its applications
             return {name: plain(each, name) for name, each in value.items() if name not in left_out}
         if isinstance(value, list | tuple):
             return [plain(each, key) for each in value]
