@@ -40,6 +40,8 @@ VALUES = {
     "SOURCE": "{files}/backup.qbk",
     "NAME VALUE": "lockout_failures=7",
     "N": "1",
+    "HOST": "127.0.0.1",
+    "KIT": "new",
     "LIST": "radius",
     "backup create target": "new.qbk",
     "client revoke name": "spare",
@@ -79,7 +81,7 @@ REFUSALS = {
     "node transfer": "no other node can lead",
     "phones allow": "name countries",
     "phones test": "no connector",
-    "restore": "add --address",
+    "restore": "--dir is missing",
     "token confirm": "the state of token",
     "token export": "add --with-secrets",
     "token list": "give USER",
@@ -92,7 +94,8 @@ REFUSALS = {
 }
 # Those that need --config would serve until they are stopped, or contact other servers. They get as far as this error.
 NO_CONFIGURATION = r"\bnew\b.*[Nn]o such file"
-ONLY_PARSED = {"up"}  # it would listen on fixed ports
+# These would listen on fixed ports, or change this machine's installation. tests/setup and tests/failover run them.
+ONLY_PARSED = {"up", "setup", "join", "restart", "leave", "failover", "rejoin", "kit create", "kit verify", "kit open"}
 
 
 def commands(command: Any, words: tuple[str, ...] = ()) -> Iterator[tuple[str, Any]]:

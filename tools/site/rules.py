@@ -244,7 +244,7 @@ def _word(name: str) -> str:
 
 @command(rules, "forwarded", has_table=True)
 async def forwarded(session: Session) -> ExitCode:
-    """List the users who are still forwarded to the previous RADIUS server.
+    """List the users who still use the old RADIUS server.
 
     These have signed in through `unenrolled = "forward"`, and have no factor yet.
 
