@@ -79,7 +79,7 @@ INSIDE += [Kind.ADD_PASSKEY, Kind.ACTIVATE, Kind.COUNT_PASSWORD, Kind.OPEN_CONSO
 SETBACKS = {Kind.CLOSE_SESSION, Kind.CANCEL_CHALLENGE, Kind.DISABLE_USER, Kind.DELETE_USER, Kind.REPORT_LOST}
 FIELDS = {kind: msgspec.structs.fields(row.command) for kind, row in CURRENT.rows.items()}
 KINDS = {role: [kind for kind, row in CURRENT.rows.items() if role in row.roles] for role in Role}
-PLAIN = {str: "x", bytes: b"", int: 1, bool: True}
+PLAIN = {str: "x", bytes: b"", int: 1, bool: True, tuple[Proof, ...]: (Proof.PASSKEY,)}
 
 
 class Intrusion(Accounts):
@@ -220,7 +220,7 @@ class Intrusion(Accounts):
             return makers[field.name]()
         if field.type is bool:
             return self.random.random() < 0.5
-        return PLAIN[field.type] if field.required else field.default
+        return PLAIN.get(field.type, ()) if field.required else field.default  # the others are tuples
 
     def _passcode(self):
         """A code of one of the intruder's devices, or another one that the intruder has seen."""

@@ -239,7 +239,7 @@ def open_(
     file: KitArgument,
     out: Annotated[Path, typer.Option("--out", metavar="DIR", help="A new directory.", show_default=False)],
 ) -> ExitCode:
-    """Write the keys and the operator's profile in a recovery kit to files.
+    """Write the keys and the profile in a recovery kit to files.
 
     No cluster is needed. The files give full access to the cluster and its backups, so delete them after use.
 

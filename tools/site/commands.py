@@ -44,7 +44,7 @@ async def show(
     session: Session,
     revision: Annotated[int, typer.Option(min=0, metavar="N", help="An earlier revision.", show_default=False)] = 0,
 ) -> ExitCode:
-    """Print the site file, with the cluster's settings and access rules.
+    """Print the site file, with the settings and access rules.
 
     It names secrets, and never contains them. docs/site.md explains it.
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from watchword.client import Client
     from watchword.v1.rules_pb2 import ExplainRulesResponse, RuleWarning
 
-rules = group("rules", "Access rules: who needs which factor, in which application and from which network.")
+rules = group("rules", "Access rules: who needs which factor, and where.")
 
 YesOption = Annotated[bool, typer.Option("--yes", help="Don't ask for confirmation.")]
 POLL_S: Final = 0.3
@@ -75,7 +75,7 @@ async def apply(
     yes: YesOption = False,
     now: Annotated[bool, typer.Option("--now", help="Don't wait until directory groups are synchronized.")] = False,
 ) -> ExitCode:
-    """Check a rule file, show what changes, and replace all rules with it.
+    """Check a rule file, and replace all rules with it.
 
     It warns of rules that can never match, of unknown groups and applications, of applications that escape the rules by
     their own options, and of users who would have no usable method. Rules that name a new directory group take effect
@@ -185,7 +185,9 @@ async def explain(
     ],
     address: Annotated[str, typer.Option(metavar="IP", help="The user's IP address.", show_default="unknown")] = "",
 ) -> ExitCode:
-    """Show which rule decides a user's sign-in after a correct password, and why the others don't.
+    """Show which rule decides a user's sign-in.
+
+    It assumes a correct password, and why the others don't.
 
     With --json: {"action", "rule", "revision", "outcome", "methods", "remember_ms", "locked_until_ms", "groups",
     "rules": [{"name", "hit", "missed", "report_only"}]}; "rule" is null if none matches
