@@ -65,6 +65,7 @@ REFUSALS = {
     "secret remove": "there is no secret",
     "secret rotate": "there is no secret",
     "site apply": "new can't be read",
+    "rules apply": "new can't be read",
     "site import": r"\bnew\b",
     "site revert": "there is no revision",
     "archive verify": "neither backups nor archives",
@@ -95,7 +96,19 @@ REFUSALS = {
 # Those that need --config would serve until they are stopped, or contact other servers. They get as far as this error.
 NO_CONFIGURATION = r"\bnew\b.*[Nn]o such file"
 # These would listen on fixed ports, or change this machine's installation. tests/setup and tests/failover run them.
-ONLY_PARSED = {"up", "setup", "join", "restart", "leave", "failover", "rejoin", "kit create", "kit verify", "kit open"}
+ONLY_PARSED = {
+    "up",
+    "container",
+    "setup",
+    "join",
+    "restart",
+    "leave",
+    "failover",
+    "rejoin",
+    "kit create",
+    "kit verify",
+    "kit open",
+}
 
 
 def commands(command: Any, words: tuple[str, ...] = ()) -> Iterator[tuple[str, Any]]:
