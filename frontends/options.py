@@ -26,7 +26,7 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
     code: Text = "Code from your authenticator:"
     new_pin: Text = "You need to change your PIN. New PIN:"
     new_pin_again: Text = "Confirm your new PIN:"
-    next_code: Text = "Wait for a new code from your authenticator, and enter it:"
+    next_code: Text = "Wait for the next code from your authenticator, and enter it:"
     pins_differ: Text = "The PINs don't match. New PIN:"
     pin_refused: Text = "This PIN is not allowed, or you have used it before. New PIN:"
     choose: Text = "Type {methods}:"  # instead of a prompt for a code, if an access rule allows no codes

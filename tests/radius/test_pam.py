@@ -56,6 +56,6 @@ async def test_a_password_then_a_code_then_a_new_pin(tmp_path: Path) -> None:
     async with serving(tmp_path, text, cluster) as running:
         typed = ("a password", "2468755224", "1357", "1357", "287082")
         code, shown = await asyncio.to_thread(sign_in, tmp_path, running.port, *typed)
-        assert (code, "New PIN" in shown, "The next code" in shown) == (0, True, True), shown
+        assert (code, "New PIN" in shown, "the next code" in shown) == (0, True, True), shown
         code, shown = await asyncio.to_thread(sign_in, tmp_path, running.port, "a password", "287083")
         assert (code, "Code from your authenticator" in shown) == (1, True), shown
