@@ -8,7 +8,10 @@ from tests.install.machines import Lab
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
-    """The network on which the tests of one file share their machines."""
+    """The network on which the tests of one file share their machines.
+
+    With WATCHWORD_KEEP_MACHINES=1 the machines keep running afterward, so that a failure can be examined.
+    """
     if os.geteuid() != 0:
         pytest.skip("machine: only root can start machines")
     lab = Lab(tmp_path_factory.mktemp("lab"))

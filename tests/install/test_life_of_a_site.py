@@ -57,7 +57,7 @@ class App:
         return self._codes.at(self._used * 30)
 
 
-@dataclass
+@dataclass(repr=False)
 class Site:
     lab: Lab
     dc: Machine
@@ -88,6 +88,23 @@ class Site:
         for machine in self.machines[1:]:
             joined = self.follow(machine, from_manual("install.md", "join").replace("HOST CODE", f"{host} {code}"))
             assert "warning" not in joined, joined
+        self.settle(3)
+
+    def settle(self, nodes: int) -> None:
+        """After a change of members, machines restart their services in turns, to give them the nodes' addresses."""
+        seen: list[bool] = []
+
+        def is_quiet() -> bool:
+            status = self.status()
+            has_turn = re.search(r"^watchword/site\s+[^(\s]", status, re.MULTILINE)
+            seen.append(status.startswith(f"Healthy: {nodes} of {nodes} nodes") and not has_turn)
+            return seen[-3:] == [True] * 3
+
+        try:
+            wait_for(is_quiet, "a healthy cluster in which no machine restarts services", seconds=400, pause_s=1)
+        except AssertionError as error:
+            error.add_note(self.status())
+            raise
 
     def status(self) -> str:
         done = self.machines[0].attempt("watchword status")
@@ -145,7 +162,6 @@ def enrolled(site: Site, link: str, scratch: Path) -> App:
 
 def test_six_commands_lead_to_a_sign_in_at_each_machine(site: Site, tmp_path: Path) -> None:
     print(f"the six commands took {site.seconds:.0f} s")  # noqa: T201
-    assert site.status().startswith("Healthy: 3 of 3 nodes"), site.status()
     assert all(f"{each.host}:7400" in site.status() for each in site.machines)
     wait_for(lambda: domain.emails(site.dc, "bob"), "bob's email")
     link = re.search(r"https://\S+\?t=\S+", domain.emails(site.dc, "bob")[0].get_body(("plain",)).get_content())[0]
@@ -212,7 +228,7 @@ def test_no_sign_in_fails_while_a_newer_build_is_installed(site: Site) -> None:
             assert before & set(machine.run(running).split()) == set()
     assert set(answers) == {ACCEPTED}, answers
     assert len(answers) > 10
-    assert site.status().startswith("Healthy: 3 of 3 nodes"), site.status()
+    site.settle(3)
     assert site.status().count(NEWER) >= 3
     assert site.signs_in_everywhere()
     assert site.has_pages_everywhere()
@@ -228,7 +244,6 @@ def test_the_kit_and_the_backups_bring_everything_back_on_new_machines(site: Sit
     restore = from_manual("disaster-recovery.md", "kit").replace(KIT, f"/share/{KIT}")
     site.join(site.follow(site.machines[0], restore, {"": site.passphrase}))
     print(f"the six commands took {site.seconds:.0f} s")  # noqa: T201
-    assert site.status().startswith("Healthy: 3 of 3 nodes"), site.status()
     assert site.gateway.sign_in("anna", lambda: used) == REJECTED
     for server in site.gateway.servers:
         assert site.gateway.sign_in("bob", site.bob.code, [server]) == ACCEPTED
@@ -239,10 +254,10 @@ def test_a_purge_leaves_the_cluster_and_keeps_data_and_keys(site: Site) -> None:
     last = site.machines[2]
     with site.gateway.signing_in("anna", Token(last, "anna")) as answers:
         printed = last.run("apt-get purge -y watchword 2>&1")
+        site.settle(2)
     assert set(answers) == {ACCEPTED}, answers
     assert "vpn-3 has left the cluster" in printed, printed
     assert "data and keys are kept" in printed
     assert last.run("find /etc/watchword -name kek.key; find /var/lib/watchword -name mfa.data").count("\n") == 2
     assert last.attempt("pgrep -f '^/opt/watchword'; ls -d /opt/watchword").stdout == ""
-    assert "2 of 2 nodes" in site.status()
     assert "vpn-3" not in site.machines[0].run("watchword machine list")
