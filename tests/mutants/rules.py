@@ -42,16 +42,23 @@ def _row(name, guards, patch, test, *arguments):
 
     def run():
         with tempfile.TemporaryDirectory() as folder:
-            asyncio.run(in_organization(Path(folder)))
+            try:
+                asyncio.run(in_organization(Path(folder)))
+            except AssertionError as error:
+                raise AssertionError(f"an assertion of test_{start} fails") from error
 
     run.__name__, run.__module__ = f"test_{start}", f"rules/test_{module}"
-    return Mutant(f"rules_{name}", guards, patch, Scenario(run), "^AssertionError")
+    return Mutant(f"rules_{name}", guards, patch, Scenario(run), f"an assertion of test_{start} fails")
 
 
 def _process(name, guards, patch, test):
     """For a test that needs a FreeRADIUS."""
     return Mutant(
-        f"rules_{name}", guards, patch, Test(f"tests/rules/test_front_ends.py::test_{test}"), "AssertionError|assert "
+        f"rules_{name}",
+        guards,
+        patch,
+        Test(f"tests/rules/test_front_ends.py::test_{test}"),
+        r"assert .*(code|Access|\[|\()",
     )
 
 

@@ -194,7 +194,7 @@ SITE = (
     _state(
         "repeat_an_enrollment",
         ENDED,
-        editing(machines.add_machine, "head.enrolled_ms + 1", "before.enrolled_ms + 1"),
+        editing(machines.enroll, "head.enrolled_ms + 1", "before.enrolled_ms + 1"),
         _RETURNS,
         "an earlier certificate works",
     ),

@@ -35,6 +35,8 @@ from tests.simulation.memory_files import MemoryFiles
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
+    api_keys_pb2,
+    api_keys_pb2_grpc,
     app_pb2,
     app_pb2_grpc,
     authentication_pb2,
@@ -59,6 +61,7 @@ from watchword.v1 import (
     people_pb2_grpc,
     phones_pb2,
     phones_pb2_grpc,
+    rules_pb2,
     rules_pb2_grpc,
     self_service_pb2,
     self_service_pb2_grpc,
@@ -85,7 +88,7 @@ _LOOP = asyncio.new_event_loop()
 _MODULES = (
     authentication_pb2, administration_pb2, backup_pb2, cluster_pb2, codes_pb2, events_pb2, keys_pb2, leases_pb2,
     members_pb2, people_pb2, settings_pb2, challenges_pb2, errands_pb2, phones_pb2, self_service_pb2,
-    app_pb2, store_app_pb2, console_pb2, site_pb2,
+    app_pb2, store_app_pb2, console_pb2, site_pb2, api_keys_pb2, rules_pb2,
 )  # fmt: skip
 
 
@@ -118,6 +121,9 @@ class _Context:
 
     def auth_context(self) -> Mapping[str, list[bytes]]:
         return {"peer_uri": [self._identity.encode()]}
+
+    def invocation_metadata(self) -> Any:
+        return ()
 
     def set_trailing_metadata(self, metadata: Any) -> None:
         self._trailing = tuple(metadata)
@@ -228,6 +234,7 @@ def _opened(node: DirectNode, backups: OnDemandBackups, failed: list[dict[str, A
     app_pb2_grpc.add_AppServicer_to_server(services.phones.app, handlers)
     store_app_pb2_grpc.add_StoreAppServicer_to_server(services.phones.store_app, handlers)
     console_pb2_grpc.add_ConsoleServicer_to_server(services.console, handlers)
+    api_keys_pb2_grpc.add_ApiKeysServicer_to_server(services.api_keys, handlers)
     rules_pb2_grpc.add_RulesServicer_to_server(services.rules, handlers)
     site_pb2_grpc.add_SiteServicer_to_server(services.site, handlers)
     return gate, handlers.by_method
