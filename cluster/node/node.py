@@ -123,7 +123,6 @@ async def _run(prepared: Prepared, log: FilteringBoundLogger, threshold: Thresho
         return Ended(EXIT_STOPPED)
     manager = ServiceManager.of(os.environ, os.getpid())
     ended, fence = Ended(EXIT_STOPPED), read_fence(prepared.configuration.directory)
-    feeding = asyncio.create_task(manager.feed())
     if fence is None:
         node = Node(prepared, log, threshold)
         with handling_signals(node.stop, log):
@@ -131,10 +130,11 @@ async def _run(prepared: Prepared, log: FilteringBoundLogger, threshold: Thresho
         fence = None if node.is_terminated else node.fence
     if fence is not None and ended.code == EXIT_STOPPED:
         manager.tell("READY=1")
+        feeding = asyncio.create_task(manager.feed())
         await fencing.stand_by(prepared, fence, log)
+        feeding.cancel()
     if ended.code == EXIT_STOPPED:
         prepared.lock.release()
-    feeding.cancel()
     return ended
 
 
@@ -152,10 +152,12 @@ async def _names_resolve(prepared: Prepared, log: FilteringBoundLogger) -> bool:
 async def _serve(node: Node, manager: ServiceManager) -> Ended:
     await node.start()
     manager.tell("READY=1")
+    feeding = asyncio.create_task(manager.feed())
     code = await node.until_stopped()
     if node.fence is None:
         manager.tell("STOPPING=1")
     await (node.end() if code == EXIT_STOPPED else node.abandon())
+    feeding.cancel()
     return Ended(code, node.reason)
 
 

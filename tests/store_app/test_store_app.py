@@ -98,7 +98,7 @@ async def answers(place: Place, phone: Phone) -> None:
 async def refusals(place: Place, phone: Phone) -> None:
     """Each of these would let somebody in who has no right to."""
     again = Phone(phone.uri, place.http[1])
-    with pytest.raises(Refused, match="does not work"):
+    with pytest.raises(Refused, match="invalid or has expired"):
         await again.enrol()
     with pytest.raises(Refused, match="clock"):
         await phone.ask(clock=timedelta(minutes=2))

@@ -255,7 +255,7 @@ async def answered(centre: tuple[int, Any], directory: Path, to: str, *, reply: 
         await asyncio.sleep(0.1)  # a second answer must find nobody
     finally:
         await accounts.close()
-    assert ("answer" in heard(centre)["text"]) is reply
+    assert ("reply" in heard(centre)["text"]) is reply
     return reports
 
 
