@@ -70,7 +70,7 @@ async def test_each_behaviour_of_a_telephone_is_recognised(process: SipProcess, 
         await caller.carry_out(errand_to(ending, **times), cluster.report)
         return [report[0] for report in cluster.reports]
 
-    assert set(ENDS) == set(BEHAVIOURS)
+    assert set(ENDS) == {ending for ending, each in BEHAVIOURS.items() if not each.by_hand}  # the demo tests that one
     async with Telephones.open("127.0.0.1") as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         ends = await asyncio.gather(*(end_of(ending, caller) for ending in ENDS))
