@@ -164,7 +164,7 @@ class RuleCalls(Calls):
 
 
 def _may_be_user(name: str) -> bool:
-    """A directory may list names that no user can have. They must not make the request fail."""
+    """Whether a user can have this name. A directory may list other names, which must not make the request fail."""
     return is_visible(name) and len(name.encode(errors="replace")) <= NAME_BYTES_MAX
 
 

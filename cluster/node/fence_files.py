@@ -8,10 +8,11 @@ from typing import Final
 
 import msgspec
 
+from cluster.node.certificates.renewal import replace_file
 from cluster.node.directory import FENCED
 from cluster.node.errors import DataRefusedError
 from cluster.raft.fence_notice import Notice
-from datastore.files import RealFiles, write_file
+from datastore.files import RealFiles
 
 LIFTED: Final = "fences-lifted"
 
@@ -37,7 +38,7 @@ def read_fence(directory: Path) -> Fence | None:
 
 
 def write_fence(directory: Path, fence: Fence) -> None:
-    _replace(directory / FENCED, msgspec.json.encode(fence))
+    replace_file(RealFiles(), directory / FENCED, msgspec.json.encode(fence))
 
 
 def lifted(directory: Path) -> dict[str, int]:
@@ -50,7 +51,7 @@ def lifted(directory: Path) -> dict[str, int]:
 
 def lift(directory: Path, fence: Fence) -> None:
     ignored = lifted(directory) | {fence.notice.incarnation_id: fence.notice.counter}
-    _replace(directory / LIFTED, msgspec.json.encode(ignored))
+    replace_file(RealFiles(), directory / LIFTED, msgspec.json.encode(ignored))
     (directory / FENCED).unlink()
     RealFiles().sync_directory(str(directory))
 
@@ -64,11 +65,3 @@ def fence_advice(directory: Path) -> str | None:
     """What to do if the node is fenced; otherwise None."""
     fence = read_fence(directory)
     return f"{why(fence.notice)}; let it join the new cluster with `watchword rejoin`" if fence else None
-
-
-def _replace(path: Path, contents: bytes) -> None:
-    files, beside = RealFiles(), path.with_name(f"{path.name}.new")
-    beside.unlink(missing_ok=True)
-    write_file(files, beside, contents)
-    files.replace(str(beside), str(path))
-    files.sync_directory(str(path.parent))

@@ -109,7 +109,10 @@ def _is_of_passwords(body: bytes) -> bool:
 
 
 def _password_change(*, is_bound: bool) -> Action | Refusal:
-    """Some directories let an anonymous client change a password with the old one, which would skip the factor."""
+    """Allow a password change only after a bind.
+
+    Some directories let an anonymous client change a password with the old one, which would skip the factor.
+    """
     refusal = Refusal(Code.INSUFFICIENT_ACCESS_RIGHTS, "anonymous_password_change", "bind before changing a password")
     return Action.PASS_ON if is_bound else refusal
 

@@ -62,7 +62,10 @@ def issued_pem(value: bytes, host: str, directory: str) -> bytes | None:
 
 
 def _temporary_pem(seed: bytes, host: str) -> bytes:
-    """It has the same bytes each time, so that no program restarts, and a browser's exception holds on all machines."""
+    """Make the temporary certificate for a host name.
+
+    It has the same bytes each time, so that no program restarts, and a browser's exception holds on all machines.
+    """
     key = account_key(hmac.digest(seed, f"temporary {host}".encode(), "sha256"))
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "Watchword temporary certificate")])
     try:
