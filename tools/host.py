@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tools.private_files import replace_file
+from datastore.private_files import replace_file
 from watchword.errors import FailedPrecondition, NotAllowed
 
 NODE: Final = "watchword.service"

@@ -5,8 +5,8 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
+from datastore.private_files import replace_file
 from tools.host import DRILL, NODE, Host, set_aside
-from tools.private_files import replace_file
 from watchword.errors import FailedPrecondition
 
 NAME: Final = "watchword.kek"

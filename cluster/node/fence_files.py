@@ -8,11 +8,11 @@ from typing import Final
 
 import msgspec
 
-from cluster.node.certificates.renewal import replace_file
 from cluster.node.directory import FENCED
 from cluster.node.errors import DataRefusedError
 from cluster.raft.fence_notice import Notice
 from datastore.files import RealFiles
+from datastore.private_files import replace_file
 
 LIFTED: Final = "fences-lifted"
 
@@ -38,7 +38,7 @@ def read_fence(directory: Path) -> Fence | None:
 
 
 def write_fence(directory: Path, fence: Fence) -> None:
-    replace_file(RealFiles(), directory / FENCED, msgspec.json.encode(fence))
+    replace_file(directory / FENCED, msgspec.json.encode(fence))
 
 
 def lifted(directory: Path) -> dict[str, int]:
@@ -51,7 +51,7 @@ def lifted(directory: Path) -> dict[str, int]:
 
 def lift(directory: Path, fence: Fence) -> None:
     ignored = lifted(directory) | {fence.notice.incarnation_id: fence.notice.counter}
-    replace_file(RealFiles(), directory / LIFTED, msgspec.json.encode(ignored))
+    replace_file(directory / LIFTED, msgspec.json.encode(ignored))
     (directory / FENCED).unlink()
     RealFiles().sync_directory(str(directory))
 

@@ -20,7 +20,6 @@ from cluster.node.offload import WorkerThread
 from cluster.node.startup import Prepared
 from cluster.node.storage.snapshot_policy import SnapshotPolicy
 from cluster.state.clients import reads as client_reads
-from datastore.files import RealFiles
 from watchword.reloading import on_reload
 
 
@@ -56,7 +55,6 @@ class FileReloader:
             prepared.tls,
             cluster_id=opened.identity.cluster_id,
             member_id=opened.member_id,
-            files=RealFiles(),
             clock=prepared.clock,
             issuing=lambda: client_reads.issuing_key(consensus.state),
             keys=lambda: consensus.keys,

@@ -12,7 +12,7 @@ import structlog
 from cryptography import x509
 
 from cluster.node.bootstrap import NewNode, configuration_text
-from cluster.node.certificates.renewal import READ_AGAIN_MS, RETRY_MS, Contexts, NodeCertificate, is_due, replace_file
+from cluster.node.certificates.renewal import READ_AGAIN_MS, RETRY_MS, Contexts, NodeCertificate, is_due
 from cluster.node.certificates.tls_files import TlsFiles, load_tls_files, peer_contexts
 from cluster.node.certificates.x509 import DAY_MS, NODE_DAYS, Credential, validity
 from cluster.node.clock import system_wall_ms
@@ -21,8 +21,8 @@ from cluster.node.errors import CertificateError
 from cluster.node.problems import Problems
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.names import Address
-from datastore.files import RealFiles
 from datastore.keys import KeyRing, new_kek
+from datastore.private_files import replace_file
 from tests.node.credentials import TestCluster
 
 CLUSTER_ID, MEMBER_ID = "c" * 32, "a" * 32
@@ -54,7 +54,6 @@ class Stage:
             load_tls_files(configuration.ca_file, configuration.certificate_file, configuration.key_file),
             cluster_id=CLUSTER_ID,
             member_id=MEMBER_ID,
-            files=RealFiles(),
             clock=self,
             issuing=lambda: self.issuing,
             keys=lambda: self.keys,
@@ -302,7 +301,7 @@ def test_a_file_is_replaced_after_an_interrupted_attempt(tmp_path: Path) -> None
     path = tmp_path / "node.pem"
     path.write_bytes(b"old")
     (tmp_path / "node.pem.new").write_bytes(b"half")
-    replace_file(RealFiles(), path, b"new")
+    replace_file(path, b"new")
     assert path.read_bytes() == b"new"
     assert [each.name for each in tmp_path.iterdir()] == ["node.pem"]
 

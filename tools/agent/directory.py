@@ -20,9 +20,9 @@ import msgspec
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
+from datastore.private_files import replace_file
 from frontends.site.machine_options import MachineOptions
 from tools.cluster.client_files import PROFILE
-from tools.private_files import replace_file
 from tools.site.machines import CLIENT
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile

@@ -16,11 +16,11 @@ from typing import Final
 
 import msgspec
 
+from datastore.private_files import replace_file
 from frontends.site.services import HAPROXY
 from tools.agent.plans import Plan
 from tools.agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in, short
 from tools.agent.program_files import SOCKETS, Order
-from tools.private_files import replace_file
 
 RUNTIME: Final = Path("/run/watchword-agent")
 PROGRAMS: Final = Path("/run/watchword-services")  # has each unit's RuntimeDirectory

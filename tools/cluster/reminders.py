@@ -5,10 +5,10 @@ from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from datastore.private_files import replace_file
 from tools import sealing
 from tools.cluster.client_files import profile_text
 from tools.host import Host
-from tools.private_files import replace_file
 from watchword.profile import load_profile
 from watchword.v1.site_pb2 import ListMachinesResponse
 

@@ -13,6 +13,7 @@ from cluster.node.restore.state_copy import Recovered
 from cluster.state.apply import State
 from datastore.backup_files import BackupFiles
 from datastore.keys import key_text, parse_kek
+from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools import sealing
 from tools.backup import creation
@@ -27,7 +28,6 @@ from tools.nodes.join_codes import redeem
 from tools.nodes.service import start_command
 from tools.output import ExitCode, Output, command_line
 from tools.ownership import handing_over
-from tools.private_files import replace_file
 from tools.prompt import confirmed, is_interactive
 from tools.session import Session
 from watchword import join_token

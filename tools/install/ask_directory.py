@@ -12,12 +12,12 @@ from connectors.directory.configuration import load_configuration
 from connectors.ldap import Code, LdapError, Scope, connected
 from connectors.ldap_entries import LdapEntry, domain_of, escaped
 from connectors.outgoing import ServerFailed, problem_of
+from datastore.private_files import replace_file
 from frontends.site.reading import PREFIX
 from tools.host import Host
 from tools.install.certificates import chain_in, is_untrusted
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
-from tools.private_files import replace_file
 from watchword.errors import InvalidArgument, NotFound, Unavailable
 
 SERVERS_MAX: Final = 4  # of those in DNS; a large domain has many at other locations

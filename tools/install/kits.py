@@ -11,6 +11,7 @@ from cryptography import x509
 
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
+from datastore.private_files import replace_file
 from datastore.recipients import new_recovery_key, parse_recovery_key, recipient_text, recovery_text
 from frontends.site import reading, texts
 from tools import sealing
@@ -19,7 +20,6 @@ from tools.host import Host
 from tools.install import kit_file
 from tools.install.kit_file import KEK, RECOVERY_KEY, ROOT_KEY, Kit
 from tools.output import Output
-from tools.private_files import replace_file
 from tools.prompt import is_interactive, read_secret
 from tools.site import changes
 from watchword.client import Client

@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 import tomli_w
 
 from cluster.node.configuration.options import load_configuration
+from datastore.private_files import replace_file
 from frontends.site import reading
 from tools.agent.directory import OPTIONS_FILE
 from tools.cluster.services_view import services_of
@@ -15,7 +16,6 @@ from tools.host import AGENT, NODE, Host
 from tools.nodes.join_codes import bootstrap_address, create_code
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import Output
-from tools.private_files import replace_file
 from watchword.client import Client
 from watchword.errors import InvalidArgument, NotAllowed, Unavailable
 from watchword.profile import load_profile

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from cluster.node import bootstrap
 from cluster.node.certificates.checks import NEW_ONES, UNREADABLE, leads_to
-from cluster.node.certificates.renewal import replace_file
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files
 from cluster.node.certificates.x509 import Credential, at, renew_node, validity
 from cluster.node.clock import system_wall_ms
@@ -20,8 +19,9 @@ from cluster.node.errors import CertificateError, NodeError
 from cluster.node.key_ring import load_keks
 from cluster.node.storage.opened_node import OpenedNode, open_node
 from cluster.state.clients import reads as client_reads
-from datastore.errors import DatastoreError
+from datastore.errors import DatastoreError, StorageFailed
 from datastore.files import RealFiles
+from datastore.private_files import replace_file
 from tools.nodes import service
 from tools.nodes.errors import print_node_error
 from tools.output import ExitCode, Output, command_line
@@ -59,7 +59,10 @@ def _renew(configuration: LoadedConfiguration, now_ms: int) -> int:
         tls = _renewed(load_tls_files(*configuration.tls_files, keks), opened, now_ms, configuration.certificate_file)
     finally:
         opened.journal.close()
-    replace_file(files, configuration.certificate_file, tls.chain_pem)
+    try:
+        replace_file(configuration.certificate_file, tls.chain_pem)
+    except OSError as error:
+        raise StorageFailed(str(configuration.certificate_file), "write", error) from error
     hand_over(configuration.certificate_file, configuration.directory)
     return validity(tls.chain_pem).until_ms
 

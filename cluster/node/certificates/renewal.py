@@ -11,7 +11,6 @@ from __future__ import annotations
 import ssl
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
-from pathlib import Path
 from typing import Protocol
 
 from structlog.typing import FilteringBoundLogger
@@ -26,9 +25,8 @@ from cluster.node.errors import CertificateError
 from cluster.node.offload import Offload, run_in
 from cluster.node.problems import Problems
 from cluster.state.clients.records import IssuingKey
-from datastore.errors import DatastoreError
-from datastore.files import Files, write_file
 from datastore.keys import KeyRing
+from datastore.private_files import replace_file
 from watchword.reloading import warn_before_expiry
 
 # The names of the problems that are reported here.
@@ -63,7 +61,6 @@ class NodeCertificate:
         *,
         cluster_id: str,
         member_id: str,
-        files: Files,
         clock: Clock,
         issuing: Callable[[], IssuingKey],
         keys: Callable[[], KeyRing],
@@ -76,7 +73,6 @@ class NodeCertificate:
         self._configuration = configuration
         self._cluster_id = cluster_id
         self._member_id = member_id
-        self._files = files
         self._clock = clock
         self._issuing = issuing
         self._keys = keys
@@ -135,13 +131,13 @@ class NodeCertificate:
             """False if the path is a symbolic link: then another program manages the key."""
             if path.is_symlink():
                 return False
-            replace_file(self._files, path, sealed_key(tls.key_pem, kek))
+            replace_file(path, sealed_key(tls.key_pem, kek))
             return True
 
         try:
             sealed = await run_in(self._worker, seal)
-        except (OSError, DatastoreError) as error:
-            reason = str(error) if isinstance(error, DatastoreError) else error.strerror
+        except OSError as error:
+            reason = error.strerror
             way_out = "make the file writable for the node: until then, a copy of this disk can impersonate the node"
             self._log.warning("node_key_not_sealed", file=str(path), reason=reason, way_out=way_out)
             if self.tls.kek_id:
@@ -233,9 +229,9 @@ class NodeCertificate:
             return
         try:
             path = self._configuration.certificate_file
-            await run_in(self._worker, lambda: replace_file(self._files, path, renewed.chain_pem))
-        except (OSError, DatastoreError) as error:
-            reason = str(error) if isinstance(error, DatastoreError) else error.strerror
+            await run_in(self._worker, lambda: replace_file(path, renewed.chain_pem))
+        except OSError as error:
+            reason = error.strerror
             self._log.error("certificate_not_renewed", reason=reason, way_out="make the certificate file writable")
             return
         self._log.info("certificate_renewed")
@@ -247,13 +243,3 @@ def is_due(chain_pem: bytes, now_ms: int) -> bool:
     from_ms, until_ms = validity(chain_pem)
     numerator, denominator = RENEWED_AFTER
     return now_ms >= from_ms + (until_ms - from_ms) * numerator // denominator
-
-
-def replace_file(files: Files, path: Path, contents: bytes) -> None:
-    """Replace a file atomically and durably: a reader finds the old contents or the new ones, also after a crash."""
-    new = path.with_name(f"{path.name}.new")
-    if files.exists(str(new)):
-        files.remove(str(new))
-    write_file(files, new, contents)
-    files.replace(str(new), str(path))
-    files.sync_directory(str(path.parent))
