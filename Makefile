@@ -14,7 +14,7 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up test test-long test-install deb image all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install up test test-long test-install docs deb image all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
@@ -22,6 +22,7 @@ help:
 	@echo "make test [TESTS=PATH]       run all checks and tests, or only the tests at PATH"
 	@echo "make test-long [TESTS=PATH]  run the scenarios that are too slow for make test"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
+	@echo "make docs                    build the documentation site: build/manual/index.html"
 	@echo "make deb                     build the packages for Debian 12 and 13 in dist/ (as root)"
 	@echo "make image                   build the container image in dist/ (as root)"
 	@echo "make lint                    check style, types and import rules"
@@ -63,6 +64,9 @@ test-long: install
 
 test-install: install
 	.venv/bin/python -m pytest -v -s --timeout 1800 $(or $(strip $(TESTS)),tests/install)
+
+docs: install
+	NO_MKDOCS_2_WARNING=1 .venv/bin/python -m mkdocs build
 
 deb: install
 	.venv/bin/python -m tests.install.packages $(ARGS)

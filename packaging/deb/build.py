@@ -1,6 +1,7 @@
 """Builds the packages `watchword` and `watchword-voice` for the Debian release that it runs on.
 
 It changes /opt/watchword, so it belongs in a throwaway system that environment.sh has prepared. `make deb` does both.
+SOURCE/manual must hold the built documentation site.
 
     /opt/watchword/.venv/bin/python build.py SOURCE OUT xz|zstd
 """
@@ -31,6 +32,7 @@ COMPLETIONS: Final = {
     "zsh": "usr/share/zsh/vendor-completions/_watchword",
     "fish": "usr/share/fish/vendor_completions.d/watchword.fish",
 }
+MANUAL: Final = "usr/share/doc/watchword/manual"
 LICENSE_FILE: Final = re.compile(r"LICEN[CS]E|COPYING|NOTICE", re.IGNORECASE)
 
 Library = importlib.metadata.Distribution
@@ -67,7 +69,8 @@ def add_system_files(root: Path, source: Path) -> None:
         write(root / f"usr/lib/{kind}.d/watchword.conf", (source / f"packaging/watchword.{kind}").read_text())
     for script in ("postinst", "prerm", "postrm"):
         write(root / "DEBIAN" / script, (HERE / script).read_text())
-    shutil.copytree(source / "docs", root / "usr/share/doc/watchword/manual")
+    shutil.copytree(source / "manual", root / MANUAL)
+    shutil.copytree(source / "docs", root / "usr/share/doc/watchword/docs")  # the files that error messages name
     page = run(sys.executable, "-B", "-m", "tools.generate_reference.manual_page")
     write(root / "usr/share/man/man1/watchword.1.gz", page)
     for shell, file in COMPLETIONS.items():
@@ -98,15 +101,25 @@ def component(library: Library) -> dict[str, Any]:
     }
 
 
+def manual_component(licenses: Path) -> dict[str, Any]:
+    """The documentation site as a component of CycloneDX, with the scripts, styles and icons that it includes."""
+    parts = [
+        {"type": "library", "name": name, "licenses": [{"expression": expression}]}
+        for name, expression in re.findall(r"^([a-z-]+): (\S+)$", licenses.read_text(), re.MULTILINE)
+    ]
+    return {"type": "data", "name": "manual", "licenses": [{"expression": "Apache-2.0"}], "components": parts}
+
+
 def add_documents(root: Path, version: str, libraries: list[Library]) -> None:
     """Add the list of what the package contains (SBOM), the licenses, and the change log that Debian requires."""
     folder = root / "usr/share/doc" / root.name
+    manuals = list(root.glob(f"{MANUAL}/licenses.txt"))
     bill = {
         "bomFormat": "CycloneDX",
         "specVersion": "1.5",
         "version": 1,
         "metadata": {"component": {"type": "application", "name": root.name, "version": version}},
-        "components": [component(each) for each in libraries],
+        "components": [*map(component, libraries), *map(manual_component, manuals)],
     }
     write(folder / "sbom.cdx.json", json.dumps(bill, indent=2) + "\n")
     lines = ["Watchword is under the Apache License 2.0: /usr/share/common-licenses/Apache-2.0.", ""]
@@ -115,6 +128,8 @@ def add_documents(root: Path, version: str, libraries: list[Library]) -> None:
         lines.append(f"{library.name} {library.version}: {license_of(library)}")
         files = [each for each in library.files or () if each.parts[0].endswith(".dist-info")]
         lines += [f"    {library.locate_file(each)}" for each in files if LICENSE_FILE.search(str(each))]
+    for file in manuals:
+        lines += ["The scripts, styles and icons of the manual", f"    /{file.relative_to(root)}"]
     write(folder / "copyright", "\n".join(lines) + "\n")
     entry = f"{root.name} ({version}) stable; urgency=medium\n\n  * See /usr/share/doc/watchword/changelog.gz.\n\n"
     write(folder / "changelog.Debian.gz", f"{entry} -- {MAINTAINER}  {formatdate(localtime=True)}\n")

@@ -5,6 +5,7 @@ import functools
 import os
 import re
 import shutil
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -41,11 +42,18 @@ def copy_source(to: Path, version: str | None = None) -> None:
         file.write_text(re.sub(r'__version__ = ".*"', f'__version__ = "{version}"', file.read_text()))
 
 
+def build_manual(to: Path) -> None:
+    """Builds the documentation site here, since the builder has only the server's libraries."""
+    command = [sys.executable, "-m", "mkdocs", "build", "--quiet", "--site-dir", to]
+    subprocess.run(command, cwd=ROOT, check=True, env={**os.environ, "NO_MKDOCS_2_WARNING": "1"})
+
+
 def build(release: int, out: Path, *, fast: bool, version: str | None = None) -> list[Path]:
     """Writes the packages `watchword` and `watchword-voice` to `out`, and returns them in this order."""
     out.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as scratch:
         copy_source(Path(scratch, "source"), version)
+        build_manual(Path(scratch, "source/manual"))
         script = "/opt/watchword/.venv/bin/python -B -P /run/build/source/packaging/deb/build.py"
         arguments = f"/run/build/source /run/build {'zstd' if fast else 'xz'}"
         bases.run_in(builder(release), f"{script} {arguments}", {"/run/build": Path(scratch)})

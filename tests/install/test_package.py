@@ -60,7 +60,9 @@ def test_bash_completes_commands(machine: Machine) -> None:
 
 
 def test_every_bundled_library_is_listed_with_its_license(machine: Machine) -> None:
-    listed = json.loads(machine.run("cat /usr/share/doc/watchword/sbom.cdx.json"))["components"]
+    *listed, manual = json.loads(machine.run("cat /usr/share/doc/watchword/sbom.cdx.json"))["components"]
+    assert "lunr" in [each["name"] for each in manual["components"]]
+    assert "Watchword" in machine.run("cat /usr/share/doc/watchword/manual/index.html")
     bundled = machine.run("ls -d /opt/watchword/.venv/lib/*/site-packages/*.dist-info").split()
     assert sorted(each["version"] for each in listed) == sorted(
         re.split(r"-|\.dist-info", each)[-2] for each in bundled

@@ -24,7 +24,7 @@ def manual_page() -> str:
     for context in contexts:
         usage = " ".join([context.command_path, *context.command.collect_usage_pieces(context)])
         lines += [f".SS\n{_escaped(usage)}", *_paragraphs(context.command.help or ""), *_parameters(context)]
-    lines.append(".SH SEE ALSO\nThe manual is in /usr/share/doc/watchword/manual. Begin with install.md.")
+    lines.append(".SH SEE ALSO\nThe manual is /usr/share/doc/watchword/manual/index.html.")
     return "\n".join(lines)
 
 

@@ -1,0 +1,132 @@
+# The documentation site. `make docs` builds it in build/manual. Every page in docs/ needs an entry in `nav`.
+site_name: Watchword
+site_dir: build/manual
+strict: true
+hooks: [packaging/manual/hooks.py]
+plugins: [search, offline]
+markdown_extensions: [tables, toc, pymdownx.highlight, pymdownx.superfences]
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+not_in_nav: /decisions/0*.md
+
+theme:
+  name: material
+  font: false
+  favicon: favicon.svg
+  icon: {logo: material/shield-key}
+  features: [content.code.copy, navigation.prune, navigation.tabs, navigation.sections, navigation.top]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate}
+
+extra:
+  generator: false
+  polyfills: [assets/iframe-worker.js]
+  # Files outside docs/ that are in the navigation.
+  project_pages: [CHANGELOG.md, CONTRIBUTING.md, SECURITY.md]
+  # The weight in search results of the pages whose path begins like this. The first match counts; 0 hides a page.
+  search_weights:
+    project/SECURITY.md: 0.5
+    project/CHANGELOG.md: 0.2
+    project/CONTRIBUTING.md: 0.2
+    project/: 0
+    decisions/: 0
+    pysyncobj.md: 0.1
+    format.md: 0.2
+    testing.md: 0.2
+    log-events.md: 0.3
+    command-line.md: 0.3
+    errors.md: 0.3
+
+nav:
+  - Home: index.md
+  - Tutorials:
+      - install.md
+      - roll-out.md
+  - How-to guides:
+      - Install and configure:
+          - setup.md
+          - site.md
+          - containers.md
+          - manual-install.md
+          - upgrade.md
+      - Users and methods:
+          - everyday.md
+          - directory.md
+          - import.md
+          - mail.md
+          - portal.md
+          - console.md
+          - tokens.md
+          - pins.md
+          - phones.md
+          - app.md
+          - push.md
+          - store-app.md
+      - Applications:
+          - radius.md
+          - rules.md
+          - entra.md
+          - oidc.md
+          - ldap.md
+          - web.md
+      - VPNs and gateways:
+          - gateways/cisco.md
+          - gateways/citrix.md
+          - gateways/fortigate.md
+          - gateways/nps-rd-gateway.md
+          - gateways/openvpn.md
+          - gateways/opnsense-pfsense.md
+          - gateways/ssh-sudo.md
+          - gateways/strongswan.md
+          - gateways/windows-vpn.md
+      - Plug-ins:
+          - plugins/README.md
+          - plugins/adfs.md
+          - plugins/keycloak.md
+          - plugins/nextcloud.md
+          - plugins/pam.md
+          - plugins/shibboleth.md
+          - plugins/simplesamlphp.md
+          - plugins/windows.md
+      - Migration:
+          - moving/azure-mfa-server.md
+          - moving/privacyidea.md
+          - moving/radius.md
+      - Operation:
+          - backups.md
+          - restore.md
+          - disaster-recovery.md
+          - keys-and-certificates.md
+          - siem.md
+          - troubleshooting.md
+  - Reference:
+      - Configuration:
+          - command-line.md
+          - site-reference.md
+          - settings.md
+          - configuration.md
+          - hand-written-files.md
+      - Monitoring:
+          - metrics.md
+          - events.md
+          - log-events.md
+          - errors.md
+      - Programming:
+          - api.md
+          - client.md
+          - format.md
+      - Release notes: project/CHANGELOG.md
+  - Explanation:
+      - architecture.md
+      - sign-in-page.md
+      - Security: project/SECURITY.md
+      - performance.md
+      - For developers:
+          - project/CONTRIBUTING.md
+          - testing.md
+          - pysyncobj.md
+          - decisions/README.md
