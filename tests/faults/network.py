@@ -10,6 +10,7 @@ import re
 import signal
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -115,15 +116,22 @@ class Network:
             host, "OUTPUT", "-m", "statistic", "--mode", "random", "--probability", f"{probability:.3f}", "-j", "DROP"
         )
 
-    def delay(self, host: int, least_ms: int, most_ms: int) -> None:
-        """Delays each packet that a host sends by a random time."""
+    def delay(self, host: int, least_ms: int, most_ms: int, receivers: Sequence[int] = ()) -> None:
+        """Delays each packet that a host sends by a random time; with `receivers`, only those to these hosts."""
         program = [sys.executable, "-P", str(Path(__file__).with_name("delay.py")), str(least_ms), str(most_ms)]
         waiting = subprocess.Popen([*self.inside(host), *program], stdout=subprocess.PIPE)
         self._delays[host] = waiting
         assert waiting.stdout is not None
         assert waiting.stdout.readline() == b"ready\n"
         # With --queue-bypass, packets pass without delay if the program has ended.
-        self._filter(host, "OUTPUT", "-o", "eth0", "-j", "NFQUEUE", "--queue-num", str(QUEUE), "--queue-bypass")
+        which = ("-d", ",".join(map(self.address, receivers))) if receivers else ("-o", "eth0")
+        self._filter(host, "OUTPUT", *which, "-j", "NFQUEUE", "--queue-num", str(QUEUE), "--queue-bypass")
+
+    def ignore(self, receiver: int, senders: Sequence[int]) -> None:
+        """Drops what arrives from these hosts, so that the senders notice nothing. No senders ends the fault."""
+        run(*self.inside(receiver), "iptables", "-w", "-F", "INPUT")
+        if senders:
+            self._filter(receiver, "INPUT", "-s", ",".join(map(self.address, senders)), "-j", "DROP")
 
     def heal(self) -> None:
         """Ends all faults."""

@@ -1,0 +1,110 @@
+"""Real nodes at two locations, each on its own host in the tests' network, with a slow link between the locations.
+
+    async with TwoLocations(tmp_path) as fleet: ...
+
+node-1 and node-2 are in the east, and node-3 is in the west. The test itself reaches every host without a delay, also
+while the link is cut. Programs that must feel the link run on a host: see `run` and `start_radius`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import socket
+import subprocess
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Self
+
+from tests.end_to_end.running import COMMAND, WAIT_S, Process
+from tests.faults import network
+from tests.faults.fleet import Fleet
+from tests.radius.asking import SECRET, access_request, proven
+from tests.radius.in_process import written
+from watchword.client import Client
+
+EAST, WEST = (1, 2), (3,)
+ROUND_TRIP_MS = 80
+RADIUS_PORT = 1812
+RADIUS = """listen = ["{host}:{port}"]
+profile = "client.toml"
+state_key = "file:secret"
+[[clients]]
+name = "vpn"
+addresses = ["{gateway}"]
+secret = "file:secret"
+"""
+
+
+class TwoLocations(Fleet):
+    """Skips the test if this machine has no network namespaces."""
+
+    def __init__(self, directory: Path) -> None:
+        network.programs()
+        super().__init__(directory, len(EAST + WEST))
+        self.small_disk = self.stepped_clock = 0
+        self.radius: dict[int, Process] = {}
+
+    async def __aenter__(self) -> Self:
+        await super().__aenter__()
+        try:
+            for number in self.numbers:
+                self.network.delay(number, ROUND_TRIP_MS // 2, ROUND_TRIP_MS // 2, far_from(number))
+        except BaseException:
+            await self.close()
+            raise
+        return self
+
+    async def close(self) -> None:
+        for process in self.radius.values():
+            process.close()
+        await super().close()
+
+    def cut_link(self) -> None:
+        for number in self.numbers:
+            self.network.ignore(number, far_from(number))
+
+    def restore_link(self) -> None:
+        for number in self.numbers:
+            self.network.ignore(number, ())
+
+    def client(self, *numbers: int) -> Client:
+        """An operator's client of these nodes, or of all."""
+        return Client(self.profile(*(str(self.address(each)) for each in numbers)), timeout_s=30)
+
+    async def run(self, number: int, *words: object, stdin: str = "") -> Any:
+        """Runs a `watchword` command on a host, as an operator, and returns its JSON."""
+        profile = ("--profile", str(self.directory / "client.toml"))
+        line = [*self.network.inside(number), *COMMAND, *map(str, words), "--json", *profile]
+        done = await asyncio.to_thread(
+            subprocess.run, line, input=stdin, capture_output=True, text=True, timeout=WAIT_S, check=False
+        )
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    async def start_radius(self, number: int) -> None:
+        """Starts a RADIUS server on a host. Its own certificate and profile are for all nodes."""
+        place, address = self.directory / f"radius-{number}", self.network.address
+        await self.run(number, "client", "add", place.name, "--role", "frontend", "--out", place)
+        written(place / "secret", SECRET)
+        options = RADIUS.format(host=address(number), port=RADIUS_PORT, gateway=address(network.THIS_MACHINE))
+        (place / "radius.toml").write_text(options)
+        self.radius[number] = Process(
+            "radius", "--config", str(place / "radius.toml"), network=self.network.path(number)
+        )
+        await asyncio.to_thread(self.radius[number].says, "listening")
+
+    async def sign_in(self, number: int, user: str, passcode: str, within_s: float = 5.0) -> int | None:
+        """The code of the answer from the RADIUS server on a host; None if it gives none in time."""
+        packet, loop = access_request(user, passcode), asyncio.get_running_loop()
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as gateway, suppress(TimeoutError):
+            gateway.setblocking(False)
+            gateway.connect((self.network.address(number), RADIUS_PORT))
+            gateway.send(packet.RequestPacket())
+            async with asyncio.timeout(within_s):
+                return int(proven(packet, await loop.sock_recv(gateway, 8192)).code)
+        return None
+
+
+def far_from(number: int) -> tuple[int, ...]:
+    return WEST if number in EAST else EAST
