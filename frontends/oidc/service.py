@@ -223,7 +223,7 @@ class OidcPages:
         )
         # A form that is submitted twice gets the same code.
         once = self._site.forms.request_id(
-            "openid code", question.context.hex(), question.user, str(answered.at_s), method
+            "openid code", question.context.hex(), question.user, str(answered.at_s), method, answered.visit.hex()
         )
         return self._back(wanted.redirect_uri, wanted.state, code=await self._codes.issue(contents, once))
 

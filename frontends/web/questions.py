@@ -1,6 +1,6 @@
 """What a service asks of the sign-in page, and what it gets back."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import msgspec
 from starlette.requests import Request
@@ -67,6 +67,7 @@ class Answered:
     - `method`: one of the question's methods, or empty if a rule has admitted the user without a second factor.
     - `remembered_s`: in a remembered browser, when the user gave that second factor; otherwise 0.
     - `remember_s`: for how long the user may now have the browser remembered.
+    - `visit`: random for each visit that needed no answer, since two of those may fall into the same second.
     """
 
     accepted: bool
@@ -76,3 +77,4 @@ class Answered:
     remembered_s: int = 0
     remember_s: int = 0
     given_up: bool = False
+    visit: bytes = field(default=b"", repr=False)

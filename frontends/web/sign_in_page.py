@@ -101,7 +101,8 @@ class SignInPage:
         question = step.question
         decided = await self._assess(question, request)
         if isinstance(decided, steps.Accept):
-            return await self._finish(request, Answered(True, question, int(self._site.now_s()), method=""))
+            exempted = Answered(True, question, int(self._site.now_s()), method="", visit=step.secret)
+            return await self._finish(request, exempted)
         if isinstance(decided, steps.Tell):
             return self._tell(step, decided)
         required = decided.requirement
@@ -111,7 +112,7 @@ class SignInPage:
                 return self._site.pages.answer(
                     "web/pages/onward.html", form_action=question.form_action, action=self._action, fields=fields
                 )
-            if (answered := await self._by_browser(question, request)) is not None:
+            if (answered := await self._by_browser(step, request)) is not None:
                 return await self._finish(request, answered)
         last = request.cookies.get(cookies.METHOD, "") if question.without_password else required.last_method
         return await self._after(await self._factor.ask(question, request, decided, last, notice), request)
@@ -162,7 +163,8 @@ class SignInPage:
         self._paused.pause(answer, step.question)
         return answer
 
-    async def _by_browser(self, question: Question, request: Request) -> Answered | None:
+    async def _by_browser(self, step: _Step, request: Request) -> Answered | None:
+        question = step.question
         if not (secret := cookies.remembered_secret(request, question)):
             return None
         found = None
@@ -172,7 +174,8 @@ class SignInPage:
             )
         if found is None:
             return None
-        return Answered(True, question, int(self._site.now_s()), found.method, found.signed_in_ms // 1000)
+        now_s = int(self._site.now_s())
+        return Answered(True, question, now_s, found.method, found.signed_in_ms // 1000, visit=step.secret)
 
     async def _after(self, result: Response | Answered, request: Request) -> Response:
         """Continue after `SecondFactor`, and offer to remember the browser if the rule allows it."""

@@ -10,9 +10,9 @@ import httpx
 import pytest
 
 from frontends.web.browsers import browser_name
-from tests.oidc.flow import CODE, Flow, answer_in
+from tests.oidc.flow import CODE, Flow, answer_in, oidc_files
 from tests.oidc.test_pushed import CHECKED, claims, push
-from tests.web.in_process import OWN, FakeCluster, Web
+from tests.web.in_process import OWN, FakeCluster, Web, web
 from tests.web.test_entra import entra, form_in
 from tests.web.test_phones import ASKS
 from watchword.access import Requirement
@@ -178,6 +178,19 @@ def test_a_remembered_browser_reports_the_original_sign_in(tmp_path: Path) -> No
     assert found["auth_time"] < time.time() - 3500, "claims more than happened"
     for changes in ({"max_age": "60"}, {"max_age": "soon"}, {"prompt": "consent login"}, {"login_hint": "bob"}):
         assert arrive(flow, cookies_of(ended), **changes).status_code == 200, "the browser was accepted"
+
+
+def test_visits_within_one_second_each_get_their_own_code(tmp_path: Path) -> None:
+    now_s = time.time()
+    oidc_files(tmp_path)
+    cluster = FakeCluster(codes={CODE}, requirement=WEEK)
+    flow = Flow(web(tmp_path, f"posts_per_second = 1000\n{CHECKED}", cluster, now_s=lambda: now_s))
+    first = press(flow.web, flow.answer(arrive(flow), code=CODE), "remember")
+    visits = [first, arrive(flow, cookies_of(first)), arrive(flow, cookies_of(first))]
+    cluster.requirement = Requirement("ACCEPT")
+    visits += [arrive(flow), arrive(flow)]
+    assert [each.status_code for each in visits] == [303] * 5
+    assert len({answer_in(each)["code"] for each in visits}) == 5
 
 
 def test_microsofts_post_comes_back_with_the_cookie(tmp_path: Path) -> None:
