@@ -385,7 +385,7 @@ class Node:
             console=self._console,
             api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             site=self._site,
-            rules=RulesService(self._gateway, self._hashes, self._clock.wall_ms),
+            rules=RulesService(self._gateway, self._hashes, self._clock.wall_ms, self._console.samples),
             connections_max=connections_max(raise_limit()),
         )
 

@@ -215,6 +215,7 @@ class DirectNode:
     def services(self, _gate: Gate, _log: FilteringBoundLogger) -> Services:
         proposals, sign_ins = self.proposals_and_sign_ins()
         status = StatusWithReports(self, lambda: self.now_ms)
+        console = ConsoleService(proposals, sign_ins, self.passkeys(proposals), status, self, lambda: self.now_ms)
         return Services(
             AuthenticationService(proposals, sign_ins, self.passkeys(proposals)),
             AdministrationService(
@@ -226,9 +227,9 @@ class DirectNode:
             people=PeopleService(proposals, self.hashes, Random(0).randbytes),
             phones=self.phones(proposals),
             api_keys=ApiKeysService(proposals, lambda: self.now_ms),
-            rules=RulesService(proposals, self.hashes, lambda: self.now_ms),
+            rules=RulesService(proposals, self.hashes, lambda: self.now_ms, console.samples),
             site=SiteService(proposals, IssuingAuthority(), lambda: self.now_ms),
-            console=ConsoleService(proposals, sign_ins, self.passkeys(proposals), status, self, lambda: self.now_ms),
+            console=console,
             self_service=SelfService(
                 proposals,
                 sign_ins,

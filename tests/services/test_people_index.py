@@ -1,10 +1,16 @@
 """Finding people: by any part of what is known of them, by group and by state, and after every change."""
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
+from contextlib import suppress
+from functools import partial
+from random import Random
 from typing import TypeVar
 
 import pytest
 
+from cluster.services.rules import traits
+from cluster.services.rules.review import reviewed
+from cluster.services.rules.rule_file import rules_in
 from cluster.services.staff import people_index
 from cluster.services.staff.people_index import (
     BLOCKED,
@@ -22,7 +28,9 @@ from cluster.services.staff.people_index import (
 )
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
+from cluster.state.rules.deciding import RuleIndex
 from cluster.state.settings.commands import SetSettings
+from cluster.state.sign_in import working_factors
 from cluster.state.staff.commands import SetUserRole
 from cluster.state.tokens.commands import DisableToken
 from cluster.state.users.commands import BlockUser, DeleteUser, DisableUser, ForgetUser, PutPerson, SetGroupMethods
@@ -202,3 +210,46 @@ def test_names_belong_to_pseudonyms_also_of_later_users(search: Search) -> None:
     assert search.index.name_of(search.driver.state, of("ben")) == ""
     done(search.index.refresh(search.driver.state))
     assert b"ben" not in search.index._names.values()
+
+
+def _changes(driver: Driver, name: str, random: Random) -> list[Callable[[], object]]:
+    user = driver.state.read(people_index.USERS, name.encode())
+    values = {"group": ["", "VPN", "Sales"], "phone": ["", "+493023125001"], "further_groups": ["", "Staff"]}
+    field = random.choice(sorted(values))
+    commands = [
+        *[PutPerson(name, values=((field, random.choice(values[field])),))] * 3,
+        *map(DisableToken, user.token_ids if user else ()),
+        *(BlockUser(name, 60, "lost"), DisableUser(name), DeleteUser(name), SetUserRole(name, Role.AUDITOR)),
+        SetGroupMethods("sales", random.choice([(), (Method.PHONE_CALL,)])),
+    ]
+    return [
+        *(partial(driver.run, each) for each in commands),
+        *[partial(driver.add_totp, name, random.randbytes(20))] * (2 if user else 0),
+        partial(driver.fail, name, 5),
+        partial(driver.pass_time, 40),
+    ]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_samples_give_the_same_dry_run_as_all_users(seed: int) -> None:
+    driver, index, random = Driver(new_state(roles=ROLES)), PeopleIndex(), Random(seed)
+    driver.run(AcquireLease("voice", 10_000), client=CALLER)
+    lines = ['users = ["u1"]\naction = "skip"', 'groups = ["VPN"]\nmethods = ["call"]', 'groups = ["Staff"]']
+    text = "".join(f'[[rules]]\nname = "{n}"\napplications = ["a{n}", "vpn"]\n{each}\n' for n, each in enumerate(lines))
+    rules, names = RuleIndex(rules_in(text.encode())), [f"u{number}" for number in range(30)]
+    for name in names:
+        driver.add_user(name)
+    largest = 0
+    for _ in range(12):
+        for name in random.sample(names, 6):
+            with suppress(AssertionError):  # the change was refused
+                random.choice(_changes(driver, name, random))()
+        state, now_ms = driver.state, driver.now_ms
+        done(index.refresh(state))
+        samples = list(done(index.samples(done(traits.apart(state, rules, now_ms)))))
+        largest = max(largest, *(count for _, count in samples))
+        few, every = (done(reviewed(state, rules, {}, each, now_ms)) for each in (samples, traits.everyone(state)))
+        assert few == every
+        has_any = partial(working_factors.has_any, state, now_ms=now_ms)
+        assert done(index.first_with(has_any, b"u1", 2)) == list(filter(has_any, traits.users_after(state, b"u1")))[:2]
+    assert largest > 10

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from cluster.services.rules import traits
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
 from cluster.state.rules import memberships, requirements, revisions
@@ -26,7 +27,6 @@ from watchword.v1.rules_pb2 import RuleWarning
 
 ENDS_SOON_MS: Final = 14 * DAY_MS
 WARNINGS_MAX: Final = 200
-_USERS_AT_ONCE: Final = 20
 _FOR_PASSKEYS: Final = Rule("", methods=(Proof.PASSKEY,))
 _OUTSIDE: Final = b""  # an unknown address, for which no exception by network applies
 # The options with which a RADIUS client admits users on its own, with their harmless values.
@@ -41,6 +41,7 @@ class _Kind(NamedTuple):
     has_counting_passkey: bool
     is_unenrolled: bool
     is_staff: bool
+    is_held_up: bool
 
 
 def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
@@ -68,10 +69,10 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
 
 
 def reviewed(
-    state: State, index: RuleIndex, applications: Mapping[str, Mapping[str, Any]], now_ms: int
+    state: State, index: RuleIndex, applications: Mapping[str, Mapping[str, Any]], samples: traits.Samples, now_ms: int
 ) -> Generator[None, None, list[RuleWarning]]:
     """Work for `in_slices` that returns the warnings of a dry run. `applications` are the tables of the site file."""
-    kinds, examples, labels = yield from _users(state, index, now_ms)
+    kinds, examples, labels = yield from _users(state, index, samples, now_ms)
     awaited = revisions.awaited_groups(state, index, now_ms)
     groups = {
         each.name for report in revisions.directories(state, now_ms).values() for each in report.groups if each.exists
@@ -99,28 +100,26 @@ def reviewed(
 
 
 def _users(
-    state: State, index: RuleIndex, now_ms: int
+    state: State, index: RuleIndex, samples: traits.Samples, now_ms: int
 ) -> Generator[None, None, tuple[Counter[_Kind], dict[_Kind, tuple[str, list[str]]], set[str]]]:
     """Count the enabled users by kind. Also returns one user of each kind with the groups, and all groups in use."""
     kinds: Counter[_Kind] = Counter()
     examples: dict[_Kind, tuple[str, list[str]]] = {}
     labels: set[str] = set()
-    after = b""
-    while keys := [key for key, _ in zip(state.keys_from(USERS, after), range(_USERS_AT_ONCE), strict=False)]:
-        for key in keys:
-            user, groups = state.read(USERS, key), memberships.groups_of(state, key)
-            labels.update(groups)
-            if user is not None and user.enabled:
-                kind = _Kind(
-                    index.for_user(key.decode()) & index.for_groups(groups),
-                    methods := requirements.usable_methods(state, None, key, now_ms),
-                    Proof.PASSKEY in methods and bool(requirements.usable_methods(state, _FOR_PASSKEYS, key, now_ms)),
-                    not methods and requirements.is_unenrolled(state, key, now_ms),
-                    state.packed(STAFF, key) is not None,
-                )
-                kinds[kind] += 1
-                examples.setdefault(kind, (key.decode(), groups))
-        after = keys[-1] + b"\0"
+    for key, count in samples:
+        user, groups = state.read(USERS, key), memberships.groups_of(state, key)
+        labels.update(groups)
+        if user is not None and user.enabled:
+            kind = _Kind(
+                index.for_user(key.decode()) & index.for_groups(groups),
+                methods := requirements.usable_methods(state, None, key, now_ms),
+                Proof.PASSKEY in methods and bool(requirements.usable_methods(state, _FOR_PASSKEYS, key, now_ms)),
+                not methods and requirements.is_unenrolled(state, key, now_ms),
+                state.packed(STAFF, key) is not None,
+                traits.is_held_up(state, key, now_ms),
+            )
+            kinds[kind] += count
+            examples.setdefault(kind, (key.decode(), groups))
         yield
     return kinds, examples, labels
 
@@ -138,13 +137,16 @@ def _without_method(
         return []
     asks = requirements.assumed_front_end(state, application)
     found, before = [], 0
+    lacks: dict[tuple[object, ...], bool] = {}  # many kinds differ only in groups that don't matter here
     for at_ms in (now_ms, *index.ends_after(now_ms)):
         users = 0
         for kind, (user_id, groups) in examples.items():
             if application != CONSOLE or kind.is_staff:
                 rule = decide(index, application, user_id, groups, _OUTSIDE, at_ms).rule
-                outcome = requirements.requirement_of(state, rule, user_id, asks, now_ms).outcome
-                users += kinds[kind] * (outcome in requirements.WITHOUT_METHOD)
+                if (case := (id(rule), *kind[1:])) not in lacks:
+                    outcome = requirements.requirement_of(state, rule, user_id, asks, now_ms).outcome
+                    lacks[case] = outcome in requirements.WITHOUT_METHOD
+                users += kinds[kind] * lacks[case]
             yield
         if users != before and users:
             when = "now" if at_ms == now_ms else f"after {last_day(at_ms)}"

@@ -1,6 +1,6 @@
 """The Rules service: operators read, replace and explain the access rules, and connectors store directory groups."""
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from hashlib import sha256
 from itertools import islice
 from typing import Any, Final, TypeAlias
@@ -15,7 +15,7 @@ from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import review, rule_file
+from cluster.services.rules import review, rule_file, traits
 from cluster.services.rules.assessing import requirement_message
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.apply import State
@@ -56,7 +56,14 @@ _REVISION_MAX: Final = 1 << 53
 class RulesService(rules_pb2_grpc.RulesServicer):
     """Implements Rules. Files are parsed in a thread of `pool`, because a large one takes a second."""
 
-    def __init__(self, gateway: StateGateway, pool: HashPool, wall_ms: Callable[[], int]) -> None:
+    def __init__(
+        self,
+        gateway: StateGateway,
+        pool: HashPool,
+        wall_ms: Callable[[], int],
+        samples: Callable[[set[bytes]], Awaitable[traits.Samples]],
+    ) -> None:
+        self._samples = samples
         self._gateway = gateway
         self._pool = pool
         self._wall_ms = wall_ms
@@ -109,7 +116,9 @@ class RulesService(rules_pb2_grpc.RulesServicer):
             site = _site_file(state)
             applications = await self._pool.run(lambda: _applications_in(site), 1)
             now_ms = state.position.stamp_ms
-            answer.warnings.extend(await in_slices(review.reviewed(self._gateway.state, index, applications, now_ms)))
+            samples = await self._samples(await in_slices(traits.apart(self._gateway.state, index, now_ms)))
+            work = review.reviewed(self._gateway.state, index, applications, samples, now_ms)
+            answer.warnings.extend(await in_slices(work))
             return answer
         stored = (
             await self._stored(file, f"{request_id}/f", context),

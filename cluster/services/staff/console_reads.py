@@ -18,6 +18,7 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.rules import traits
 from cluster.services.staff import overview, reports
 from cluster.services.staff.people_index import NO_PIN, STATES, Found, PeopleIndex, signed_in_ms, wanted
 from cluster.state.apply import State
@@ -95,6 +96,13 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             await asyncio.shield(self._begin_reading())
         finally:
             self._waiting -= 1
+
+    async def samples(self, apart: set[bytes]) -> traits.Samples:
+        """Return users who stand for all users in a dry run of access rules."""
+        if not has_console(self._gateway.state):  # then the index is not kept up, and building it would take longer
+            return traits.everyone(self._gateway.state)
+        await self._refresh()
+        return await in_slices(self._index.samples(apart))
 
     async def FindPeople(self, request: messages.FindPeopleRequest, context: Context) -> messages.FindPeopleResponse:
         if not set(request.states) <= set(STATES):
@@ -216,6 +224,15 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     # Reports
 
+    async def _of_users(self, report: reports.OfUsers, after: bytes, limit: int, now_ms: int) -> reports.Page:
+        state = self._gateway.state
+        keys, most = traits.users_after(state, after), reports.SCANNED_MAX
+        if (selects := report.selects) is not None and has_console(state):
+            await self._refresh()
+            found = await in_slices(self._index.first_with(lambda key: selects(state, key, now_ms), after, limit))
+            keys, most = iter(found), limit
+        return await in_slices(reports.of_users(state, report, keys, limit, now_ms, most))
+
     async def GetReport(self, request: messages.GetReportRequest, context: Context) -> messages.GetReportResponse:
         limit, state, now_ms = _page_size(request.page_size, 100), self._gateway.state, self._wall_ms()
         if request.since_ms < 0 or request.until_ms < 0:
@@ -226,8 +243,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             rows = await in_slices(reports.of_staff(state, now_ms))
             return _report(reports.STAFF_COLUMNS, rows)
         if (of_users := reports.OF_USERS.get(request.kind)) is not None:
-            after = decode_page_token(request.page_token)
-            page = await in_slices(reports.of_users(state, of_users, after, limit, now_ms))
+            page = await self._of_users(of_users, decode_page_token(request.page_token).encode(), limit, now_ms)
             return _report(of_users.columns, page.rows, "" if page.after is None else encode_page_token(page.after))
         if (of_events := reports.OF_EVENTS.get(request.kind)) is None:
             raise invalid("kind", "must be one of the values defined in watchword.v1")

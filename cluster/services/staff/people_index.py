@@ -7,7 +7,7 @@ piece that is still the same object has not changed. All work is done by generat
 """
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from functools import cache, reduce
 from itertools import compress, islice, zip_longest
@@ -17,16 +17,18 @@ from unicodedata import combining, normalize
 
 import msgspec
 
+from cluster.services.rules import traits
 from cluster.state.apply import State
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import LEASES
 from cluster.state.core.copy_on_write import Frozen
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import Table
+from cluster.state.rules.records import MEMBERSHIPS
 from cluster.state.sessions.records import LINKS, OWN_ACCESS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import attempts, working_factors
-from cluster.state.sign_in.records import ATTEMPTS, FAILURES, PINS
+from cluster.state.sign_in.records import ATTEMPTS, FAILURES, PINS, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users import blocks, former_users
@@ -114,6 +116,7 @@ class _User(NamedTuple):
     text: str
     groups: str
     known: int
+    traits: int  # the same for users whom the access rules can't tell apart
 
 
 class _Part(NamedTuple):
@@ -123,11 +126,12 @@ class _Part(NamedTuple):
     texts: str = ""
     groups: str = ""
     known: bytearray = bytearray()
+    traits: tuple[int, ...] = ()
 
     def users(self) -> dict[bytes, _User]:
         lines = self.texts.split("\n"), self.groups.split("\n")
-        rows = zip(self.keys, *lines, self.known, strict=False)
-        return {key: _User(text, groups, known) for key, text, groups, known in rows}
+        rows = zip(self.keys, *lines, self.known, self.traits, strict=False)
+        return {key: _User(text, groups, known, alike) for key, text, groups, known, alike in rows}
 
     def matching(self, search: Wanted, states: bytes) -> Sequence[bytes]:
         """Return the keys of the users that match the search. `states` maps each flag byte to 1 if it matches."""
@@ -137,15 +141,14 @@ class _Part(NamedTuple):
         found = self.known.translate(states) if search.states else b"\1" * len(self.keys)
         if 1 not in found:
             return ()
-        for forms in search.words:
-            lines = self.texts.split("\n")
-            one, other = forms[0], forms[-1]
-            found = bytes(is_in and (one in line or other in line) for is_in, line in zip(found, lines, strict=True))
+        places: Iterable[int] = compress(range(len(found)), found)
+        lines = self.texts.split("\n") if search.words else []
+        for one, *other in search.words:
+            places = [at for at in places if one in lines[at] or (other and other[0] in lines[at])]
         if search.group:
-            wanted_group = f"\t{search.group}\t"
-            lines = self.groups.split("\n")
-            found = bytes(is_in and wanted_group in line for is_in, line in zip(found, lines, strict=True))
-        return tuple(compress(self.keys, found))
+            wanted_group, lines = f"\t{search.group}\t", self.groups.split("\n")
+            places = [at for at in places if wanted_group in lines[at]]
+        return tuple(map(self.keys.__getitem__, places))
 
 
 def wanted(text: str, group: str, states: Iterable[int]) -> Wanted:
@@ -216,6 +219,7 @@ class PeopleIndex:
         self._places = _Places()
         self._seen: dict[Table[Any], Frozen] = {}
         self._kinds: dict[tuple[object, ...], tuple[int, str]] = {}  # see _kind_of
+        self._traits: dict[traits.Traits, int] = {}  # numbered as they appear
         self._names: dict[bytes, bytes] = {}  # ids of present and former users, by pseudonym
 
     # Changes
@@ -229,9 +233,12 @@ class PeopleIndex:
             for key in _keys(piece, former):
                 self._name(state, key)
             yield
+        changed: dict[int, set[bytes]] = defaultdict(set)
         if pieces[GROUP_METHODS] != before.get(GROUP_METHODS):
             before, self._kinds = {}, {}  # the allowed methods have changed
-        changed: dict[int, set[bytes]] = defaultdict(set)
+            for number, part in enumerate(self._parts):  # some of these users may have been deleted meanwhile
+                changed[number].update(part.keys)
+                yield
         for table, owners in _OWNERS.items() if before else [(USERS, _keys)]:
             for piece, former in _changed(pieces[table], before.get(table, ())):
                 for key in owners(piece, former):
@@ -270,8 +277,8 @@ class PeopleIndex:
                 new.append(user.text)
             users[key] = user
         self._places.add(number, "\n".join(new))
-        texts, groups, known = zip(*users.values(), strict=True) if users else ((), (), ())
-        self._parts[number] = _Part(tuple(users), "\n".join(texts), "\n".join(groups), bytearray(known))
+        texts, groups, known, alike = zip(*users.values(), strict=True) if users else ((), (), (), ())
+        self._parts[number] = _Part(tuple(users), "\n".join(texts), "\n".join(groups), bytearray(known), alike)
 
     def _user_of(self, state: State, key: bytes) -> _User | None:
         user = state.read(USERS, key)
@@ -297,7 +304,8 @@ class PeopleIndex:
         if link is not None and not link.holder and not link.for_pin:
             known |= _INVITED
         texts = key.decode(), fold(person.mail), person.phone, person.backup_phone, _spellings(person.display_name)
-        return _User("\t".join(texts), groups, known)
+        alike = self._traits.setdefault(traits.of_user(state, key, user, person), len(self._traits))
+        return _User("\t".join(texts), groups, known, alike)
 
     def _kind_of(self, state: State, person: Person) -> tuple[int, str]:
         """Return the flags of the allowed phone methods, and the groups as in `_User`. The result is cached."""
@@ -380,6 +388,33 @@ class PeopleIndex:
                     yield
         return counts
 
+    def samples(self, apart: set[bytes]) -> Generator[None, None, traits.Samples]:
+        """Return one user for each set of traits, with the number of users who have them. Those `apart` count alone."""
+        counts, examples = Counter[int](), dict[int, bytes]()
+        for part in self._parts:
+            keys, alike = part.keys, part.traits
+            if not apart.isdisjoint(keys):
+                others = [key not in apart for key in keys]
+                keys, alike = tuple(compress(keys, others)), tuple(compress(alike, others))
+            counts.update(alike)
+            examples.update(zip(alike, keys, strict=True))
+            yield
+        return [*((examples[each], count) for each, count in counts.items()), *((key, 1) for key in apart)]
+
+    def first_with(
+        self, holds: Callable[[bytes], bool], after: bytes, limit: int
+    ) -> Generator[None, None, list[bytes]]:
+        """Return the first keys after `after` for which a condition holds. It is tested once for equal traits."""
+        verdicts, found = dict[int, bool](), list[bytes]()
+        for part in self._parts:
+            for each in set(part.traits).difference(verdicts):
+                verdicts[each] = holds(part.keys[part.traits.index(each)])
+            found += filter(after.__lt__, compress(part.keys, map(verdicts.__getitem__, part.traits)))
+            if len(found) > 2 * limit:
+                found = sorted(found)[:limit]
+            yield
+        return sorted(found)[:limit]
+
     def states_of(self, state: State, user_id: str, now_ms: int) -> list[int]:
         """The states of one user."""
         key = user_id.encode()
@@ -449,11 +484,11 @@ def _keys(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterab
 
 
 def _of_tokens(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
-    """Yield the users of tokens whose status may have changed. Removing a token also changes the user's record."""
+    """Yield the users of tokens whose traits may have changed. Removing a token also changes the user's record."""
     for key, record in piece.items():
         if (earlier := former.get(key)) is not record:
             token = _owned(record)
-            if token.user_id and (earlier is None or token.status != _owned(earlier).status):
+            if token.user_id and (earlier is None or traits.of_token(record) != traits.of_token(earlier)):
                 yield token.user_id.encode()
 
 
@@ -467,6 +502,8 @@ _OWNERS: Final[Mapping[Table[Any], Callable[[Mapping[bytes, bytes], Mapping[byte
     PEOPLE: _keys,
     ATTEMPTS: _keys,
     PINS: _keys,
+    MEMBERSHIPS: _keys,
+    RECOVERY_CODES: _keys,
     TOKENS: _of_tokens,
     LINKS: _of_links,
 }

@@ -5,8 +5,7 @@ New columns come last, because programs may read them by position. `methods` and
 `state`, which keep their released values.
 """
 
-from collections.abc import Callable, Generator, Iterator
-from itertools import islice
+from collections.abc import Callable, Generator, Iterable, Iterator
 from typing import Final, NamedTuple
 
 from cluster.services.audit.event_source import EventRecord
@@ -45,10 +44,14 @@ Pages = Generator[None, None, Page]
 
 
 class OfUsers(NamedTuple):
-    """A report on the current state, with one row for each matching user."""
+    """A report on the current state, with one row for each matching user.
+
+    `selects` tells which users have a row, if not all do. It may depend only on a user's traits: see `rules.traits`.
+    """
 
     columns: Cells
     row: Callable[[State, UserView, int], Cells | None]
+    selects: Callable[[State, bytes, int], bool] | None = None
 
 
 class OfEvents(NamedTuple):
@@ -139,7 +142,9 @@ OF_USERS: Final = {
         _factors,
     ),
     console.REPORT_KIND_WITHOUT_FACTOR: OfUsers(
-        ("user", "mail", "group", "state", "created_ms", "link_until_ms", "display_name", "status"), _without_factor
+        ("user", "mail", "group", "state", "created_ms", "link_until_ms", "display_name", "status"),
+        _without_factor,
+        lambda state, key, now_ms: not working_factors.has_any(state, key, now_ms),
     ),
 }
 OF_EVENTS: Final = {
@@ -156,26 +161,17 @@ OF_EVENTS: Final = {
 STAFF_COLUMNS: Final = ("who", "kind", "roles", "since_ms", "by", "until_ms", "state", "display_name")
 
 
-def of_users(state: State, report: OfUsers, after: str, limit: int, now_ms: int) -> Pages:
-    """Build a page of a user report, scanning at most SCANNED_MAX users."""
+def of_users(state: State, report: OfUsers, keys: Iterable[bytes], limit: int, now_ms: int, most: int) -> Pages:
+    """Build a page of a user report from these users, scanning at most `most` of them."""
     rows: list[Cells] = []
-    last = after
-    for _ in range(SCANNED_MAX // USERS_A_STEP):
-        # The keys are read again in each step, because a commit changes them.
-        before = last.encode()
-        keys = [key for key in islice(state.keys_from(USERS, before), USERS_A_STEP + 1) if key != before]
-        for key in keys:
-            last = key.decode()
-            user = user_reads.get_user(state, last, now_ms)
-            row = None if user is None else report.row(state, user, now_ms)
-            if row is not None:
-                rows.append(row)
-            if len(rows) == limit:
-                return Page(rows, last)
-            yield
-        if len(keys) < USERS_A_STEP:
-            return Page(rows, None)
-    return Page(rows, last)
+    for scanned, key in enumerate(keys, 1):
+        user = user_reads.get_user(state, key.decode(), now_ms)
+        if user is not None and (row := report.row(state, user, now_ms)) is not None:
+            rows.append(row)
+        if len(rows) == limit or scanned == most:
+            return Page(rows, key.decode())
+        yield
+    return Page(rows, None)
 
 
 def of_staff(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:

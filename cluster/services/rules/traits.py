@@ -1,0 +1,71 @@
+"""Tells which users the access rules treat alike, so that a dry run examines one of them instead of all.
+
+The console's index of users stores each user's traits, and updates them as records change. So traits come only from
+the user's own records, never from settings or the time. They must cover all that `requirements.usable_methods`,
+`requirements.is_unenrolled`, `working_factors.has_any` and `memberships.groups_of` read from these records.
+"""
+
+from collections.abc import Generator, Hashable, Iterable, Iterator
+from itertools import islice
+from typing import Final, TypeAlias
+
+from cluster.state.app.records import APP_DEVICES
+from cluster.state.apply import State
+from cluster.state.rules.deciding import RuleIndex
+from cluster.state.rules.records import MEMBERSHIPS
+from cluster.state.sign_in import attempts
+from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
+from cluster.state.staff.records import STAFF
+from cluster.state.tokens.records import TOKENS
+from cluster.state.users import blocks
+from cluster.state.users.records import BLOCKS, USERS, Person, User
+
+Traits: TypeAlias = Hashable
+Samples: TypeAlias = Iterable[tuple[bytes, int]]  # users' keys, each with the number of users that it stands for
+_KEYS_AT_ONCE: Final = 100
+_NEVER_MS: Final = 1 << 62
+
+
+def of_user(state: State, key: bytes, user: User, person: Person) -> Traits:
+    tokens = frozenset(
+        (of_token(record), state.packed(APP_DEVICES, each) is not None)
+        for each in map(str.encode, user.token_ids)
+        if (record := state.packed(TOKENS, each)) is not None
+    )
+    before, after = bool(person.phones_at(0)), bool(person.phones_at(_NEVER_MS))
+    return (
+        *(user.enabled, user.had_token, tokens, state.packed(RECOVERY_CODES, key) is not None),
+        *(person.method, person.allowed, bool(person.phones), after, before != after and person.phones_changed_ms),
+        *(person.group, person.further_groups, person.source, state.packed(MEMBERSHIPS, key)),
+    )
+
+
+def of_token(record: bytes) -> Traits:
+    token = TOKENS.decode(record)
+    return token.type, token.status, token.unvouched and not token.approved
+
+
+def is_held_up(state: State, key: bytes, now_ms: int) -> bool:
+    """Whether the user is blocked or locked out."""
+    return blocks.is_blocked(state, key, now_ms) or now_ms < attempts.lockout_of(state, key).locked_until_ms
+
+
+def apart(state: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
+    """Find the few users who differ by more than their traits: by name, role, bypass code, block or lockout."""
+    found = {each.encode() for each in index.users.named}
+    for table in (STAFF, BYPASSES, BLOCKS, FAILURES):
+        for piece in filter(None, state.pieces(table)):
+            found.update([key for key in piece if table is not FAILURES or is_held_up(state, key, now_ms)])
+            yield
+    return found
+
+
+def everyone(state: State) -> Samples:
+    return ((key, 1) for key in users_after(state, b""))
+
+
+def users_after(state: State, after: bytes) -> Iterator[bytes]:
+    """Yield the users' keys in order. The state may change between two of them."""
+    while keys := list(islice(state.keys_from(USERS, after + b"\0"), _KEYS_AT_ONCE)):
+        yield from keys
+        after = keys[-1]
