@@ -24,6 +24,8 @@ from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
 
 THE_DEVICE: Final = said("The device")  # without a name, at the beginning of a sentence
+# While a setup link is on its way, the button that sends another one is not emphasized.
+INVITED: Final = frozenset({console.HINDRANCE_KIND_LINK_UNUSED, console.HINDRANCE_KIND_MAIL_WAITS})
 SIMILAR_MAX: Final = 10
 SEPARATORS: Final = re.compile(r"[\W_]+")
 PART_MIN: Final = 3  # characters
@@ -96,6 +98,7 @@ class PersonPage:
             user=found.user.user_id or user,
             found=found,
             hindrances=shown,
+            is_invited=any(each.kind in INVITED for each in found.hindrances),
             further=remedies.further(offered, found.may, found.user),
             others=request.query_params.get("others", "")[:9],
             similar=[] if found.HasField("user") else await similar(staff.client, user),

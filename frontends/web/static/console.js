@@ -12,6 +12,9 @@ document.addEventListener("keydown", event => {
   find.select();
 });
 
+// After a refused form, the first field to correct has the focus.
+document.querySelector("[aria-invalid=true]")?.focus();
+
 // A part of the page that refreshes automatically, unless the user is reading or using it.
 const live = document.querySelector("[data-live]");
 const pause = document.querySelector("[data-pause]");
