@@ -21,9 +21,10 @@ from tests.portal.test_browser import scan
 from tests.radius.freeradius import FreeRadius, radclient, state_in
 from tests.radius.in_process import client
 from tests.radius.serving import RadiusServers, frontend
+from tests.web.accessibility import look
 from tests.web.browsing import activated, approve, authenticator, haproxy, kill, press, run, sees
 from tests.web.hand_written import app_configuration
-from tests.web.test_browser import context, look
+from tests.web.test_browser import context
 from tools.development.web import key_digest
 from tools.telephones.behaviour import NO, NOT_ME, YES
 from watchword.challenge import Challenge

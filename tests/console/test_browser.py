@@ -20,8 +20,8 @@ from frontends.web.signing import new_key_file
 from tests.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
 from tests.debian_packages import program
 from tests.end_to_end.running import wait_for
+from tests.web.accessibility import look
 from tests.web.in_process import BASE, Web, web
-from tests.web.test_browser import look
 from watchword.v1 import administration_pb2 as administration
 
 pytestmark = pytest.mark.timeout(300)

@@ -8,15 +8,15 @@ from dataclasses import dataclass
 
 import pyotp
 import pytest
-from playwright.sync_api import Browser, Page, sync_playwright
+from playwright.sync_api import Browser, Page, expect, sync_playwright
 
 from tests.console.test_browser import PAGES
 from tests.console.test_helpdesk import sign_in
 from tests.debian_packages import program
 from tests.end_to_end.running import Cluster, wait_for
 from tests.portal.test_browser import next_code, scan_app
+from tests.web.accessibility import examine
 from tests.web.browsing import activated, authenticator, press, run, sees
-from tests.web.test_browser import LOOKS, look
 from watchword.v1 import people_pb2 as people
 from watchword.v1.administration_pb2 import ROLE_OPERATOR, TOKEN_TYPE_TOTP
 from watchword.v1.site_pb2 import Drill
@@ -81,7 +81,7 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
 
 
 def seen(page: Page, name: str) -> None:
-    look(page, f"console-{name}", LOOKS)
+    examine(page, f"console-{name}")
 
 
 def test_a_lost_phone_at_the_helpdesk(office: Office) -> None:
@@ -89,6 +89,7 @@ def test_a_lost_phone_at_the_helpdesk(office: Office) -> None:
     office.call("put_people", [people.PersonChange(user_id="karla", person=person)])
     page = office.page()
     page.goto(f"{office.url}/console")
+    seen(page, "sign-in")
     sign_in(page, "helpdesk", office.apps["helpdesk"].now())
     page.get_by_label("Search users").fill("mueller")
     page.keyboard.press("Enter")
@@ -171,6 +172,7 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     page.get_by_label("Name", exact=True).fill("Office VPN")
     page.get_by_label("IP addresses").fill("localhost")
     press(page, "Add application")
+    expect(page.get_by_label("IP addresses")).to_be_focused()
     seen(page, "application-form")
     page.get_by_label("IP addresses").fill("127.0.0.1")
     press(page, "Add application")
@@ -196,6 +198,31 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     looks_at_the_other_pages(office, page)
 
 
+def looks_at_the_answers_to_forms(office: Office, page: Page) -> None:
+    page.goto(f"{office.url}/console/sign-in?language=en")
+    press(page, "Sign in with a passkey")
+    page.get_by_role("navigation", name="Main navigation").wait_for()
+    page.goto(f"{office.url}/console/person/bypass?user=max")
+    page.get_by_label("Reason").fill("ticket 4711")
+    press(page, "Create code")
+    page.locator(".number").wait_for()
+    seen(page, "bypass-given")
+    page.goto(f"{office.url}/console/settings")
+    page.locator("[name=lockout_failures]").fill("50")
+    page.keyboard.press("Enter")
+    sees(page, "Review changes")
+    seen(page, "settings-preview")
+    page.goto(f"{office.url}/console/people")
+    for each in ("gina", "hugo"):
+        page.get_by_role("checkbox", name=each).check()
+    page.locator("button[value=send-link]").click()
+    page.get_by_text("Selected users: 2").wait_for()
+    seen(page, "several")
+    page.locator("main button").click()
+    page.get_by_role("status").wait_for()
+    seen(page, "several-done")
+
+
 def looks_at_the_other_pages(office: Office, page: Page) -> None:
     office.call("add_token", "", TOKEN_TYPE_TOTP, secret=b"s" * 20, serial="GALT1002")
     office.call("report_fraud", "karla", application="Microsoft", address="192.0.2.7")
@@ -212,6 +239,7 @@ def looks_at_the_other_pages(office: Office, page: Page) -> None:
         assert page.goto(url).ok, name
         assert page.url.partition("?")[0].endswith(f"/console{path.partition('?')[0]}"), name
         seen(page, name)
+    looks_at_the_answers_to_forms(office, page)
     page.goto(f"{office.url}/console/people/import?language=fr")
     file = b"user,display name,xyz\nbert,Bert Berg,+491701234567\ndora,Dora Lind,+491701234568\n,,+491701234569\n"
     page.set_input_files("#file", {"name": "users.csv", "mimeType": "text/csv", "buffer": file})

@@ -11,8 +11,8 @@ from starlette.responses import PlainTextResponse
 
 from tests.debian_packages import program
 from tests.end_to_end.running import Cluster, wait_for
+from tests.web.accessibility import look
 from tests.web.browsing import press, sees
-from tests.web.test_browser import look
 from tools.development.demo.server import guarded
 from tools.telephones.handset import Handset
 

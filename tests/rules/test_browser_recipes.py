@@ -17,6 +17,7 @@ from urllib.parse import parse_qs, urlencode, urlsplit
 
 import httpx
 import jwt
+import pyotp
 import pytest
 from playwright.sync_api import Browser, Page, sync_playwright
 from starlette.applications import Starlette
@@ -29,6 +30,7 @@ from tests.end_to_end.running import Cluster, code, enrol, free_ports, wait_for
 from tests.oidc.flow import SECRET, VERIFIER, challenge
 from tests.portal.test_browser import next_code, scan_app
 from tests.radius import manual
+from tests.web.accessibility import look
 from tests.web.browsing import Microsoft, authenticator, press, run, sees, send, served
 from tests.web.entra import StandIn
 from tools.site import changes
@@ -215,6 +217,23 @@ def test_a_remembered_browser(company: Company) -> None:
     other.get_by_text("The browser is no longer remembered.").wait_for()
     company.open_wiki(page, rita)
     sees(page, "Enter your code")
+    send(page, "Continue", code=code(2))
+    press(page, "Yes, this is my device")
+    company.wiki_claims(page)
+    forget_at_the_helpdesk(company, rita)
+    company.open_wiki(page, rita)
+    sees(page, "Enter your code")
+
+
+def forget_at_the_helpdesk(company: Company, user: str) -> None:
+    console = company.page("10.0.0.2")
+    helpdesk = json.loads((company.cluster.directory / "web" / "apps.json").read_text())["helpdesk"]
+    console.goto(f"{company.base}/console")
+    send(console, "Continue", user="helpdesk", code=pyotp.TOTP(helpdesk).now())
+    console.goto(f"{company.base}/console/person?user={user}")
+    look(console, "console-remembered-browser")
+    console.get_by_role("button", name=re.compile("Forget .* · Wiki")).click()
+    console.get_by_text("The browser is no longer remembered.").wait_for()
 
 
 def test_entra_is_remembered_by_a_rule_that_names_it(company: Company) -> None:

@@ -1,21 +1,21 @@
 """Shows pages of programs in this process to a real browser: each language, phone and desk, light and dark.
 
-axe looks at the English pages only. The others must have the same elements, and fit the window.
+axe looks at the English pages only. The others must have the same elements, and fit a phone.
 """
 
 from __future__ import annotations
 
 import mimetypes
-import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from copy import deepcopy
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import pytest
-from axe_playwright_python.sync_playwright import Axe
+from google.protobuf.message import Message
 from playwright.sync_api import Page, Route, sync_playwright
 from starlette.responses import HTMLResponse
 
@@ -23,10 +23,9 @@ from frontends.web import languages
 from frontends.web.pages import Pages
 from frontends.web_server.application import STATIC
 from tests.debian_packages import program
+from tests.web.accessibility import LOOKS, keyboard_problems, problems_of
 from tests.web.in_process import BASE
 
-# Each page is seen in all of these, but not in each combination.
-LOOKS = ((390, "light"), (1200, "dark"), (390, "dark"), (1200, "light"))
 # Scripts that leave the page.
 GOING_ON = {"wait.js", "submit.js"}
 GOES_ON = 'document.querySelector("form[data-waits]")?.submit();'
@@ -48,17 +47,20 @@ class Seen:
 
         def watched(pages: Pages, template: str, *args: Any, **values: Any) -> HTMLResponse:
             made = answer(pages, template, *args, **values)
-            self.made.setdefault(f"{template} {elements(made)}", (pages, template, values))
+            # The substitute for the cluster changes its messages later.
+            kept = {name: deepcopy(each) if isinstance(each, Message) else each for name, each in values.items()}
+            self.made.setdefault(f"{template} {elements(made)}", (pages, template, kept))
             return made
 
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(Pages, "answer", watched)
             yield
 
-    def look(self) -> list[str]:
-        """What axe finds, and which pages are wider than the window. Takes pictures if a directory is named.
+    def look(self, *, thorough: bool) -> list[str]:
+        """Return the problems of all pages.
 
-        If a page has several states, only the first one is shown in all languages.
+        `thorough`: each state of each page in all looks and by keyboard, and each page in all languages. Otherwise the
+        first state of each page is seen in English, in one look.
         """
         problems: list[str] = []
         known: set[str] = set()
@@ -70,18 +72,19 @@ class Seen:
             for number, (pages, template, values) in enumerate(self.made.values()):
                 is_known = template in known
                 known.add(template)
+                if is_known and not thorough:
+                    continue
+                name = f"{template.replace('/pages/', '-').removesuffix('.html')}-{number}"
                 languages.choose(languages.ENGLISH, "")
-                english = elements(pages.answer(template, **values))
-                for place, tag in enumerate([languages.ENGLISH] if is_known else languages.tags()):
+                show(page, english := pages.answer(template, **values))
+                problems += problems_of(page, f"{name}-en", LOOKS if thorough else [LOOKS[number % len(LOOKS)]])
+                problems += keyboard_problems(page, name)
+                for tag in sorted(set(languages.tags()) - {languages.ENGLISH}) if thorough and not is_known else ():
                     languages.choose(tag, "")
-                    name = f"{template.replace('/pages/', '-').removesuffix('.html')}-{number}-{tag}"
-                    looks = LOOKS if "WATCHWORD_PICTURES" in os.environ else [LOOKS[(number + place) % len(LOOKS)]]
-                    answer = pages.answer(template, **values)
-                    if elements(answer) != english:
-                        problems.append(f"{name} has other elements than the English page")
-                    show(page, answer)
-                    axe = Axe() if tag == languages.ENGLISH else None
-                    problems += [problem for look in looks for problem in problems_of(page, name, axe, *look)]
+                    show(page, answer := pages.answer(template, **values))
+                    if elements(answer) != elements(english):
+                        problems.append(f"{name}-{tag} has other elements than the English page")
+                    problems += problems_of(page, f"{name}-{tag}", LOOKS[:1], with_axe=False)
             languages.choose("", "")
             browser.close()
         return problems
@@ -110,14 +113,3 @@ def show(page: Page, answer: HTMLResponse) -> None:
     page.route("**/*", fulfil)
     page.goto(f"{BASE}/")
     page.evaluate("document.querySelectorAll('details').forEach(each => each.open = true)")  # axe skips closed ones
-
-
-def problems_of(page: Page, name: str, axe: Axe | None, width: int, colours: Any) -> Iterator[str]:
-    page.set_viewport_size({"width": width, "height": 800})
-    page.emulate_media(color_scheme=colours)
-    if axe is not None and (found := axe.run(page)).violations_count:
-        yield f"{name}, {width}, {colours}: {found.generate_report()}"
-    if page.evaluate("document.documentElement.scrollWidth") > width:
-        yield f"{name} is wider than {width} pixels"
-    if pictures := os.environ.get("WATCHWORD_PICTURES"):
-        page.screenshot(path=Path(pictures) / f"{name}-{width}-{colours}.png", full_page=True)

@@ -7,17 +7,16 @@ import os
 import re
 import ssl
 import subprocess
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Any
 
 import httpx
 import pytest
-from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import BrowserContext, Page
+from playwright.sync_api import BrowserContext
 
 from tests.end_to_end.running import code, enrol
 from tests.node_packages import node_modules
+from tests.web.accessibility import look
 from tests.web.browsing import Place, activated, approve, kill, press, run, running, send
 from tests.web.entra import claims_by_certificate
 from watchword.v1 import settings_pb2
@@ -25,7 +24,6 @@ from watchword.v1 import settings_pb2
 pytestmark = pytest.mark.timeout(300)
 ANNA, BERT, CARL, DORA = (f"{name}@example.org" for name in ("anna", "bert", "carl", "dora"))
 PIN = "25819374"  # longer than the ports and sizes in logs
-LOOKS = [(390, "light"), (390, "dark"), (1200, "light"), (1200, "dark")]
 
 
 @pytest.fixture(scope="module")
@@ -51,19 +49,6 @@ def context(place: Place, *, javascript: bool = True, width: int = 390, colours:
         viewport={"width": width, "height": 800},
         color_scheme=colours,
     )
-
-
-def look(page: Page, name: str, looks: Sequence[tuple[int, str]] = LOOKS[1:3]) -> None:
-    """No page has a barrier that axe finds, or is wider than the window. Takes pictures if a directory is named."""
-    pictures = os.environ.get("WATCHWORD_PICTURES")
-    for width, colours in LOOKS if pictures else looks:
-        page.set_viewport_size({"width": width, "height": 800})
-        page.emulate_media(color_scheme=colours)  # type: ignore[arg-type]
-        found = Axe().run(page)
-        assert found.violations_count == 0, f"{name}, {width}, {colours}: {found.generate_report()}"
-        assert page.evaluate("document.documentElement.scrollWidth") <= width
-        if pictures:
-            page.screenshot(path=Path(pictures) / f"{name}-{width}-{colours}.png", full_page=True)
 
 
 def test_a_sign_in_while_a_node_and_a_program_are_killed(place: Place) -> None:

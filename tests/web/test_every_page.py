@@ -1,4 +1,4 @@
-"""No page of the portal or of a sign-in has a barrier that axe finds, or is wider than the window, in any language."""
+"""No page of the portal or of a sign-in has a barrier that axe finds, is too wide, or needs a mouse."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 
 from frontends.portal import phone_sign_in
 from frontends.web.pages import TEMPLATES
+from tests.console.fake import FakeConsoleCluster
 from tests.oidc.flow import Flow
 from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_person, settled_person
 from tests.portal.test_portal import Visitor
@@ -22,7 +23,6 @@ from watchword.v1 import people_pb2 as people
 from watchword.v1.self_service_pb2 import SECOND_PROOF_EMAIL, SECOND_PROOF_PASSKEY, SECOND_PROOF_PIN
 from watchword.verification import Verification
 
-pytestmark = pytest.mark.timeout(600)  # more than a hundred pages
 SHARED = {"layout", "base", "form-page", "ways", "icons"}  # parts of other pages
 PHONES = [people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE]
 LDAP = '[portal.ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
@@ -123,6 +123,24 @@ def meet_the_rules(directory: Path) -> None:
     site.web.client.get("/entra/answer?enrolled", headers=cookies)
 
 
+def give_the_console_a_password(directory: Path) -> None:
+    """tests/console/test_walks.py sees the console's other pages, with a real cluster."""
+    cluster = FakeConsoleCluster(codes={CODE}, confirmed=False)
+    site = web(directory, f"[console]\n{LDAP.replace('portal', 'console')}", cluster)
+    answer = site.post("/console/sign-in", {"user": "boss", "code": CODE, "attempt": "1"})
+    site.client.get("/console/password", headers=cookies_of(answer))
+
+
+@pytest.mark.timeout(300)
+def test_the_pages_of_a_sign_in(tmp_path: Path) -> None:
+    seen = Seen()
+    with seen.watching():
+        meet_the_rules(tmp_path)
+    assert seen.look(thorough=False) == []
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)  # more than a hundred pages, in four looks each
 def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(phone_sign_in, "REFUSED_AFTER_S", 0)
     seen = Seen()
@@ -131,9 +149,11 @@ def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         walk_through_the_portal(tmp_path, f"[portal]\nphones = true\n{LDAP}")
         sign_in_to_microsoft(tmp_path)
         meet_the_rules(tmp_path)
+        give_the_console_a_password(tmp_path)
         flow = Flow.of(tmp_path)
         flow.authorize(without=("login_hint",))
     services = {service: TEMPLATES / service / "pages" for service in ("portal", "web", "entra", "oidc")}
     there = {f"{service}/pages/{each.name}" for service, folder in services.items() for each in folder.iterdir()}
     assert seen.templates >= {each for each in there if Path(each).stem not in SHARED} - {"web/pages/sign-in.html"}
-    assert seen.look() == []
+    assert "console/pages/password.html" in seen.templates
+    assert seen.look(thorough=True) == []
