@@ -12,7 +12,7 @@ import os
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
+from argon2.low_level import Type, hash_secret_raw
 
 from datastore.errors import DatastoreError, NotFound, UnusableKey
 from datastore.files import Files, RealFiles, read_file, write_file
@@ -137,8 +137,9 @@ def parse_kek(source: str, data: bytes, passphrase: Passphrase | None = None) ->
 
 
 def _from_passphrase(passphrase: str, salt: bytes, memory_kib: int, passes: int, lanes: int) -> KeyEncryptionKey:
-    kdf = Argon2id(salt=salt, length=KEY_BYTES, iterations=passes, lanes=lanes, memory_cost=memory_kib)
-    return KeyEncryptionKey.of(kdf.derive(passphrase.encode()))
+    # Not OpenSSL's Argon2id: that deadlocks or fails if two threads compute hashes with several lanes at once.
+    key = hash_secret_raw(passphrase.encode(), salt, passes, memory_kib, lanes, KEY_BYTES, Type.ID)
+    return KeyEncryptionKey.of(key)
 
 
 def _hex(source: str, text: str, length: int) -> bytes:

@@ -2,8 +2,10 @@
 
 import os
 from pathlib import Path
+from threading import Thread
 
 import pytest
+from cryptography.hazmat.primitives.kdf.argon2 import Argon2id
 
 from datastore.errors import DatastoreError, InsecurePermissions, NotFound, UnusableKey
 from datastore.files import RealFiles
@@ -118,6 +120,21 @@ async def test_a_passphrase(tmp_path: Path, randbytes: Random) -> None:
     with pytest.raises(UnusableKey, match="derived from a passphrase"):
         load_kek_file(RealFiles(), path)
     assert passphrase_text("correct horse ä", randbytes, **CHEAP)[1] != kek, "the salt is random"
+
+
+def test_keys_that_openssl_derived_are_derived_again_by_several_threads_at_once() -> None:
+    """Releases up to 0.2.0 used OpenSSL's Argon2id, which hangs if threads use several lanes at once."""
+    key = Argon2id(salt=bytes(16), length=32, iterations=3, lanes=4, memory_cost=8193).derive("horse ä".encode())
+    kek = KeyEncryptionKey.of(key)
+    text, found = f"watchword-kek 1 id {kek.id} argon2id {'00' * 16} 8193 3 4".encode(), []
+    threads = [
+        Thread(target=lambda: found.append(parse_kek("kek", text, lambda: "horse ä")), daemon=True) for _ in range(8)
+    ]
+    for each in threads:
+        each.start()
+    for each in threads:
+        each.join(15)
+    assert found == [kek] * len(threads)
 
 
 async def test_every_flipped_byte_of_a_key_text_is_found(randbytes: Random) -> None:

@@ -17,27 +17,22 @@ from tests.fuzz.targets.sealing import KEYS, PATH, disk, fixed_random, one_line
 _RECOVERY = RecoveryKey.of(bytes(range(32)))
 
 
-class _QuickHash:
+def _quick_hash(passphrase: bytes, salt: bytes, passes: int, memory_kib: int, lanes: int, *_: object) -> bytes:
     """Replaces Argon2id, which is slow. Checks that a text can't make it use gigabytes of memory."""
-
-    def __init__(self, *, salt: bytes, length: int, iterations: int, lanes: int, memory_cost: int) -> None:
-        assert len(salt) == 16
-        assert 1 <= iterations <= 64
-        assert 1 <= lanes <= 64
-        assert 8 * lanes <= memory_cost <= 4 * 1024 * 1024
-        self._length = length
-
-    def derive(self, passphrase: bytes) -> bytes:
-        return passphrase[:1] * self._length
+    assert len(salt) == 16
+    assert 1 <= passes <= 64
+    assert 1 <= lanes <= 64
+    assert 8 * lanes <= memory_kib <= 4 * 1024 * 1024
+    return passphrase[:1] * 32
 
 
 def fuzz_one(data: bytes) -> None:
-    slow, keys.Argon2id = keys.Argon2id, _QuickHash  # type: ignore[misc]
+    slow, keys.hash_secret_raw = keys.hash_secret_raw, _quick_hash
     try:
         for read in (lambda: parse_kek("it", data), lambda: parse_kek("it", data, lambda: "passphrase")):
             _refused_or(read)
     finally:
-        keys.Argon2id = slow  # type: ignore[misc]
+        keys.hash_secret_raw = slow
     is_recovery_text(data)
     _refused_or(lambda: parse_recovery_key("it", data))
     _refused_or(lambda: load_recipient(disk(data), PATH))
