@@ -10,9 +10,13 @@ from watchword.verification import text
 class AccountCalls(Calls):
     """A part of `watchword.client.Client`."""
 
-    async def show_link(self, user_id: str, *, request_id: str | None = None) -> accounts.ShowLinkResponse:
-        """Create a new portal link, and return its secret instead of emailing it. Not allowed for staff."""
-        request = accounts.ShowLinkRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))
+    async def show_link(
+        self, user_id: str, *, for_staff: bool = False, request_id: str | None = None
+    ) -> accounts.ShowLinkResponse:
+        """Create a new portal link, and return its secret instead of emailing it. Staff need `for_staff`."""
+        request = accounts.ShowLinkRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), for_staff=for_staff
+        )
         with newer_call():
             return await self._call(lambda stubs: stubs.administration.ShowLink, request)
 

@@ -24,7 +24,7 @@ from tools.session import Session
 from tools.site import changes
 from watchword.client import Client
 from watchword.errors import AlreadyExists, FailedPrecondition, NotFound, Unavailable, WatchwordError
-from watchword.v1.administration_pb2 import ROLE_OPERATOR, ROLE_UNSPECIFIED
+from watchword.v1.administration_pb2 import ROLE_OPERATOR
 
 COMMAND: Final = "setup"
 SYNC_S: Final = 60.0
@@ -124,7 +124,7 @@ async def _results(client: Client, draft: Draft, output: Output) -> tuple[dict[s
         try:
             link = await _enroll(client, draft)
         except (FailedPrecondition, Unavailable) as error:
-            output.note(f"warning: {draft.administrator} is no administrator yet: {error}")
+            output.note(f"warning: {draft.administrator} has no enrollment link yet: {error}")
         else:
             console = f"{draft.tables['web']['address']}/console"
             document["administrator"] = {"user_id": draft.administrator, "url": link, "console": console}
@@ -162,14 +162,10 @@ async def _enroll(client: Client, draft: Draft) -> str | None:
         await starting.until(exists, "the directory has not added this user", advice, SYNC_S)
     elif not await exists():
         await client.add_user(user)
-    found = await client.get_user(user)
-    link = None
-    if not found.tokens:
-        if found.user.role:  # after an interruption; staff get no link on a screen
-            await client.set_user_role(user, ROLE_UNSPECIFIED)
-        link = f"{draft.tables['web']['address']}/enrol?t={(await client.show_link(user)).secret}"
-    await client.set_user_role(user, ROLE_OPERATOR)
-    return link
+    await client.set_user_role(user, ROLE_OPERATOR)  # first, since a new role ends a link that was shown
+    if (await client.get_user(user)).tokens:
+        return None
+    return f"{draft.tables['web']['address']}/enrol?t={(await client.show_link(user, for_staff=True)).secret}"
 
 
 async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) -> ExitCode:

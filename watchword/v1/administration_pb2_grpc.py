@@ -436,7 +436,7 @@ class AdministrationServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ShowLink(self, request, context):
-        """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION (LINK_OF_STAFF) for staff.
+        """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION: LINK_OF_STAFF.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

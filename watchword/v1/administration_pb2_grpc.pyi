@@ -105,7 +105,7 @@ class AdministrationStub:
     NO_APP_ADDRESS.
     """
     ShowLink: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ShowLinkRequest, _accounts_pb2.ShowLinkResponse]
-    """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION (LINK_OF_STAFF) for staff."""
+    """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION: LINK_OF_STAFF."""
     ForgetBrowser: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.ForgetBrowserRequest, _browsers_pb2.ForgetBrowserResponse]
     """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown."""
     ReportLost: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ReportLostRequest, _accounts_pb2.ReportLostResponse]
@@ -203,7 +203,7 @@ class AdministrationAsyncStub(AdministrationStub):
     NO_APP_ADDRESS.
     """
     ShowLink: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ShowLinkRequest, _accounts_pb2.ShowLinkResponse]  # type: ignore[assignment]
-    """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION (LINK_OF_STAFF) for staff."""
+    """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION: LINK_OF_STAFF."""
     ForgetBrowser: _aio.UnaryUnaryMultiCallable[_browsers_pb2.ForgetBrowserRequest, _browsers_pb2.ForgetBrowserResponse]  # type: ignore[assignment]
     """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown."""
     ReportLost: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ReportLostRequest, _accounts_pb2.ReportLostResponse]  # type: ignore[assignment]
@@ -466,7 +466,7 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         request: _accounts_pb2.ShowLinkRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_accounts_pb2.ShowLinkResponse, _abc.Awaitable[_accounts_pb2.ShowLinkResponse]]:
-        """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION (LINK_OF_STAFF) for staff."""
+        """As SendEnrolment, but returns the link instead of sending it. FAILED_PRECONDITION: LINK_OF_STAFF."""
 
     @_abc_1.abstractmethod
     def ForgetBrowser(

@@ -205,6 +205,7 @@ class ShowLink(Command, frozen=True):
     SINCE = 7
     ACCESS = allow(Role.OPERATOR)
     user_id: str
+    for_staff: bool = False  # as in ShowLinkRequest
 
 
 class ConfirmByPin(OfSession, frozen=True):

@@ -41,14 +41,16 @@ def show_link(transaction: Transaction, command: ShowLink, context: Context) -> 
     FAILED_PRECONDITION: `link_of_staff`, because the link would open the console to anyone who sees it; `links_max`.
     """
     kind = _prepare(transaction, command.user_id, context)
-    if staff_protection.is_protected(transaction, command.user_id):
+    if staff_protection.is_protected(transaction, command.user_id) and not command.for_staff:
         raise Refused(Code.FAILED_PRECONDITION, "link_of_staff")
     if transaction.count(LINKS) >= LINKS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "links_max")
     drawn = links.drawn_for(transaction, context.client, context.request_id, command.user_id)
     secret = links.put(transaction, command.user_id, drawn, context, for_pin=kind is MailKind.CHOOSE_PIN, shown=True)
     shown = context.event("link_shown", command.user_id)
-    return Result(Code.OK, token_id=expiring.key_of(secret).hex(), events=(shown,))
+    # A welcome email that is sent later would replace this link.
+    withheld = outbox.withhold_links(transaction, command.user_id, context) if command.for_staff else ()
+    return Result(Code.OK, token_id=expiring.key_of(secret).hex(), events=(shown, *withheld))
 
 
 def _prepare(transaction: Transaction, user_id: str, context: Context) -> MailKind:
