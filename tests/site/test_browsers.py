@@ -109,6 +109,16 @@ def test_a_stored_certificate_is_used_only_if_it_fits():
     assert not stored(TEMPORARY, "https://ca.example/dir", elsewhere), "it has another key"
 
 
+def test_no_stored_value_ends_the_agent():
+    """Any machine that serves the name may store it."""
+    pem = behind_haproxy(delivery(TEMPORARY))["haproxy"].files[CERTIFICATE].decode()
+    der = ssl.PEM_cert_to_DER_cert(pem.partition("-----END CERTIFICATE-----")[0] + "-----END CERTIFICATE-----")
+    version_8 = ssl.DER_cert_to_PEM_cert(der.replace(b"\xa0\3\2\1\2", b"\xa0\3\2\1\7", 1))
+    for value in (b'{"a":' + b"[" * 30_000, msgspec.json.encode(Issued("https://ca.example/dir", pem, version_8))):
+        delivered = delivery(ACME, **{"watchword.web-certificate": value})
+        assert b"BEGIN CERTIFICATE" in behind_haproxy(delivered)["haproxy"].files[CERTIFICATE]
+
+
 @pytest.mark.parametrize(("days", "left", "is_soon"), [(365, 31, False), (365, 29, True), (8, 3, False), (8, -1, True)])
 def test_a_certificate_is_reported_before_it_expires(days, left, is_soon):
     (served,) = served_of(delivery(WHOLE, ["portal"]), BEHIND)

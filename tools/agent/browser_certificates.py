@@ -12,11 +12,11 @@ from typing import Final
 
 import msgspec
 from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from cluster.node.certificates.checks import UNREADABLE
 from frontends.site.browsers import Derived, Entrance
 from tools.agent.account_keys import account_key, thumbprint_of
 from tools.cluster.client_files import key_pem
@@ -48,7 +48,7 @@ def issued_pem(value: bytes, host: str, directory: str) -> bytes | None:
 
     Another machine has stored the value, so nothing in it may keep this one from starting.
     """
-    with suppress(ValueError, TypeError, UnsupportedAlgorithm, x509.ExtensionNotFound, x509.DuplicateExtension):
+    with suppress(*UNREADABLE, RecursionError):
         issued = msgspec.json.decode(value, type=Issued)
         key = serialization.load_pem_private_key(issued.key.encode(), None)
         chain = x509.load_pem_x509_certificates(issued.chain.encode())
@@ -94,7 +94,7 @@ def served_chain(entrance: Entrance, secrets: dict[str, bytes]) -> bytes | None:
 def report_of(entrance: Entrance, chain: bytes | None, now: datetime) -> CertificateReport:
     """A certificate expires soon in its last 30 days, but not before its last quarter, since ACME renews it earlier."""
     report = CertificateReport(host=entrance.host, source=entrance.source, temporary=chain is None)
-    with suppress(ValueError, UnusableFile):  # the program's own check names what is wrong with a file
+    with suppress(*UNREADABLE, UnusableFile):  # the program's own check names what is wrong with a file
         first = x509.load_pem_x509_certificates(pem_of(chain or b""))[0]
         begins, ends = first.not_valid_before_utc, first.not_valid_after_utc
         report.expires_ms = int(ends.timestamp() * 1000)
