@@ -11,6 +11,9 @@ from urllib.parse import quote, unquote
 from watchword.text_files import USE_SLASHES, ZERO_WIDTH, UnusableFile, plain, read_limited, text_of, ungarbled
 
 MANAGED: Final = ".managed"  # ends the names of the files that an agent writes for its programs
+DEPTH_MAX: Final = 16  # of tables and arrays
+# The time and memory to parse a dotted key grow with the square of its length, so a long one is refused first.
+_LONG_KEY: Final = re.compile(r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){32}""")
 _UNKNOWN_OPTION: Final = re.compile(r"unknown field `(.*)`")
 _PATTERN: Final = re.compile(r"expected `[^`]*` matching regex .*", re.DOTALL)
 # The usual mistakes, as msgspec describes them, and what to do.
@@ -80,6 +83,28 @@ def toml_of(data: bytes) -> dict[str, Any]:
         raise UnusableFile(f"this is not valid TOML: {error}", _toml_advice(text, str(error))) from error
     _check_escapes(found)
     return found
+
+
+def bounded_toml_of(data: bytes) -> dict[str, Any]:
+    """`toml_of` with limits on keys, nesting and numbers, for a file that other machines parse, too."""
+    if _LONG_KEY.search(as_typed(settings_in(data))):
+        raise UnusableFile("a name has more than 32 parts with dots between them", "shorten it")
+    try:
+        found = toml_of(data)
+    except RecursionError:
+        raise UnusableFile("the tables are nested too deeply", "remove some levels") from None
+    _check_bounds(found, DEPTH_MAX)
+    return found
+
+
+def _check_bounds(value: object, depth: int) -> None:
+    if isinstance(value, dict | list):
+        if not depth:
+            raise UnusableFile("the tables are nested too deeply", "remove some levels")
+        for each in value.values() if isinstance(value, dict) else value:
+            _check_bounds(each, depth - 1)
+    elif isinstance(value, int) and value.bit_length() > 63:
+        raise UnusableFile("a number has more than 63 bits", "write it in quotes")
 
 
 def options_in(path: Path, bytes_max: int) -> dict[str, Any]:

@@ -15,14 +15,11 @@ from cluster.state.site.records import APPLICATIONS_MAX, CONTENT_BYTES_MAX, GENE
 from frontends.site import schema
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
-from watchword.toml_files import MANAGED, as_typed, option_problem, settings_in, toml_of
+from watchword.toml_files import MANAGED, bounded_toml_of, option_problem
 
 MANUAL: Final = "docs/site-reference.md"
 PREFIX: Final = "secret:"
-DEPTH_MAX: Final = 16  # of tables and arrays
 USE_LENGTH_MAX: Final = 200  # of a value in a secret's use; its digest stands for a longer one
-# The time to parse a dotted key grows with the square of its length, so a long one is refused before that.
-_LONG_KEY: Final = re.compile(r"""(?:\.[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+){32}""")
 _NAMED: Final = {"applications": APPLICATIONS_MAX, "directories": schema.DIRECTORIES_MAX}
 _APPLICATION: Final = re.compile(r"applications\.(.+)\.secret")
 
@@ -68,25 +65,9 @@ def parsed(data: bytes) -> Tables:
     if len(data) > CONTENT_BYTES_MAX:
         raise SiteError("the site file is larger than 1 MiB", advice="store large values as secrets")
     try:
-        if _LONG_KEY.search(as_typed(settings_in(data))):
-            raise SiteError("a name has more than 32 parts with dots between them", advice="shorten it")
-        tables = toml_of(data)
+        return bounded_toml_of(data)
     except UnusableFile as error:
         raise SiteError(str(error), advice=error.advice) from error
-    except RecursionError:
-        raise SiteError("the site file's tables are nested too deeply", advice=f"see {MANUAL}") from None
-    _check_bounds(tables, DEPTH_MAX)
-    return tables
-
-
-def _check_bounds(value: object, depth: int) -> None:
-    if isinstance(value, dict | list):
-        if not depth:
-            raise SiteError("the site file's tables are nested too deeply", advice=f"see {MANUAL}")
-        for each in value.values() if isinstance(value, dict) else value:
-            _check_bounds(each, depth - 1)
-    elif isinstance(value, int) and value.bit_length() > 63:
-        raise SiteError("the site file has a number with more than 63 bits", advice="write it in quotes")
 
 
 def tables_in(data: bytes) -> Tables:

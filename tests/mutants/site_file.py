@@ -161,14 +161,14 @@ SITE_FILE = (
     _row(
         "parse_long_keys",
         LIMITS,
-        _constant(reading, "_LONG_KEY", re.compile("(?!)")),
+        _constant(toml_files, "_LONG_KEY", re.compile("(?!)")),
         "a_long_key_is_refused_before_it_is_parsed",
         "the slow parser",
     ),
     _row(
         "nest_without_a_limit",
         LIMITS,
-        replacing(reading, "_check_bounds", nothing),
+        replacing(toml_files, "_check_bounds", nothing),
         "input_beyond_the_limits_is_refused",
         ACCEPTED,
     ),

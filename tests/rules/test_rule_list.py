@@ -40,6 +40,8 @@ VPN = rule('groups = ["VPN"]', name="Members") + rule('action = "deny"', name="O
         ('[rules]\nname = "One"', "begin each rule with [[rules]]"),
         ("[[rule]]", '"rule" is outside of a rule'),
         ("name = ", "not valid TOML"),
+        ("a." * 2_000 + "a = 1", "more than 32 parts"),  # the parser needs gigabytes for a longer one
+        (rule("remember = 0x" + "f" * 5_000), "more than 63 bits"),
     ],
     ids=lambda text: text[-24:],
 )

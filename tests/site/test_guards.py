@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from connectors.errors import ConfigurationError
-from frontends.site import reading, schema, services, texts
+from frontends.site import schema, services, texts
 from frontends.site.reading import SiteError, parsed
 from tests.site.documents import (
     EXAMPLE,
@@ -27,6 +27,7 @@ from tests.site.documents import (
 )
 from tools.agent.plans import fallback
 from tools.site import folders
+from watchword import toml_files
 
 APPLICATION_OF = {each["kind"]: name for name, each in WHOLE["applications"].items()}
 OAUTH = changed(
@@ -320,7 +321,7 @@ def test_input_beyond_the_limits_is_refused():
 
 @pytest.mark.parametrize("part", ["a.", '"a\\"" . ', "'a'.", "a\u200b."])
 def test_a_long_key_is_refused_before_it_is_parsed(part, monkeypatch):
-    monkeypatch.setattr(reading, "toml_of", lambda _: pytest.fail("the slow parser has run"))
+    monkeypatch.setattr(toml_files, "toml_of", lambda _: pytest.fail("the slow parser has run"))
     assert "more than 32 parts" in refusal(f"{part * 1_000}a = 1".encode())
 
 

@@ -29,7 +29,7 @@ from cluster.state.rules.revisions import groups_in
 from cluster.state.sessions.records import Proof
 from watchword.names import is_visible
 from watchword.text_files import UnusableFile
-from watchword.toml_files import toml_of
+from watchword.toml_files import bounded_toml_of
 
 T = TypeVar("T")
 
@@ -67,7 +67,7 @@ class _Wrong(Exception):
 def rules_in(data: bytes) -> tuple[Rule, ...]:
     """The rules of a file, which may be empty. Raises CallError (INVALID_ARGUMENT)."""
     try:
-        tables = toml_of(data)
+        tables = bounded_toml_of(data)
     except UnusableFile as error:
         raise _refused("the rule file", str(error), error.advice or "correct it") from None
     if others := sorted(tables.keys() - {"rules"}):

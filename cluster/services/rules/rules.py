@@ -41,7 +41,7 @@ from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, REVISI
 from cluster.state.users import blocks
 from cluster.state.users.records import USERS
 from watchword.text_files import UnusableFile
-from watchword.toml_files import toml_of
+from watchword.toml_files import bounded_toml_of
 from watchword.v1 import rules_pb2 as messages
 from watchword.v1 import rules_pb2_grpc
 
@@ -250,7 +250,7 @@ def _site_file(state: State) -> bytes:
 def _applications_in(site: bytes) -> dict[str, dict[str, Any]]:
     """The options of the site's applications. The cluster does not validate a site file, so it may be anything."""
     try:
-        found = toml_of(site).get("applications")
+        found = bounded_toml_of(site).get("applications")
     except UnusableFile:
         return {}
     return {name: each for name, each in found.items() if isinstance(each, dict)} if isinstance(found, dict) else {}
