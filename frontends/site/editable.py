@@ -5,12 +5,15 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.state.core.records import Role
+from cluster.state.site.peers import has_plain_peers
 from cluster.state.site.records import EDITABLE_KINDS, Application, ApplicationIndex, Editable, Need, Offer
 from frontends.addresses import parse_network
 from frontends.site import services
 from frontends.site.reading import PREFIX, SiteError, Tables, parsed, uses_in
+from frontends.site.texts import dumped
 
 _NEW: Final = "+"  # stands for an application that the console may add; no real one has this name
+_SAMPLE: Final = "sample-of-the-console"
 _HEADER: Final = re.compile(rb"""[ \t]*\[[ \t]*applications[ \t]*\.[ \t]*["']?([a-z0-9._-]+)["']?[ \t]*\]""")
 
 
@@ -27,7 +30,7 @@ def application_of(name: str, options: Tables) -> Application | None:
     if kind not in EDITABLE_KINDS:
         return None
     found = Application(kind, tuple(options.get(EDITABLE_KINDS[kind][1], ())), options.get("password") == "ldap")
-    return found if options_of(name, found) == options else None
+    return found if options_of(name, found) == options and has_plain_peers(found) else None
 
 
 def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
@@ -44,7 +47,7 @@ def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
     fixed = {name: each for name, each in tables["applications"].items() if name not in editable}
     offers, uses = {}, dict[str, tuple[str, ...]]()
     for kind in EDITABLE_KINDS:
-        if (found := _offer(kind, tables | {"applications": fixed})) is not None:
+        if (found := _offer(kind, written, tables | {"applications": fixed})) is not None:
             offers[kind] = found[0]
             uses |= found[1]
     labels = {each[option].lower() for each in fixed.values() for option in ("id", "application") if option in each}
@@ -83,7 +86,7 @@ def _can_be_edited(file: bytes, written: Tables, editable: dict[str, Editable]) 
         return False
 
 
-def _offer(kind: str, tables: Tables) -> tuple[Offer, dict[str, tuple[str, ...]]] | None:
+def _offer(kind: str, written: Tables, tables: Tables) -> tuple[Offer, dict[str, tuple[str, ...]]] | None:
     """What the kind's service needs for one more application, and the uses of those secrets. None: it can't run."""
     service = EDITABLE_KINDS[kind][0]
 
@@ -91,12 +94,22 @@ def _offer(kind: str, tables: Tables) -> tuple[Offer, dict[str, tuple[str, ...]]
         site = tables | {"applications": tables["applications"] | {_NEW: {"kind": kind, **options}}}
         return uses_in(services.all_options_of(service, site))
 
-    try:
-        shared = uses_with()
-    except SiteError:  # the site has no web address
+    if not _takes(written, kind):
         return None
-    directory = uses_with(password="ldap") if kind == "radius" and services.checks_passwords(tables) else None  # noqa: S106
+    shared = uses_with()
+    has_directory = kind == "radius" and _takes(written, kind, checks_passwords=True)
+    directory = uses_with(password="ldap") if has_directory else None  # noqa: S106
     need = Need(tuple(map(Role, services.roles_of(service, tables))), tuple(sorted(shared)))
     is_needed = any(services.SERVICE_OF[each["kind"]] == service for each in tables["applications"].values())
     offer = Offer(need, is_needed, None if directory is None else tuple(sorted(directory)))
     return offer, {name: tuple(each) for name, each in (directory or shared).items()}
+
+
+def _takes(written: Tables, kind: str, *, checks_passwords: bool = False) -> bool:
+    """Whether the other tables are valid with such an application. It may need a web address, or a directory's base."""
+    sample = Application(kind, ("https://example.org" if kind == "oidc" else "192.0.2.1",), checks_passwords)
+    try:
+        services.validated(dumped(written | {"applications": {_SAMPLE: options_of(_SAMPLE, sample)}}).encode())
+    except SiteError:
+        return False
+    return True

@@ -204,11 +204,6 @@ def roles_of(service: str, tables: Tables) -> list[str]:
     return sorted(map(str, SERVICE_ROLES[service] - (set() if _exempts(tables) else {Role.EXEMPTIONS})))
 
 
-def checks_passwords(tables: Tables) -> bool:
-    """Whether the site has a directory that may check passwords."""
-    return bool(_password_checks(tables))
-
-
 def _exempts(tables: Tables) -> bool:
     return any(
         each.get("exempt_networks") or False in (each.get("require_token"), each.get("require_user_match"))

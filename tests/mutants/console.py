@@ -3,7 +3,8 @@
 from cluster.services.core.gate import Gate
 from cluster.services.site import site as site_service
 from cluster.state.challenges import challenges
-from cluster.state.site import applications
+from cluster.state.rules import revisions
+from cluster.state.site import applications, peers
 from cluster.state.staff import console
 from frontends.site import editable
 from tests.mutants.credentials import editing
@@ -12,11 +13,13 @@ from tests.mutants.mutant import Mutant, Test
 PASSKEY = "only an operator with a recent passkey changes applications in the console"
 LIMITED = "the console writes only the typed part of an application"
 SECRETS = "the console gets no secret that it has not generated"
+VALID = "the console stores no revision of the site that agents refuse"
 CALLERS = "verifying a caller signs nobody in"
 _PASSKEY = "only_an_operator_with_a_recent_passkey_changes_applications"
 _FIXED = "an_application_with_other_options_is_not_taken_over"
 _SECRET = "an_application_gets_no_other_secret"
 _OFFERED = "only_what_the_site_offers_is_added"
+_INVALID, _REFUSED = "no_change_makes_the_site_invalid", "agents would refuse the site"
 _VALUE = "a_redirect_uri_stays_a_value"
 
 
@@ -80,7 +83,7 @@ CONSOLE = (
     _row(
         "take_a_mapped_address",
         LIMITED,
-        _never(applications._network, "network.subnet_of(_MAPPED)"),
+        _never(peers._network, "network.subnet_of(_MAPPED)"),
         _FIXED,
         "its address was mapped",
     ),
@@ -99,18 +102,43 @@ CONSOLE = (
         "it was not offered",
     ),
     _row(
-        "write_quotes",
+        "write_without_escapes",
         LIMITED,
         editing(applications._table, "in escaped)", "in application.peers)"),
         _VALUE,
-        "a value ended its string",
+        "a value was changed",
     ),
     _row(
         "write_any_text",
         LIMITED,
-        _always(applications._check_peers, "all(map(_PEER.fullmatch, wanted.peers))"),
+        _always(applications._check_peers, "has_plain_peers(wanted)"),
         _VALUE,
-        "a line break was stored",
+        "any text was stored",
+    ),
+    _row(
+        "share_an_address", VALID, _never(applications._check_peers, "ip_network(each) in networks"), _INVALID, _REFUSED
+    ),
+    _row("write_dotted_keys", VALID, _always(peers._is_uri, 'text.count(".") <= URI_PERIODS_MAX'), _INVALID, _REFUSED),
+    _row(
+        "offer_any_directory",
+        VALID,
+        _always(editable._offer, "_takes(written, kind, checks_passwords=True)"),
+        "passwords_are_offered_only_if_the_directory_can_check_them",
+        _REFUSED,
+    ),
+    _row(
+        "fill_the_parts",
+        LIMITED,
+        _never(revisions.put_rules_part, "not context.is_operator_certificate"),
+        "a_console_cannot_fill_the_space_that_other_changes_need",
+        "it was stored",
+    ),
+    _row(
+        "fill_the_file",
+        VALID,
+        _never(applications.change_application, "len(file) > FILE_BYTES_MAX"),
+        "the_site_stays_within_its_limits",
+        _REFUSED,
     ),
     _row(
         "edit_any_file",

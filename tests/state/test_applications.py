@@ -1,5 +1,7 @@
 """The console changes applications: what it may write, and that the result is what `site apply` would have stored."""
 
+from unittest.mock import patch
+
 import msgspec
 import pytest
 from hypothesis import given, settings
@@ -8,12 +10,15 @@ from hypothesis import strategies as st
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.invariants import violations
-from cluster.state.site import applications, revisions
+from cluster.state.rules.commands import PutRulesPart
+from cluster.state.rules.revisions import CONSOLE_UPLOADS_MAX
+from cluster.state.site import applications, peers, revisions
 from cluster.state.site.commands import ActivateSite, ChangeApplication, PutPart, SetSecret
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import NEEDS, SECRETS, Application
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.staff.records import PROOF_MS
+from frontends.oidc.clients import may_be_redirect
 from frontends.site import editable, services
 from frontends.site.reading import parsed
 from tests.state.accounts import CONSOLE, Accounts, person
@@ -211,20 +216,52 @@ def test_a_file_that_cannot_be_edited_safely_is_left_to_certificates(file) -> No
 
 def test_a_redirect_uri_stays_a_value() -> None:
     desk = Desk().sign_in()
-    uris = ('https://a.example/"],password_checked=true,x=["', "https://a.example/\\u0022<https://b.example>")
+    for uri in ('https://a.example/"],password_checked=true,x=["', "https://a.example/\n[radius]"):
+        assert desk.change("wiki", Application("oidc", (uri,))) == "peers", "any text was stored"
+    wrapped = "https://eur01.safelinks.protection.outlook.com/?url=https%3A%2F%2Fb.example&data=1"
+    uris = (wrapped, "https://a.example/?a=[c](d)", "http://127.0.0.1:8080/{`}")
     assert desk.change("wiki", Application("oidc", uris)) == "ok"
-    assert b"password_checked=true" in desk.file
-    assert b'"],password' not in desk.file, "a value ended its string"
-    assert parsed(desk.file)["applications"]["wiki"]["redirect_uris"] == list(uris)
-    assert desk.change("wiki", Application("oidc", ("https://a.example/\n[radius]",))) == "peers", (
-        "a line break was stored"
-    )
+    assert parsed(desk.file)["applications"]["wiki"]["redirect_uris"] == list(uris), "a value was changed"
+
+
+INVALID = "agents would refuse the site"
+
+
+def test_no_change_makes_the_site_invalid() -> None:
+    desk = Desk().sign_in()
+    uris = ["x", "http://a.example/", "https://a.example:65536", "https://a.example/#x", "https://a" + ".a" * 32]
+    for listed in (*([each] for each in uris), [f"https://a.example/{number}" for number in range(33)]):
+        assert desk.change("wiki", Application("oidc", tuple(listed))) == "peers", INVALID
+    for name in ("vpn", "berlin"):
+        assert desk.change(name, Application("radius", ("192.0.2.1", "192.0.2.1/32"))) == "peers", INVALID
+        assert desk.change(name, Application("radius", ("192.0.2.2/32",))) == "application_conflict", INVALID
+    assert desk.file == FILE
+
+
+def test_passwords_are_offered_only_if_the_directory_can_check_them() -> None:
+    desk = Desk(FILE.replace(b'base = "DC=corp"\n', b"")).sign_in()
+    assert desk.change("vpn", Application("radius", VPN.peers, checks_passwords=True)) == "application_fixed", INVALID
+
+
+def test_the_site_stays_within_its_limits() -> None:
+    with patch.object(applications, "APPLICATIONS_MAX", 3):  # one of the three is not editable
+        assert Desk().sign_in().change("vpn", VPN) == "application_fixed", INVALID
+    desk = Desk(FILE + b"#" * applications.FILE_BYTES_MAX).sign_in()
+    assert (desk.change("vpn", VPN), desk.change("berlin", None)) == ("application_fixed", "ok"), INVALID
+
+
+@settings(max_examples=30, deadline=None)
+@given(st.from_regex(peers._URI, fullmatch=True))
+def test_the_oidc_service_takes_every_uri_that_the_cluster_takes(uri) -> None:
+    assert may_be_redirect(uri) or not peers.has_plain_peers(Application("oidc", (uri,)))
 
 
 NAMES = st.sampled_from(["berlin", "paris", "a.b", "wiki"])
 APPLICATIONS = st.one_of(
     st.none(),
-    st.builds(Application, st.just("radius"), st.tuples(st.ip_addresses(network="10.0.0.0/8").map(str)), st.booleans()),
+    st.builds(
+        Application, st.just("radius"), st.tuples(st.ip_addresses(network="192.0.2.0/30").map(str)), st.booleans()
+    ),
     st.builds(Application, st.just("plugin"), st.just(("192.0.2.0/24", "2001:db8::1"))),
     st.builds(
         Application, st.just("oidc"), st.tuples(st.from_regex(r"https://a\.example/[!-~]{0,20}", fullmatch=True))
@@ -233,7 +270,7 @@ APPLICATIONS = st.one_of(
 
 
 @settings(max_examples=15, deadline=None)
-@given(st.lists(st.tuples(NAMES, APPLICATIONS), max_size=8, unique_by=lambda each: each[1] and each[1].peers))
+@given(st.lists(st.tuples(NAMES, APPLICATIONS), max_size=8))
 def test_the_file_has_exactly_the_changes(changes) -> None:
     desk, expected = Desk().sign_in(), parsed(FILE)
     for name, application in changes:
@@ -242,3 +279,10 @@ def test_the_file_has_exactly_the_changes(changes) -> None:
             expected["applications"] |= {name: editable.options_of(name, application)} if application else {}
     assert parsed(desk.file) == expected
     desk.check()
+
+
+def test_a_console_cannot_fill_the_space_that_other_changes_need() -> None:
+    desk = Desk().sign_in()
+    parts = [PutRulesPart(b"%d" % number) for number in range(CONSOLE_UPLOADS_MAX + 1)]
+    assert [desk.run(each, client=person("olga")).field for each in parts][-2:] == ["", "site_full"], "it was stored"
+    desk.ok(parts[-1])

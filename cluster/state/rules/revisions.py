@@ -40,15 +40,24 @@ from cluster.state.rules.records import (
 )
 from cluster.state.sessions.records import Proof
 from cluster.state.site import contents
-from cluster.state.site.records import NEEDS
+from cluster.state.site.records import NEEDS, PARTS_OF_CONTENT_MAX, UPLOADS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import device_trust
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users.records import USERS
 
+CONSOLE_UPLOADS_MAX: Final = 4 * PARTS_OF_CONTENT_MAX  # two lists, each as a file and as packed rules
 _rules: Final = msgspec.msgpack.Decoder(tuple[Rule, ...])
 
-handles(PutRulesPart)(contents.put_part)
+
+@handles(PutRulesPart)
+def put_rules_part(transaction: Transaction, command: PutRulesPart, context: Context) -> Result:
+    """FAILED_PRECONDITION: `site_full`. A console gets only a share of the space, so an operator can undo its work."""
+    if not context.is_operator_certificate and transaction.count(UPLOADS) >= CONSOLE_UPLOADS_MAX:
+        contents.tidy(transaction, (), context)
+        if transaction.count(UPLOADS) >= CONSOLE_UPLOADS_MAX:
+            raise Refused(Code.FAILED_PRECONDITION, "site_full")
+    return contents.put_part(transaction, command, context)
 
 
 def latest(reads: Reads) -> RuleList:

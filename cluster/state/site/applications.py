@@ -3,11 +3,14 @@
 A console sends a typed `Application`, never text. The cluster writes that application's table into the file, so agents
 and commands see one site with one history. Where the editable tables are, and which roles and secrets their services
 get, is in the `ApplicationIndex` that an operator's certificate stored with the file.
+
+Agents refuse an invalid site as a whole, and a new machine has no earlier one to run. So the checks here are stricter
+than those of the site file, and nothing that passes them makes a valid site invalid.
 """
 
 import re
 from collections.abc import Mapping
-from ipaddress import IPv4Network, IPv6Network, ip_network
+from ipaddress import ip_network
 from typing import Final
 
 import msgspec
@@ -19,9 +22,11 @@ from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.site import contents, revisions
 from cluster.state.site.commands import ChangeApplication
+from cluster.state.site.peers import has_plain_peers
 from cluster.state.site.records import (
     APPLICATION_INDEX,
     APPLICATIONS_MAX,
+    CONTENT_BYTES_MAX,
     EDITABLE_KINDS,
     GENERATED,
     NEEDS,
@@ -37,11 +42,8 @@ from cluster.state.site.records import (
     Secret,
 )
 
-PEERS_MAX: Final = 256
+FILE_BYTES_MAX: Final = CONTENT_BYTES_MAX // 4  # a program's options are longer than its tables, and have that limit
 _OWN_PAGES: Final = frozenset({"portal", "console", "helpdesk"})  # rules and events use these names
-_PEER: Final = re.compile(r"[!-~]{1,200}")
-_NETWORK: Final = re.compile(r"[0-9a-fA-F.:]{2,45}(?:/[0-9]{1,3})?")
-_MAPPED: Final = IPv6Network("::ffff:0:0/96")  # servers treat these as IPv4 addresses
 # Other characters are escaped, so that neither TOML nor the repair of pasted text can take them for anything else.
 _ESCAPED: Final = re.compile(r"[^A-Za-z0-9:/._~%=+,;@*-]")
 _values: Final = msgspec.msgpack.Decoder(dict[str, bytes])
@@ -70,11 +72,13 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
         transaction.delete(SECRETS, name.encode())
     else:
         if before is None:
-            _check_name(transaction, name, index)
+            _check_name(transaction, name, index, context)
         _check_peers(name, wanted, index)
         if before is None or command.new_secret:
             version = _generate(transaction, name, (f"applications.{name}.secret",), context)
     file, index = _edited(contents.content_of(transaction, present.parts), index, name, command.application)
+    if command.application is not None and len(file) > FILE_BYTES_MAX:
+        raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     _write_need(transaction, wanted.kind, name, index, context)
     revision = revisions.add_revision(transaction, contents.store(transaction, file), index, context)
     contents.tidy(transaction, (), context)
@@ -91,10 +95,12 @@ def _is_offered(wanted: Application, before: Editable | None, index: Application
     return not wanted.checks_passwords or offer.directory is not None
 
 
-def _check_name(reads: Reads, name: str, index: ApplicationIndex) -> None:
+def _check_name(reads: Reads, name: str, index: ApplicationIndex, context: Context) -> None:
     """A new application gets neither the place of another one, nor a secret that exists or that the file names."""
-    if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED) or len(index.editable) >= APPLICATIONS_MAX:
+    if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED):
         raise Refused(Code.INVALID_ARGUMENT, "name")
+    if sum(map(len, context.applications.values())) >= APPLICATIONS_MAX:
+        raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     if name in index.names or name in _OWN_PAGES:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
     if name in index.uses or reads.packed(SECRETS, name.encode()) is not None:
@@ -103,26 +109,19 @@ def _check_name(reads: Reads, name: str, index: ApplicationIndex) -> None:
 
 def _check_peers(name: str, wanted: Application, index: ApplicationIndex) -> None:
     """The most specific network decides which RADIUS client a packet is from, so a new one could take over another."""
-    if not 0 < len(wanted.peers) <= PEERS_MAX or not all(map(_PEER.fullmatch, wanted.peers)):
+    if not has_plain_peers(wanted):
         raise Refused(Code.INVALID_ARGUMENT, "peers")
-    if wanted.kind == "oidc":
+    if wanted.kind != "radius":
         return
-    kept = index.editable[name].application.peers if name in index.editable else ()
-    networks = [_network(each) for each in wanted.peers if each not in kept]
-    if wanted.kind == "radius":
-        for other in map(_network, index.addresses):
-            if any(each.overlaps(other) and each.prefixlen >= other.prefixlen for each in networks):
-                raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
-
-
-def _network(text: str) -> IPv4Network | IPv6Network:
-    try:
-        network = ip_network(text if _NETWORK.fullmatch(text) else "")
-    except ValueError:
-        raise Refused(Code.INVALID_ARGUMENT, "peers") from None
-    if isinstance(network, IPv6Network) and network.subnet_of(_MAPPED):
-        raise Refused(Code.INVALID_ARGUMENT, "peers")
-    return network
+    gateways = {
+        key: each.application.peers for key, each in index.editable.items() if each.application.kind == "radius"
+    }
+    networks = {*map(ip_network, wanted.peers)} - {*map(ip_network, gateways.pop(name, ()))}
+    if any(ip_network(each) in networks for peers in gateways.values() for each in peers):
+        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+    for other in map(ip_network, index.addresses):
+        if any(each.overlaps(other) and each.prefixlen >= other.prefixlen for each in networks):
+            raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
 
 
 def _generate(transaction: Transaction, name: str, uses: tuple[str, ...], context: Context) -> int:
