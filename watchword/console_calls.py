@@ -3,6 +3,7 @@
 import copy
 from typing import Self
 
+from watchword.access import AccessContext
 from watchword.calls import Calls
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
@@ -27,6 +28,7 @@ class ConsoleCalls(Calls):
         passkey: str = "",
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> console.StaffSignInResponse:
         """Open a console session. It is valid only if `decision` is DECISION_ACCEPT."""
@@ -35,7 +37,7 @@ class ConsoleCalls(Calls):
             request.passkey = text("passkey", passkey)
         else:
             request.passcode = text("passcode", passcode)
-        describe_client(request.client, application, address)
+        describe_client(request.client, application, address, access)
         return await self._call(lambda stubs: stubs.console.SignIn, request)
 
     async def set_user_role(

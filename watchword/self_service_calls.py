@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from watchword import errors
+from watchword.access import AccessContext
 from watchword.calls import PINS_S_MAX, Calls
 from watchword.challenge import Challenge, challenge_of
 from watchword.challenge_calls import method_of
@@ -35,6 +36,7 @@ class SelfServiceCalls(Calls):
         pin_link: portal.Link | None = None,
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> portal.OpenSessionResponse:
         """Sign a user in with exactly one proof. `user_id` is needed only with a passcode.
@@ -57,7 +59,7 @@ class SelfServiceCalls(Calls):
             request.passcode = text("passcode", passcode)
         if pin_link is not None:
             request.pin_link.CopyFrom(pin_link)
-        describe_client(request.client, application, address)
+        describe_client(request.client, application, address, access)
         return await self._call(lambda stubs: stubs.self_service.OpenSession, request)
 
     async def close_session(self, session: bytes, *, request_id: str | None = None) -> None:
@@ -76,6 +78,7 @@ class SelfServiceCalls(Calls):
         language: str = "",
         application: str = "",
         address: str = "",
+        access: AccessContext | None = None,
         request_id: str | None = None,
     ) -> Challenge:
         """Begin a challenge for a user who has a link for choosing a PIN. `method` is as in `begin`."""
@@ -85,7 +88,7 @@ class SelfServiceCalls(Calls):
             method=method_of(method),
             language=text("language", language),
         )
-        describe_client(request.client, application, address)
+        describe_client(request.client, application, address, access)
         return challenge_of(await self._call(lambda stubs: stubs.self_service.BeginByLink, request))
 
     async def begin_passkey(self) -> str:

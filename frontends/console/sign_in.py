@@ -13,7 +13,7 @@ from frontends.console.visit import Visit
 from frontends.errors import NoDecision
 from frontends.pins import without_separators
 from frontends.web.forms import form_of
-from frontends.web.site import address_of
+from frontends.web.site import origin_at
 from watchword import errors
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, PROOF_PASSKEY
 from watchword.v1.console_pb2 import StaffSignInResponse
@@ -49,8 +49,7 @@ class SignIn:
             opened = await self.console.client.sign_in_staff(
                 user,
                 passcode=code,
-                application=APPLICATION,
-                address=address_of(request),
+                **origin_at(APPLICATION, request),
                 request_id=self.console.request_id(form, user, code),
             )
         except errors.InvalidArgument:  # too long, or with control characters
@@ -69,8 +68,7 @@ class SignIn:
         try:
             opened = await self.console.client.sign_in_staff(
                 passkey=answer,
-                application=APPLICATION,
-                address=address_of(request),
+                **origin_at(APPLICATION, request),
                 request_id=self.console.request_id(form, answer),
             )
         except errors.InvalidArgument:

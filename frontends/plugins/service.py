@@ -10,7 +10,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from frontends.errors import AmbiguousDomain
-from frontends.names import Domains
+from frontends.names import Domains, spellings
 from frontends.plugins import answers
 from frontends.plugins.clients import PluginClient, find_client, load_clients
 from frontends.plugins.fields import address_of_user, decoded, fields_of, user_of
@@ -83,13 +83,15 @@ class Calls:
         fields = await self._fields(client, request)
         match request.method, request.path_params["call"].strip("/"):
             case "POST", "validate/check" | "validate/triggerchallenge" as call:
+                user = user_of(fields, self._domains)
                 attempt = Attempt(
                     client,
-                    user_of(fields, self._domains),
+                    user,
                     fields.get("pass", ""),
                     address_of_user(fields, address),
                     fields.get("transaction_id") or fields.get("state", ""),
                     address_of_user(fields, "") if client.options.trust_address else "",
+                    tuple(sorted(spellings(user, self._domains.table))),
                 )
                 if not attempt.user:
                     return answers.failed(400, "the field `user` is missing")

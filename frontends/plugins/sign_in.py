@@ -24,7 +24,7 @@ from watchword.challenge_calls import SESSION_BYTES
 class Attempt:
     """A plug-in's request. `user` is the name in the cluster, `typed` the field `pass`, `address` the user's IP.
 
-    `user_address` is the address that access rules may trust, or empty.
+    `user_address` is the address that access rules may trust, or empty. `other_names` may be the same account's.
     """
 
     client: PluginClient
@@ -33,6 +33,7 @@ class Attempt:
     address: str
     transaction_id: str = ""
     user_address: str = ""
+    other_names: tuple[str, ...] = ()
 
     @property
     def application(self) -> str:
@@ -63,6 +64,7 @@ class SignIn:
                     access=attempt.access,
                     application=attempt.application,
                     address=attempt.address,
+                    other_names=attempt.other_names,
                     without_passkeys=True,
                 )
                 match next_step(steps.Assess(ALL - {PASSKEY}), required):

@@ -17,7 +17,7 @@ from frontends.web import languages
 from frontends.web.browsers import system_of
 from frontends.web.form_pages import language_set
 from frontends.web.forms import form_of
-from frontends.web.site import address_of
+from frontends.web.site import origin_at
 from watchword.v1 import self_service_pb2 as self_service
 
 Confirmed = self_service.ConfirmDeviceResponse
@@ -75,8 +75,7 @@ class Enrolment:
             return self.portal.go("/enrol", visit)
         opened = await self.portal.cluster.open_session(
             link=self_service.Link(secret=visit.link, browser=bytes.fromhex(browser)),
-            application=APPLICATION,
-            address=address_of(request),
+            **origin_at(APPLICATION, request),
             request_id=self.portal.request_id(form, visit.link, browser),
         )
         return await self.sign_in.open(opened, from_link=visit) or self.portal.go("/enrol", visit)

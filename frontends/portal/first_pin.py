@@ -18,7 +18,7 @@ from frontends.portal.sign_in import SignIn
 from frontends.portal.visit import Visit, browser_of
 from frontends.web import languages
 from frontends.web.forms import form_of
-from frontends.web.site import address_of
+from frontends.web.site import origin_at
 from watchword import errors
 from watchword.v1.self_service_pb2 import Link
 
@@ -58,8 +58,7 @@ class FirstPin:
                 passcode=code,
                 challenge_id="" if code else visit.call,
                 pin_link=link,
-                application=APPLICATION,
-                address=address_of(request),
+                **origin_at(APPLICATION, request),
                 request_id=self.portal.request_id(form, visit.link, browser, code or visit.call),
             )
         except errors.InvalidArgument:  # no passcode at all: too long, or with control characters
@@ -75,8 +74,7 @@ class FirstPin:
             link,
             method=way,
             language=languages.current(),
-            application=APPLICATION,
-            address=address_of(request),
+            **origin_at(APPLICATION, request),
             request_id=self.portal.request_id(form, visit.link, way),
         )
         if not begun.is_open:

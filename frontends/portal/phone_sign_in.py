@@ -20,7 +20,7 @@ from frontends.portal.sign_in import SignIn
 from frontends.portal.visit import Visit
 from frontends.sign_in_steps import Ask, Begin, Stage, next_step
 from frontends.web.forms import form_of
-from frontends.web.site import address_of
+from frontends.web.site import origin_at
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 
@@ -85,8 +85,7 @@ class PhoneSignIn:
                 method=method,
                 shows_number=True,
                 pin=without_separators(secret) if by_pin else "",
-                application=APPLICATION,
-                address=address_of(request),
+                **origin_at(APPLICATION, request),
             )
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
@@ -123,8 +122,7 @@ class PhoneSignIn:
             return self.portal.go("/phone/answer", visit)
         opened = await self.portal.cluster.open_session(
             challenge_id=visit.call,
-            application=APPLICATION,
-            address=address_of(request),
+            **origin_at(APPLICATION, request),
             request_id=self.portal.request_id(form, visit.call),
         )
         return await self.sign_in.open(opened, has_password=visit.has_password) or self.portal.go(

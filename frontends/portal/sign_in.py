@@ -11,7 +11,7 @@ from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import Visit
 from frontends.web.forms import form_of
-from frontends.web.site import address_of
+from frontends.web.site import origin_at
 from watchword import errors
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT
 from watchword.v1.self_service_pb2 import OpenSessionResponse
@@ -55,8 +55,7 @@ class SignIn:
             opened = await self.portal.cluster.open_session(
                 visit.user,
                 passcode=code,
-                application=APPLICATION,
-                address=address_of(request),
+                **origin_at(APPLICATION, request),
                 request_id=self.portal.request_id(form, visit.user, code),
             )
         except errors.InvalidArgument:  # no passcode at all, or no name: too long, or with control characters
@@ -77,8 +76,7 @@ class SignIn:
         try:
             opened = await self.portal.cluster.open_session(
                 passkey=answer,
-                application=APPLICATION,
-                address=address_of(request),
+                **origin_at(APPLICATION, request),
                 request_id=self.portal.request_id(form, answer),
             )
         except errors.InvalidArgument:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final, Protocol, TypedDict
 from urllib.parse import quote, urlencode, urlsplit
 
 from starlette.requests import Request
@@ -188,6 +188,20 @@ def address_of(request: Request) -> str:
 def trusted_address_of(request: Request) -> str:
     """Return the user's IP address for access rules, or an empty string if it may be that of a proxy."""
     return address_of(request) if request.scope.get(IS_OWN_ADDRESS) else ""
+
+
+class Origin(TypedDict):
+    """The arguments that tell the cluster where a user signs in."""
+
+    application: str
+    address: str
+    access: AccessContext
+
+
+def origin_at(application: str, request: Request) -> Origin:
+    """Describe a sign-in at the portal or the console."""
+    access = AccessContext(application, trusted_address_of(request))
+    return Origin(application=application, address=address_of(request), access=access)
 
 
 def to_base(request: Request, base: str) -> Response | None:

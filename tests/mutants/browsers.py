@@ -1,5 +1,6 @@
 """Mutants for the guards of remembered browsers, of setup links that users ask for, and of the sign-in page."""
 
+from cluster.services.browsers.browsers import BrowserCalls
 from cluster.state import restored_state
 from cluster.state.browsers import forgetting, remembering
 from cluster.state.sessions import own_details, revocation, self_enrollment
@@ -44,6 +45,13 @@ def _browser(name, function, old, new, test, complaint=ACCEPTED):
 
 MUTANTS = (
     _browser("any_secret", remembering._find, "compare_digest(each.digest, digest)", "True", ELSEWHERE),
+    _browser(
+        "decided_by_one_node",
+        BrowserCalls.UseBrowser,
+        "await self._gateway.change(command, request.request_id, context, ",
+        "self._gateway.trial(command, ",
+        "a_node_that_is_cut_off_accepts_no_browser",
+    ),
     _browser("any_application", remembering._find, "each.key == application", "True", ELSEWHERE),
     _browser(
         "never_expires",

@@ -76,7 +76,7 @@ _CALLS = "enforcement:calls_and_texts"
 _LISTED = "enforcement:a_code_that_is_not_listed"
 _OWN = "enforcement:the_portal_and_the_console"
 _MANAGED = "enforcement:a_managed_service"
-_BARRED = "enforcement:no_exemption_reaches"
+_BARRED = "enforcement:no_exemption_reaches_a"
 _OPTIONS = "enforcement:the_options_of_a_front_end"
 _PASSKEYS = "enforcement:a_rule_for_passkeys"
 _ADDRESS = "enforcement:an_unknown_address"
@@ -115,6 +115,9 @@ RULES = (
         "any_application", CLAIMS, _never(enforcement.verdict_for, "context.client_short.startswith(SERVICE)"), _MANAGED
     ),
     _row("anyone_enrolls", CLAIMS, _always(requirements._offer, "asks.can_enroll"), _MANAGED),
+    _row(
+        "unmanaged_enrolls", CLAIMS, editing(requirements.front_end_of, "is_managed and service", "service"), _MANAGED
+    ),
     _row("skip_at_entra", EXEMPTS, _never(requirements.front_end_of, 'service == "entra"'), _MANAGED),
     _row("exempt_the_disabled", EXEMPTS, _never(_required, "_is_barred(reads, key, now_ms)"), _BARRED, _SKIP),
     _row("exempt_the_locked", EXEMPTS, _never(_required, "now_ms < locked_until_ms"), _BARRED, _SKIP),
@@ -124,6 +127,12 @@ RULES = (
         _never(requirements._are_unenrolled, "_is_barred(reads, key, now_ms)"),
         _BARRED,
         _FORWARD,
+    ),
+    _row(
+        "exempt_at_the_portal",
+        EXEMPTS,
+        _never(_admitted, "asks.application in OWN_APPLICATIONS"),
+        "enforcement:no_exemption_reaches_the_portal",
     ),
     _row("exempt_without_password", EXEMPTS, _never(_required, "not asks.password"), "enforcement:without_a_password"),
     _row(
@@ -165,12 +174,24 @@ RULES = (
         _ADDRESS,
     ),
     _row(
+        "address_of_the_portals_proxy",
+        EXEMPTS,
+        editing(enforcement.place_of, "own, access.user_address", "own, access.user_address or command.address"),
+        "enforcement:the_portal_takes",
+    ),
+    _row(
         "network_option_wins",
         EXEMPTS,
         editing(exemptions._exemption, "command.network and rule is None", "command.network"),
         _OPTIONS,
     ),
     _row("remembered_call_wins", EXEMPTS, editing(exemptions._exemption, "        and rule is None\n", ""), _OPTIONS),
+    _row(
+        "another_spelling_at_a_plugin",
+        EXEMPTS,
+        editing(Calls._answer, "spellings(user, self._domains.table)", "()"),
+        "front_ends:another_spelling",
+    ),
     _row("any_calling_station", EXEMPTS, _always(Attempt.origin, "options.trust_address"), _TRUST),
     _row("any_plugin_address", EXEMPTS, _always(Calls._answer, "client.options.trust_address"), _TRUST),
     _row("phished_passkey", PASSKEYS, _always(enforcement.counts_for, "not passkey.unvouched"), _PASSKEYS),

@@ -10,6 +10,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.state.site.records import SERVICE_ROLES
@@ -144,7 +145,10 @@ async def organization(folder: Path) -> AsyncIterator[Organization]:
     async with AsyncExitStack() as stack:
         stack.callback(node.hashes.close)
         sessions = ConsoleSessions(StateGateway(node), lambda: node.now_ms)
-        running = run_server(ClusterAuthority(), node.roles_of, node.services, node.is_revoked, sessions=sessions)
+        keys = ApiKeysService(StateGateway(node), lambda: node.now_ms)
+        running = run_server(
+            ClusterAuthority(), node.roles_of, node.services, node.is_revoked, sessions=sessions, api_keys=keys
+        )
         made = Organization(node, await stack.enter_async_context(running), folder, stack)
         await made.operator.set_settings(
             settings_pb2.Settings(passkey_domain="mfa.example.org", passkey_origins=ORIGIN)

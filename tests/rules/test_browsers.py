@@ -1,10 +1,13 @@
 """Remembered browsers, through the real services: what they are good for, and everything that ends them."""
 
+import asyncio
 import secrets
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
 
+from cluster.services.core.ports import Cause, Unavailable
 from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, REMEMBER_WITHIN_MS
 from cluster.state.sign_in.records import FAILURES
 from tests.rules.organization import DAY_MS, Organization
@@ -189,6 +192,19 @@ async def test_revocation_ends_browsers_and_sign_ins_that_could_still_add_one(or
     assert await use(org, secret) is None, ACCEPTED
     assert not await remember(org), REMEMBERED
     assert await use(org, await remembered(org))
+
+
+async def test_a_node_that_is_cut_off_accepts_no_browser(org: Organization) -> None:
+    """The other nodes may have revoked it."""
+    secret = await remembered(org)
+
+    def no_quorum() -> None:
+        raise Unavailable(Cause.NO_QUORUM)
+
+    org.node.before, found = no_quorum, None
+    with suppress(errors.Unavailable, TimeoutError):
+        found = await asyncio.wait_for(use(org, secret), 1)
+    assert found is None, ACCEPTED
 
 
 async def test_a_restore_ends_browsers(org: Organization) -> None:

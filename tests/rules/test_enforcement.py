@@ -11,6 +11,7 @@ from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1 import people_pb2 as people
+from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1 import settings_pb2
 
 SESSION = bytes(16)
@@ -99,6 +100,23 @@ async def test_the_portal_and_the_console_follow_only_rules_that_name_them(org: 
     assert not await org.session_by_link("new")
 
 
+async def test_the_portal_takes_only_the_users_own_address(org: Organization) -> None:
+    await org.add("anna", **BY_PHONE)
+    await org.open_phones()
+    portal, own = org.role("portal"), 'applications = ["portal"]'
+    await org.apply(rule(own, 'networks = ["10.0.0.0/8"]') + rule(own, 'action = "deny"', name="Two"))
+    for user_address in ("", "10.0.0.7"):
+        await org.add(new := f"new{user_address}", token=False)
+        link = self_service.Link(secret=(await org.operator.show_link(new)).secret, browser=bytes(16))
+        origin = {"address": "10.0.0.1", "access": AccessContext("portal", user_address) if user_address else None}
+        results = (
+            (await portal.open_session("anna", passcode=org.code("anna"), **origin)).session,
+            (await portal.open_session(link=link, **origin)).session,
+            (await portal.begin("anna", SESSION, method="TEXT_MESSAGE", shows_number=True, **origin)).is_open,
+        )
+        assert [*map(bool, results)] == [bool(user_address)] * 3
+
+
 async def test_a_managed_service_names_only_its_own_applications(org: Organization) -> None:
     await org.add("anna")
     await org.add("new", token=False, mail="new@example.org")
@@ -111,7 +129,9 @@ async def test_a_managed_service_names_only_its_own_applications(org: Organizati
     assert not (await org.assess("anna", "microsoft", client=web)).accepted
     kinds = [(await org.assess("new", each, client=web)).kind for each in ("wiki", "microsoft", "adfs")]
     assert kinds == ["ENROLL", "ENROLL", "EMAIL_LINK"]
-    assert (await org.assess("new", "wiki")).kind == "EMAIL_LINK"
+    for unmanaged in (org.frontend, org.role("everything")):  # the second is also a portal
+        assert (await org.assess("new", "wiki", client=unmanaged)).kind == "EMAIL_LINK"
+    assert (await org.operator.explain_rules("new", "other")).requirement.kind == challenges.REQUIREMENT_KIND_EMAIL_LINK
 
 
 @pytest.mark.parametrize("exemption", ['action = "skip"', 'unenrolled = "allow"', 'unenrolled = "forward"'])
@@ -128,6 +148,19 @@ async def test_no_exemption_reaches_a_disabled_blocked_or_locked_user(org: Organ
     assert (await org.assess("nobody", "vpn", can_forward=True)).kind == "NO_FACTOR"
     locked = await org.assess("locked", "vpn", can_forward=True)
     assert (locked.kind, locked.locked_until_ms > org.node.now_ms) == ("LOCKED", True)
+
+
+async def test_no_exemption_reaches_the_portal_or_the_console(org: Organization) -> None:
+    await org.add("anna")
+    await org.add("new", token=False)
+    await org.apply(rule('applications = ["portal", "console"]', 'unenrolled = "allow"', 'remember = "7d"'))
+    for own in ("portal", "console"):
+        found = [(await org.operator.explain_rules(each, own)).requirement for each in ("anna", "new")]
+        assert (found[0].remember_ms, found[1].kind) == (0, challenges.REQUIREMENT_KIND_NO_FACTOR)
+    await org.apply(rule('applications = ["portal", "console"]', 'action = "skip"'))
+    assert not (await org.role("portal").open_session("anna", passcode=WRONG)).session
+    for own in ("portal", "console"):
+        assert not (await org.assess("anna", own, client=org.role("everything"))).accepted
 
 
 async def test_without_a_password_nothing_is_exempted_or_revealed(org: Organization) -> None:

@@ -66,6 +66,15 @@ async def test_a_plugin_says_why_only_if_it_has_checked_the_password(org: Organi
         assert await other.check(user, WRONG) == await other.check("someone", WRONG)
 
 
+async def test_another_spelling_at_a_plugin_does_not_avoid_the_second_factor(org: Organization, tmp_path: Path) -> None:
+    await org.add("anna")
+    for name in ("anna@corp.example", "new@corp.example"):
+        await org.add(name, token=False)
+    await org.apply(rule('unenrolled = "allow"'))
+    plugin = Plugin(org.frontend, tmp_path, "password_checked = true", "[plugins.domains]", 'corp = "corp.example"')
+    assert [(await plugin.check(f"CORP\\{each}"))[0] for each in ("anna", "new")] == ["REJECT", "ACCEPT"]
+
+
 async def test_an_address_counts_only_if_the_application_trusts_it(org: Organization, tmp_path: Path) -> None:
     await org.add("anna")
     await org.apply(rule('networks = ["192.0.2.0/24", "127.0.0.0/8"]', 'action = "skip"'))

@@ -57,7 +57,7 @@ async def assessed(
     place, now_ms = enforcement.place_of(command, access), state.position.stamp_ms
     verdict = enforcement.verdict_at(state, state.access_rules, place, command.user_id, now_ms)
     short = client.removeprefix(client_prefix(state.identity.cluster_id))
-    asks = requirements.front_end_of(state, command, place, short, state.roles_of(client))
+    asks = requirements.front_end_of(state, command, place, short)
     required = requirements.requirement_of(state, verdict.rule, command.user_id, asks, now_ms)
     number, _, token_id = result.token_id.partition(" ")
     decided = Outcome(int(number or Outcome.SECOND_FACTOR))

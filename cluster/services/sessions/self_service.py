@@ -18,7 +18,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sessions.self_views import self_message
 from cluster.services.sessions.session_opening import SessionOpening
-from cluster.services.sign_in.authentication import client_info, origin_of
+from cluster.services.sign_in.authentication import access_of, client_info, origin_of
 from cluster.services.sign_in.sign_ins import PinOutcome, SignIns
 from cluster.services.tokens.codes import fingerprints, issued
 from cluster.services.tokens.passkeys import Passkeys
@@ -120,7 +120,9 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
                 return await self._gateway.change(by_call, request.request_id, context)
             case "link":
                 by_link = OpenByLink(*link_of(request.link), application, address)
-                return await self._gateway.change(by_link, request.request_id, context)
+                return await self._gateway.change(
+                    by_link, request.request_id, context, access=access_of(request.client)
+                )
         raise invalid("proof", "must be a passcode, a passkey, a challenge_id or a link")
 
     async def _open_for_pin(self, request: messages.OpenSessionRequest, context: Context) -> Result:
@@ -137,7 +139,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
                 if found is None:
                     return Result(Code.OK, Reason.EXPIRED)
                 by_code = OpenForPin(found.user_id, passcode, "", application, address, *link)
-                return await self._sign_ins.verify_code(by_code, origin_of(request.request_id, context))
+                origin = origin_of(request.request_id, context, access_of(request.client))
+                return await self._sign_ins.verify_code(by_code, origin)
         raise invalid("proof", "must be a passcode or a challenge_id, besides a pin_link")
 
     async def CloseSession(
@@ -174,7 +177,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if found is None:
             return self._challenges.begun(Result(Code.OK, Reason.EXPIRED), "", method)
         application, address = client_info(request.client)
-        origin = origin_of(request.request_id, context)
+        origin = origin_of(request.request_id, context, access_of(request.client))
         command = BeginByLink(
             found.user_id,
             browser,  # used as the session, so that a text message can follow an unanswered call

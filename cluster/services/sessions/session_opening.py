@@ -7,7 +7,7 @@ from grpc import aio
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.sign_in.authentication import advice_of, client_info, origin_of
+from cluster.services.sign_in.authentication import access_of, advice_of, client_info, origin_of
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core import expiring
@@ -43,7 +43,7 @@ class SessionOpening:
     async def open(self, request: Request, context: Context) -> Result | None:
         """Open a session with the request's passcode or passkey. Returns None if it has neither."""
         application, address = client_info(request.client)
-        origin = origin_of(request.request_id, context)
+        origin = origin_of(request.request_id, context, access_of(request.client))
         match request.WhichOneof("proof"):
             case "passcode":
                 user_id, passcode = fields.user_id(request.user_id), fields.passcode("passcode", request.passcode)
@@ -51,7 +51,7 @@ class SessionOpening:
             case "passkey":
                 answer = await self._passkeys.check(request.passkey, origin)
                 command = self._by_passkey("", answer.token_id, answer.challenge, application, address)
-                return await self._gateway.change(command, request.request_id, context, answer.facts)
+                return await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
         return None
 
     def opened(self, result: Result) -> Session | None:

@@ -26,14 +26,15 @@ def place_of(command: Command, access: AccessContext, *, at_portal: bool = False
     """The application and the address that rules match, for a command that has `application` and `address`.
 
     Only the commands of the portal and the console have their names. A front end that claims one has no name, so that
-    it can't escape the rules for all applications.
+    it can't escape the rules for all applications. Their `address` never counts, since it may be that of a proxy.
     """
+    if own := PORTAL if at_portal else _BY_ROLE.get(command.ACCESS.roles):
+        return AccessContext(own, access.user_address, access.password)
     application, address = access.key, access.user_address
     if not application:  # a program that was written before keys existed
         application, address = getattr(command, "application", ""), address or getattr(command, "address", "")
     application = folded(application)
-    own = PORTAL if at_portal else _BY_ROLE.get(command.ACCESS.roles)
-    return AccessContext(own or ("" if application in OWN_APPLICATIONS else application), address, access.password)
+    return AccessContext("" if application in OWN_APPLICATIONS else application, address, access.password)
 
 
 def service_of(reads: Reads, application: str) -> str:

@@ -14,7 +14,7 @@ from cluster.state.challenges.records import LEASE_OF, PROOF_OF
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE, is_user_id
-from cluster.state.core.records import AccessContext, Role
+from cluster.state.core.records import AccessContext
 from cluster.state.core.results import RESULT_OK, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
@@ -95,29 +95,29 @@ class FrontEnd(NamedTuple):
 
 
 def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
-    """The front end of an application, after a correct password. One that the site lacks can do everything."""
+    """The front end of an application, after a correct password. One that the site lacks may be of any kind."""
     service = enforcement.service_of(reads, application)
     return FrontEnd(
         application,
         password=True,
         needs_factor=service == "entra",
-        can_enroll=service in {"", *_WITH_PAGES},
+        can_enroll=service in _WITH_PAGES,
         can_forward=service in {"", "radius"} and application not in OWN_APPLICATIONS,
         without_passkeys=service in _WITHOUT_PAGES,
     )
 
 
-def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: str, roles: frozenset[Role]) -> FrontEnd:
+def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: str) -> FrontEnd:
     """Limit what a client says about itself to what its kind of service may do. `client` is as in Attempt.
 
-    A program that the site does not manage may enroll users only if it is also a portal.
+    A link to enroll is a whole credential, so only the site's own pages for Entra ID and OpenID Connect get one.
     """
     service, is_managed = enforcement.service_of(reads, place.key), client.startswith(SERVICE)
     return FrontEnd(
         place.key,
         place.password,
         needs_factor=command.needs_factor or service == "entra",
-        can_enroll=service in _WITH_PAGES if is_managed else Role.PORTAL in roles,
+        can_enroll=is_managed and service in _WITH_PAGES,
         can_forward=command.can_forward and (service == "radius" or not is_managed),
         in_directory=command.in_directory,
         forward_unknown=command.forward_unknown,
@@ -135,7 +135,7 @@ def required_for(
     _check_fields(asked)
     verdict = enforcement.verdict_for(reads, asked, asked.user_id, context)
     place = enforcement.place_of(asked, context.access)
-    asks = front_end_of(reads, asked, place, context.client_short, context.roles)
+    asks = front_end_of(reads, asked, place, context.client_short)
     return verdict, place.key, requirement_of(reads, verdict.rule, asked.user_id, asks, context.now_ms)
 
 
@@ -249,7 +249,7 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
     _check_fields(command)
     key, verdict = command.user_id.encode(), enforcement.verdict_for(transaction, command, command.user_id, context)
     place = enforcement.place_of(command, context.access)
-    asks = front_end_of(transaction, command, place, context.client_short, context.roles)
+    asks = front_end_of(transaction, command, place, context.client_short)
     required = requirement_of(transaction, verdict.rule, command.user_id, asks, context.now_ms)
     if required.outcome is Outcome.SECOND_FACTOR:
         return RESULT_OK
