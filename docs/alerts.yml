@@ -19,6 +19,16 @@ groups:
         annotations:
           summary: If one more node fails, nobody can sign in.
           action: Bring a node back now; `watchword status` says which is missing.
+      - alert: WatchwordCannotLoseALocation
+        # With two locations, the larger one can never be lost. So this compares with what the layout allows.
+        expr: >-
+          max by (job, location) (watchword_location_loss_survived)
+          < max by (job, location) (watchword_location_loss_survived_when_healthy)
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "If the location {{ $labels.location }} is lost now, users cannot sign in."
+          action: Bring back the nodes at the other locations; `watchword status` says which are offline.
       - alert: WatchwordNodeDown
         expr: up{job="watchword"} == 0
         for: 1m

@@ -164,3 +164,23 @@ tests:
         eval_time: 25m
         exp_samples:
           - { labels: '{alertname="WatchwordCannotLoseANode"}', value: 1 }
+
+  - name: a node in the east is offline for a while, so the loss of the west would stop sign-ins
+    interval: 15s
+    input_series:
+      - { series: 'watchword_quorum{job="watchword",instance="a"}', values: "1x120" }
+      - { series: 'watchword_location_loss_survived{job="watchword",location="east"}', values: "0x120" }
+      - { series: 'watchword_location_loss_survived_when_healthy{job="watchword",location="east"}', values: "0x120" }
+      - { series: 'watchword_location_loss_survived{job="watchword",location="west"}', values: "1x40 0x40 1x40" }
+      - { series: 'watchword_location_loss_survived_when_healthy{job="watchword",location="west"}', values: "1x120" }
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname, location) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - { labels: '{alertname="WatchwordCannotLoseALocation",location="west"}', value: 1 }
+      - expr: ALERTS
+        eval_time: 25m
+        exp_samples: []

@@ -38,6 +38,7 @@ def page() -> bytes:
     )
     status = cluster_pb2.GetStatusResponse(
         failure_tolerance=1,
+        locations=[cluster_pb2.LocationStatus(name="east")],
         peers=[cluster_pb2.NodeStatus(id="node-2", member_id=peer.member_id, lag=3, clock_offset_ms=-4)],
         last_backup=cluster_pb2.LastBackup(made_ms=1),
         leases=[Lease(name="voice", held=True)],

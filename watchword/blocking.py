@@ -160,6 +160,7 @@ class BlockingClient:
     list_secrets = _blocking(Client.list_secrets)
     add_machine = _blocking(Client.add_machine)
     set_machine = _blocking(Client.set_machine)
+    set_location = _blocking(Client.set_location)
     remove_machine = _blocking(Client.remove_machine)
     list_machines = _blocking(Client.list_machines)
 

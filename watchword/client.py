@@ -50,6 +50,7 @@ from watchword.key_calls import KeyCalls
 from watchword.lease_calls import LeaseCalls
 from watchword.member_calls import MemberCalls
 from watchword.ms_chap_calls import MsChapCalls
+from watchword.nearness import Nearness
 from watchword.people_calls import PeopleCalls
 from watchword.phone_calls import PhoneCalls
 from watchword.profile import Profile
@@ -140,8 +141,9 @@ class Client(
         self._retired: list[Stubs] = []
         self._verifiers: weakref.WeakSet[CoalescingVerifier] = weakref.WeakSet()
         # The endpoint that the next call tries first: random at the start, to spread clients over the nodes, then the
-        # one that answered last.
+        # one that answered last, unless a nearer one serves.
         self._first = min(int(random() * len(self._endpoints)), len(self._endpoints) - 1)
+        self._nearness = Nearness(len(self._endpoints), self._status_at, self._first)
 
     async def __aenter__(self) -> Self:
         return self
@@ -154,6 +156,7 @@ class Client(
     async def close(self) -> None:
         for verifier in self._verifiers:
             verifier.abandon()
+        await self._nearness.close()
         stubs, self._stubs, self._retired = [*self._stubs.values(), *self._retired], {}, []
         await asyncio.gather(*(each.channel.close() for each in stubs))
 
@@ -207,6 +210,7 @@ class Client(
             lambda endpoint: self._stubs_of(endpoint).authentication.VerifyStream(),
             self._endpoints,
             first=self._first,
+            nearness=self._nearness,
             timeout_s=self._timeout_s,
             policy=self._policy,
             budget=self._budget,
@@ -320,6 +324,17 @@ class Client(
 
         await asyncio.gather(*(tell(stubs) for _, stubs in self._in_turn()))
 
+    async def _status_at(self, index: int) -> cluster.GetStatusResponse | None:
+        """The status from one endpoint; None if it gives none, or is a node from before a restore."""
+        endpoint = self._endpoints[index]
+        stub = self._stubs_of(endpoint).cluster
+        with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
+            call = stub.GetStatus(cluster.GetStatusRequest(), timeout=self._policy.attempt_s_max)
+            status: cluster.GetStatusResponse = await call
+            self._incarnations.check(await call.trailing_metadata(), endpoint)
+            return status
+        return None
+
     def _checked_status(
         self, answer: cluster.GetStatusResponse | errors.WatchwordError, metadata: Metadata, endpoint: str
     ) -> cluster.GetStatusResponse | errors.WatchwordError:
@@ -351,7 +366,7 @@ class Client(
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
         deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
         policy = replace(self._policy, attempt_s_max=attempt_s_max) if attempt_s_max else self._policy
-        failover = Failover(policy, len(self._endpoints), self._first, deadline, self._random)
+        failover = Failover(policy, len(self._endpoints), self._nearness.choose(self._first), deadline, self._random)
         failed: list[errors.Unavailable] = []
         while (attempt := failover.next(self._monotonic())) is not None:
             if attempt.delay_s > 0:
@@ -367,6 +382,7 @@ class Client(
             except grpc.aio.AioRpcError as rpc_error:
                 error = checked_error(rpc_error, endpoint, self._incarnations)
                 if isinstance(error, errors.OlderIncarnation):
+                    self._nearness.failed(attempt.endpoint)
                     failed.append(error)
                     failover.failed()
                     continue
@@ -381,10 +397,12 @@ class Client(
                 self._first = attempt.endpoint
                 self._budget.answered()
                 return response
+            self._nearness.failed(attempt.endpoint)
         raise preferred(failed) if failed else errors.NoAnswerInTime("the call timed out before it reached a node")
 
     def _in_turn(self) -> list[tuple[str, Stubs]]:
-        endpoints = self._endpoints[self._first :] + self._endpoints[: self._first]
+        first = self._nearness.choose(self._first)
+        endpoints = self._endpoints[first:] + self._endpoints[:first]
         return [(endpoint, self._stubs_of(endpoint)) for endpoint in endpoints]
 
     def _stubs_of(self, endpoint: str) -> Stubs:

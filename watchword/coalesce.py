@@ -22,6 +22,7 @@ from watchword.access import AccessContext
 from watchword.failover import FailoverPolicy, RetryBudget
 from watchword.grpc_errors import RETRIED, details_of, failed_of, preferred
 from watchword.incarnation import IncarnationMemory, checked_error
+from watchword.nearness import Nearness
 from watchword.v1.authentication_pb2 import VerifyResult
 from watchword.verification import Verification, verification_of, verify_request
 from watchword.verify_stream import BATCH_BYTES_MAX, Call, Pending, VerifyStream
@@ -53,6 +54,7 @@ class CoalescingVerifier:
         endpoints: Sequence[str],
         *,
         first: int,
+        nearness: Nearness,
         timeout_s: float,
         policy: FailoverPolicy,
         budget: RetryBudget,
@@ -65,6 +67,7 @@ class CoalescingVerifier:
         self._begin = begin
         self._endpoints = [_Endpoint(name) for name in endpoints]
         self._first = first
+        self._nearness = nearness
         self._timeout_s = timeout_s
         self._policy = policy
         self._budget = budget
@@ -211,8 +214,8 @@ class CoalescingVerifier:
         self._stream_to(endpoint).send(pending)
 
     def _choose(self, now: float) -> _Endpoint:
-        """Choose the node that responded last, else the next one not in backoff, else the one to retry soonest."""
-        count = len(self._endpoints)
+        """Choose a near node or the last one used, else the next one not in backoff, else the one to retry soonest."""
+        count, self._first = len(self._endpoints), self._nearness.choose(self._first)
         ring = [self._endpoints[(self._first + step) % count] for step in range(count)]
         return next((each for each in ring if each.retry_at <= now), min(ring, key=lambda each: each.retry_at))
 
@@ -275,6 +278,7 @@ class CoalescingVerifier:
         if endpoint.retry_at <= now:
             endpoint.failures += 1
             endpoint.retry_at = now + self._backoff_s(endpoint.failures)
+        self._nearness.failed(self._endpoints.index(endpoint))
         if self._endpoints[self._first] is endpoint:
             self._first = (self._first + 1) % len(self._endpoints)
 

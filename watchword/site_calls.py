@@ -100,6 +100,14 @@ class SiteCalls(Calls):
         with newer_call():
             await self._call(lambda stubs: stubs.site.SetMachine, request)
 
+    async def set_location(self, name: str, location: str) -> None:
+        """Set the location of a machine or a node. An empty one removes it."""
+        request = site.SetLocationRequest(
+            request_id=self._request_id(None), name=text("name", name), location=text("location", location)
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.site.SetLocation, request)
+
     async def remove_machine(self, name: str) -> None:
         request = site.RemoveMachineRequest(request_id=self._request_id(None), name=text("name", name))
         with newer_call():

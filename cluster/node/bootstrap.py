@@ -45,7 +45,7 @@ KEY_FILE = "node.key"
 
 @dataclass(frozen=True, slots=True)
 class NewNode:
-    """A node to create: its name, its addresses, further host names for its certificate, and the option `listen`."""
+    """A node to create: its name, its addresses, further host names for its certificate, and two of its options."""
 
     name: str
     client: Address
@@ -53,6 +53,7 @@ class NewNode:
     metrics: Address | None = None
     further_hosts: tuple[str, ...] = ()
     listen: str = ""
+    location: str = ""
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -147,6 +148,8 @@ def configuration_text(node: NewNode, kek: str, **tables: dict[str, str | int]) 
         lines.append(f"metrics_address = {_quoted(str(node.metrics))}")
     if node.listen:
         lines.append(f"listen = {_quoted(node.listen)}")
+    if node.location:
+        lines.append(f"location = {_quoted(node.location)}")
     for table, options in tables.items():
         lines += ["", f"[{table}]"]
         lines += [f"{key} = {value if isinstance(value, int) else _quoted(value)}" for key, value in options.items()]

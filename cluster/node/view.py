@@ -17,6 +17,7 @@ from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import list_leases
 from cluster.state.core.store import SINGLE
+from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
 from cluster.state.members.reads import key_status
 from cluster.state.members.records import LAST_BACKUP, Member, MemberReport
@@ -69,6 +70,9 @@ class ClusterViews:
         ]
         for each in peers:
             each.problems.extend(map(_problem, self.peer_problems.of(each.member_id)))
+        own = self._own(status, members.get(status.member_id, self._unlisted), status.member_id in voters)
+        for each in (own, *peers):
+            each.location = locations.record_of(consensus.state, each.id).name
         return cluster_pb2.GetStatusResponse(
             cluster_id=identity.cluster_id,
             incarnation=cluster_pb2.Incarnation(counter=identity.incarnation_counter, id=identity.incarnation_id),
@@ -76,8 +80,10 @@ class ClusterViews:
             failure_tolerance=failure_tolerance(status, voters),
             leader=leader.name if leader else "",
             leader_member_id=(leader and status.leader) or "",
-            node=self._own(status, members.get(status.member_id, self._unlisted), status.member_id in voters),
+            node=own,
             peers=sorted(peers, key=lambda peer: peer.id),
+            locations=_locations(consensus.state, status),
+            preferred_location=locations.preferred(consensus.state),
             leases=map(lease_message, list_leases(consensus.state, consensus.clock.wall_ms())),
             wall_ms=consensus.clock.wall_ms(),
             command_version=consensus.state.identity.command_version,
@@ -171,6 +177,16 @@ def failure_tolerance(status: EngineStatus, voters: Sequence[str]) -> int | None
         return None
     up = {status.member_id} | {peer.member_id for peer in status.peers if peer.connected}
     return max(0, len(up.intersection(voters)) - (len(voters) // 2 + 1))
+
+
+def _locations(state: State, status: EngineStatus) -> list[cluster_pb2.LocationStatus]:
+    online = {status.member_id, *(peer.member_id for peer in status.peers if peer.connected is not False)}
+    return [
+        cluster_pb2.LocationStatus(
+            name=each.location, loss_survived=each.is_survived, loss_survived_when_healthy=each.is_survived_when_healthy
+        )
+        for each in locations.losses(state, online if status.quorum else ())
+    ]
 
 
 def _peer(

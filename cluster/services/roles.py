@@ -54,6 +54,7 @@ from cluster.state.members.commands import (
     RecordTokenExport,
     RemoveMember,
     RotateKeys,
+    SetLocation,
     TransferLeadership,
 )
 from cluster.state.rules.commands import Assess, PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
@@ -328,6 +329,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ListSecrets": allow(*AUDIT),
         "AddMachine": AddMachine.ACCESS,
         "SetMachine": SetMachine.ACCESS,
+        "SetLocation": SetLocation.ACCESS,
         "RemoveMachine": RemoveMachine.ACCESS,
         "ListMachines": allow(*READERS, console=True),
         "RecordKit": RecordKit.ACCESS,

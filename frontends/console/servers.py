@@ -67,6 +67,8 @@ class ServerPages:
             nodes=nodes,
             online=sum(each.role in ROLES for each in nodes),
             node_roles=ROLES,
+            locations=status.locations,
+            preferred_location=status.preferred_location,
             site=site,
             services=services_of(site),
             states=STATES,

@@ -75,7 +75,7 @@ async def status(
 
     With --json: an object that docs/command-line.md describes; with --check {"verdict", "lines"}
     """
-    from tools.cluster import services_view
+    from tools.cluster import locations_view, services_view
     from tools.cluster.view import view_of
 
     if check:
@@ -106,6 +106,8 @@ async def status(
         session.output.table(COLUMNS, [node_row(node) for node in view.nodes], CORE)
         if view.command_version is not None and (session.output.wide or not is_terminal()):
             session.output.answer({}, f"command version of the cluster: {view.command_version}")
+        if view.locations:
+            session.output.table(locations_view.COLUMNS, locations_view.rows_of(view))
         if services:
             session.output.table(services_view.COLUMNS, [services_view.row_of(each) for each in services])
         if archives := [archive_row(node) for node in view.nodes if node["archive"]]:
@@ -119,7 +121,11 @@ async def status(
         session.output.note(line)
     for unsafe in view.unsafe_settings:
         session.output.note(f"warning: {unsafe['text']}")
-    for line in (*services_view.warnings_of(site), *reminders_of(session, view, site)):
+    for line in (
+        *locations_view.warnings_of(view),
+        *services_view.warnings_of(site),
+        *reminders_of(session, view, site),
+    ):
         session.output.note(f"warning: {line}")
     if view.waiting_changes:
         session.output.note("warning: a directory wants to change staff: review it with `watchword user approve`")

@@ -52,6 +52,8 @@ class ClusterView:
     unsafe_settings: tuple[dict[str, str], ...] = ()  # each has a name, and a text with the command that fixes it
     waiting_changes: int = 0  # the number of staff members with a directory change awaiting approval
     failed_servers: tuple[dict[str, Any], ...] = ()  # external servers, as front ends and connectors report them
+    locations: tuple[dict[str, Any], ...] = ()  # those with a voter, in the order of their names
+    preferred_location: str | None = None
 
     def document(self) -> dict[str, Any]:
         return {
@@ -66,6 +68,8 @@ class ClusterView:
             "unsafe_settings": list(self.unsafe_settings),
             "waiting_changes": self.waiting_changes,
             "failed_servers": list(self.failed_servers),
+            "locations": list(self.locations),
+            "preferred_location": self.preferred_location,
         }
 
     def may_elect(self) -> bool:
@@ -123,6 +127,8 @@ def view_of(answers: Mapping[str, Answer]) -> ClusterView:
         leases=_leases(believed),
         keys=_keys(_best(believed)),
         last_backup=_last_backup(_best(believed)),
+        locations=_locations(best or _best(believed)),
+        preferred_location=(best or _best(believed)).preferred_location or None,
         leader_answered=leads,
         left_out=left_out,
         failed_servers=_failed_servers(believed),
@@ -182,6 +188,18 @@ def _nodes(
     return tuple(sorted(found.values(), key=lambda node: (node["id"], node["member_id"])))
 
 
+def _locations(best: cluster.GetStatusResponse) -> tuple[dict[str, Any], ...]:
+    return tuple(
+        {
+            "name": each.name,
+            "nodes": sorted(node.id for node in (best.node, *best.peers) if node.location == each.name),
+            "loss_survived": each.loss_survived,
+            "loss_survived_when_healthy": each.loss_survived_when_healthy,
+        }
+        for each in best.locations
+    )
+
+
 def _leases(believed: list[cluster.GetStatusResponse]) -> tuple[dict[str, Any], ...]:
     """Return the leases as reported by the most up-to-date node."""
     return tuple(lease_document(lease) for lease in _best(believed).leases)
@@ -232,6 +250,7 @@ def _document(node: cluster.NodeStatus, role: str) -> dict[str, Any]:
         "member_id": node.member_id or None,
         "address": node.address or None,
         "peer_address": node.peer_address or None,
+        "location": node.location or None,
         "role": role,
         "voter": node.voter if node.member_id else None,
         "version": node.version or None,

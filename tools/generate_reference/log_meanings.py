@@ -64,6 +64,7 @@ OF_NODES: Final = {
     "key_refused": "A key-encryption key in the configuration cannot be used.",
     "keys_in_use": "The node uses new keys.",
     "last_data_file_skipped": "The node stopped without a last snapshot; the next start takes longer.",
+    "leadership_returns": "This leader transfers leadership to a node at the preferred location.",
     "leader_changed": "There is a new leader, or none.",
     "member_rolled_back": "A node came back with older data, and is refused: run `watchword node recover` there.",
     "node_key_not_sealed": "The file of the node's private key could not be encrypted.",

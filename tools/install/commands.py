@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from tools.nodes.commands import LocationOption
 from tools.output import ExitCode
 from tools.prompt import confirmed
 from tools.session import Session, command, group
-from watchword.errors import FailedPrecondition
+from watchword.errors import FailedPrecondition, InvalidArgument
 
 if TYPE_CHECKING:
     from tools.host import Host
@@ -69,6 +70,7 @@ async def setup(
         Path | None,
         typer.Option(metavar="FILE", help="Take the answers from a TOML file: see docs/setup.md.", show_default=False),
     ] = None,
+    location: LocationOption = None,
 ) -> ExitCode:
     """Create a cluster on this machine, and start its services.
 
@@ -85,11 +87,14 @@ async def setup(
     from tools import sealing
     from tools.install import setup as steps
     from tools.install.dialog import Dialog
+    from tools.nodes.joining import checked_location
 
+    if topic is not None and location is not None:
+        raise InvalidArgument("--location is for a new cluster", advice="use `watchword machine set NAME --location`")
     with _changing() as host:
         if topic is None:
             host.check_free_for(steps.COMMAND)
-            return await steps.set_up(host, Dialog(session.output, answers))
+            return await steps.set_up(host, Dialog(session.output, answers), checked_location(location))
         if topic is not Topic.TPM:
             return await steps.add_topic(session, host, Dialog(session.output, answers), topic)
         sealing.seal_stored(host)
@@ -117,6 +122,7 @@ async def join(
             show_default=False,
         ),
     ] = "",
+    location: LocationOption = None,
 ) -> ExitCode:
     """Add this machine to a cluster, and start its services.
 
@@ -131,7 +137,8 @@ async def join(
     from tools.install import join as steps
 
     with _changing() as here:
-        return await steps.join(here, server, code, name or here.name(), host or here.address(), session.output)
+        name, host = name or here.name(), host or here.address()
+        return await steps.join(here, server, code, name, host, session.output, location or "")
 
 
 async def restart(

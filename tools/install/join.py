@@ -18,17 +18,19 @@ COMMAND: Final = "join"
 TOKEN_CHARACTERS_MIN: Final = 200  # longer than any code: a token from `watchword node invite`
 
 
-async def join(host: Host, server: str, code: str | None, name: str, address: str, output: Output) -> ExitCode:
+async def join(
+    host: Host, server: str, code: str | None, name: str, address: str, output: Output, location: str = ""
+) -> ExitCode:
     host.check_free_for(COMMAND)
     if not host.is_member:
-        nodes.planned(host, name, address)
+        nodes.planned(host, name, address, location)
         admission, name = await _admitted(server, code, name, address, output)
         host.begin(COMMAND)
         if admission.invitation is not None:
             host.agent.mkdir(mode=0o700, parents=True, exist_ok=True)
             admission.invitation.write(host.agent / CLIENT)
         else:
-            await nodes.join(host, nodes.planned(host, name, address), admission.token)
+            await nodes.join(host, nodes.planned(host, name, address, location), admission.token)
     if host.config.exists():
         node = load_configuration(host.config)
         name = node.options.name
@@ -43,6 +45,8 @@ async def join(host: Host, server: str, code: str | None, name: str, address: st
         starting.start_agent(host, address)
         async with Client(load_profile(host.agent / CLIENT / "client.toml")) as client:
             await client.get_status()
+            if location:
+                await client.set_location(name, location)
         running, count, lines = [], None, [f"{name} has joined without a node. `watchword status` on a node shows it."]
     host.finish()
     output.answer({"name": name, "nodes": count, "services": running}, *lines)

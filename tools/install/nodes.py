@@ -22,9 +22,9 @@ from watchword import join_token
 from watchword.errors import InvalidArgument
 
 
-def planned(host: Host, name: str, address: str) -> bootstrap.NewNode:
+def planned(host: Host, name: str, address: str, location: str = "") -> bootstrap.NewNode:
     """The node of this machine. Raises InvalidArgument unless it can listen here."""
-    node = joining.options_of(host.node, str(Address(address, host.port)), name, None, None).node
+    node = joining.options_of(host.node, str(Address(address, host.port)), name, None, None, location=location).node
     try:
         joining.try_addresses(node)
     except NodeError as error:

@@ -39,7 +39,7 @@ TOPICS: Final[dict[str, tuple[str, Callable[[Dialog, Draft, Host], Awaitable[Non
 }
 
 
-async def set_up(host: Host, dialog: Dialog) -> ExitCode:
+async def set_up(host: Host, dialog: Dialog, location: str = "") -> ExitCode:
     host.check_free_for(COMMAND)
     draft = drafts.load(host)
     if host.is_member:
@@ -56,7 +56,7 @@ async def set_up(host: Host, dialog: Dialog) -> ExitCode:
     drafts.save(host, draft)
     if not host.is_member:
         dialog.say("Creating the cluster and starting its services.")
-        node = nodes.planned(host, host.name(), draft.host)
+        node = nodes.planned(host, host.name(), draft.host, location)
         host.begin(COMMAND)
         nodes.found(host, node)
     await _start(host, draft, dialog.output)

@@ -62,6 +62,15 @@ WriteKekOption = Annotated[
         help="A new file for the key-encryption key, outside of NODE_DIR.", metavar="FILE", show_default=False
     ),
 ]
+LocationOption = Annotated[
+    str | None,
+    typer.Option(
+        "--location",
+        help="The machine's location, such as the name of its data center.",
+        metavar="NAME",
+        show_default=False,
+    ),
+]
 NodeArgument = Annotated[str, typer.Argument(metavar="ID", help="A node's name or member id.", show_default=False)]
 
 nodes = group("node", "Add, list, recover and remove cluster nodes.")
@@ -113,6 +122,7 @@ def init(
     peer_address: PeerOption = None,
     metrics_address: MetricsOption = None,
     hosts: HostsOption = None,
+    location: LocationOption = None,
     kek: Annotated[
         Path | None,
         typer.Option(
@@ -133,7 +143,7 @@ def init(
     """
     from tools.nodes.joining import init_command, options_of
 
-    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), write_kek)
+    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), write_kek, location)
     return init_command(options, kek, session.output)
 
 
@@ -185,6 +195,7 @@ async def join(
     peer_address: PeerOption = None,
     metrics_address: MetricsOption = None,
     hosts: HostsOption = None,
+    location: LocationOption = None,
     kek: Annotated[
         Path | None,
         typer.Option(
@@ -213,7 +224,7 @@ async def join(
     """
     from tools.nodes.joining import join_command, options_of
 
-    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), write_kek)
+    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), write_kek, location)
     return await join_command(
         secret_argument(token, "token"),
         options,
@@ -359,7 +370,8 @@ async def transfer(
 ) -> ExitCode:
     """Transfer leadership to another node.
 
-    Use this before maintenance on the current leader. No requests fail.
+    Use this before maintenance on the current leader. No requests fail. After 15 minutes, leadership returns to the
+    preferred location, if there is one.
 
     With --json: {"leader", "member_id"}
     """

@@ -27,7 +27,15 @@ from cluster.services.core import fields
 from cluster.services.errors import CallError, invalid
 from cluster.state.apply import State
 from cluster.state.core.commands import VERSION
-from cluster.state.core.names import ALL_ADDRESSES, NODE_NAME, Address, is_loopback, parse_address
+from cluster.state.core.names import (
+    ALL_ADDRESSES,
+    LOCATION,
+    LOCATION_FORM,
+    NODE_NAME,
+    Address,
+    is_loopback,
+    parse_address,
+)
 from cluster.state.core.records import ClusterIdentity, Role
 from cluster.state.genesis import unfilled
 from cluster.state.members.records import Member
@@ -79,6 +87,7 @@ def options_of(
     metrics: str | None,
     hosts: Sequence[str] = (),
     write_kek: Path | None = None,
+    location: str | None = None,
 ) -> Options:
     """Validate and combine the options. Raises InvalidArgument."""
     client = _address("address", address)
@@ -101,6 +110,7 @@ def options_of(
         _address("peer-address", peer) if peer else Address(client.host, client.port + 1),
         _address("metrics-address", metrics) if metrics else Address(client.host, client.port + 2),
         checked_hosts(hosts),
+        location=checked_location(location),
     )
     if len({node.client, node.peer, node.metrics}) < 3:
         raise InvalidArgument(
@@ -111,6 +121,12 @@ def options_of(
         node = replace(node, listen=ALL_ADDRESSES)
     directory = directory.absolute()
     return Options(directory, node, write_kek.absolute() if write_kek else directory / KEK_FILE)
+
+
+def checked_location(text: str | None) -> str:
+    if text and not LOCATION.fullmatch(text):
+        raise InvalidArgument("--location is not a valid name", field="location", advice=f"use {LOCATION_FORM}")
+    return text or ""
 
 
 def checked_hosts(hosts: Sequence[str]) -> tuple[str, ...]:

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from tools.nodes.commands import HostsOption, MetricsOption
+from tools.nodes.commands import HostsOption, LocationOption, MetricsOption
 from tools.session import Session, command
 from tools.times import moment_ms
 
@@ -162,6 +162,7 @@ def restore(
     peer_address: PeerOption = None,
     metrics_address: MetricsOption = None,
     hosts: HostsOption = None,
+    location: LocationOption = None,
     operator: OperatorOption = None,
     incarnation: IncarnationOption = None,
 ) -> int:
@@ -185,6 +186,7 @@ def restore(
 
     For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """
+    from tools.nodes.joining import checked_location
     from tools.restore.restore_run import Asked, restore_command
 
     if kit is None and directory is None:
@@ -210,5 +212,6 @@ def restore(
         hosts=tuple(hosts or ()),
         operator=operator,
         incarnation=incarnation or 0,
+        location=checked_location(location),
     )
     return restore_command(session, asked, kit)

@@ -74,6 +74,7 @@ class Asked:
     hosts: tuple[str, ...]
     operator: str | None
     incarnation: int
+    location: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +125,7 @@ def _restore(session: Session, asked: Asked) -> int:
     with Progress("reading") as progress:
         recovered = recover_source(BackupFiles(), asked.source, keys.opening, until, progress.count)
     now_ms = system_wall_ms()
-    node = _node(asked, directory, layout, recovered)
+    node = replace(_node(asked, directory, layout, recovered), location=asked.location)
     if asked.at_ms is not None and asked.at_ms > now_ms:
         session.output.note("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
     if not asked.name and node.name not in {each.name for each in member_reads.members(recovered.state).values()}:

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -56,6 +57,7 @@ def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, An
         node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
     else:
         node = nodes.planned(host, name, host.address())
+    node = replace(node, location=asked.location)
     kek = parse_kek(KEK, kit.files[KEK])
     keys = OpeningKeys((kek, parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])))
     with Progress("reading") as progress:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from tools.nodes.commands import LocationOption
 from tools.output import ExitCode, shown_path
 from tools.session import Session, command, group
 from watchword.errors import InvalidArgument
@@ -60,7 +61,7 @@ async def list_(session: Session) -> ExitCode:
     """List the machines and their services.
 
     With --json: {"revision", "machines": [{"name", "allowed", "services", "online", "revision", "release",
-    "problem"}]}
+    "problem", "location"}]}
     """
     from cluster.state.site.records import SERVICE_ROLES
     from tools.cluster.services_view import is_silent
@@ -70,6 +71,7 @@ async def list_(session: Session) -> ExitCode:
     listed = [
         {"name": each.name, "allowed": [*each.allowed], "services": [*each.services], "online": not is_silent(each)}
         | {field: getattr(each.report, field) for field in ("revision", "release", "problem")}
+        | {"location": each.location or None}
         for each in found.machines
     ]
     if session.output.as_json:
@@ -82,12 +84,14 @@ async def list_(session: Session) -> ExitCode:
             str(each.report.revision),
             " ".join(each.services),
             "all" if len(each.allowed) == len(SERVICE_ROLES) else " ".join(each.allowed) or "none",
+            each.location,
             each.report.release,
         )
         for each in found.machines
     ]
-    columns = ("MACHINE", "STATE", "REVISION", "RUNS", "MAY RUN", "VERSION")
-    session.output.table(columns, rows, columns[:5], empty="There are no machines yet: see `watchword agent --help`.")
+    columns = ("MACHINE", "STATE", "REVISION", "RUNS", "MAY RUN", "LOCATION", "VERSION")
+    core = columns[: 6 if any(each.location for each in found.machines) else 5]
+    session.output.table(columns, rows, core, empty="There are no machines yet: see `watchword agent --help`.")
     return ExitCode.OK
 
 
@@ -162,23 +166,32 @@ async def invite(
 async def set_(
     session: Session,
     name: NameArgument,
-    services: Annotated[str, typer.Option(metavar="LIST", help=SERVICES_HELP, show_default=False)],
+    services: Annotated[str | None, typer.Option(metavar="LIST", help=SERVICES_HELP, show_default=False)] = None,
+    location: LocationOption = None,
 ) -> ExitCode:
-    """Set the services that a machine may run.
+    """Set a machine's location, or the services that it may run.
 
-    The certificates of the others stop working at once. If you no longer trust the machine, also replace their secrets.
+    The certificates of other services stop working at once. If you no longer trust the machine, also replace their
+    secrets. --location also works for a node without an agent, and an empty one removes the location.
 
-    With --json: {"name", "allowed"}
+    With --json: {"name", "allowed", "location"}, with null for what was not set
 
     For example: watchword machine set node-1 --services radius,directory,mail
     """
     from tools.site import changes
 
-    allowed = services_in(services)
+    if services is None and location is None:
+        raise InvalidArgument("there is nothing to set", advice="add --services LIST or --location NAME")
+    allowed, lines = None if services is None else services_in(services), []
     async with session.client() as client:
-        await client.set_machine(name, allowed)
-        await changes.taken(client, session.output)
-    session.output.answer({"name": name, "allowed": allowed}, f"{name} may run: {', '.join(allowed) or 'nothing'}")
+        if location is not None:
+            await client.set_location(name, location)
+            lines.append(f"{name} is at the location {location}." if location else f"{name} has no location.")
+        if allowed is not None:
+            await client.set_machine(name, allowed)
+            await changes.taken(client, session.output)
+            lines.append(f"{name} may run: {', '.join(allowed) or 'nothing'}")
+    session.output.answer({"name": name, "allowed": allowed, "location": location}, *lines)
     return ExitCode.OK
 
 

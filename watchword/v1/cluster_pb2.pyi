@@ -102,6 +102,7 @@ class NodeStatus(_message.Message):
     PROBLEMS_FIELD_NUMBER: _builtins.int
     COMMAND_VERSION_FIELD_NUMBER: _builtins.int
     ARCHIVE_FIELD_NUMBER: _builtins.int
+    LOCATION_FIELD_NUMBER: _builtins.int
     id: _builtins.str
     """The node's name."""
     member_id: _builtins.str
@@ -140,6 +141,8 @@ class NodeStatus(_message.Message):
     """The node can't write its audit trail. Events are kept in memory and in the journal until it can."""
     command_version: _builtins.int
     """The newest version of commands that the node can apply. For other nodes, it is the value that they reported last."""
+    location: _builtins.str
+    """Such as the name of a data center. Empty if the node has none."""
     @_builtins.property
     def problems(self) -> _containers.RepeatedCompositeFieldContainer[Global___Problem]:
         """Problems that need an operator, ordered by name. For another node, only those that the responding node has observed
@@ -177,10 +180,11 @@ class NodeStatus(_message.Message):
         problems: _abc.Iterable[Global___Problem] | None = ...,
         command_version: _builtins.int | None = ...,
         archive: Global___ArchiveStatus | None = ...,
+        location: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "lag", b"lag", "last_index", b"last_index", "serving", b"serving", "synced_index", b"synced_index", "term", b"term"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "address", b"address", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "id", b"id", "lag", b"lag", "last_index", b"last_index", "member_id", b"member_id", "peer_address", b"peer_address", "problems", b"problems", "role", b"role", "serving", b"serving", "synced_index", b"synced_index", "term", b"term", "version", b"version", "voter", b"voter"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index", "_archive", b"_archive", "_clock_offset_ms", b"_clock_offset_ms", "_command_version", b"_command_version", "_commit_index", b"_commit_index", "_data_file_age_ms", b"_data_file_age_ms", "_data_file_index", b"_data_file_index", "_digest", b"_digest", "_digest_index", b"_digest_index", "_events_failing", b"_events_failing", "_heard_ms_ago", b"_heard_ms_ago", "_lag", b"_lag", "_last_index", b"_last_index", "_serving", b"_serving", "_synced_index", b"_synced_index", "_term", b"_term", "address", b"address", "applied_index", b"applied_index", "archive", b"archive", "clock_offset_ms", b"clock_offset_ms", "command_version", b"command_version", "commit_index", b"commit_index", "data_file_age_ms", b"data_file_age_ms", "data_file_index", b"data_file_index", "digest", b"digest", "digest_index", b"digest_index", "events_failing", b"events_failing", "heard_ms_ago", b"heard_ms_ago", "id", b"id", "lag", b"lag", "last_index", b"last_index", "location", b"location", "member_id", b"member_id", "peer_address", b"peer_address", "problems", b"problems", "role", b"role", "serving", b"serving", "synced_index", b"synced_index", "term", b"term", "version", b"version", "voter", b"voter"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__applied_index: _TypeAlias = _typing.Literal["applied_index"]  # noqa: Y015
     _WhichOneofArgType__applied_index: _TypeAlias = _typing.Literal["_applied_index", b"_applied_index"]  # noqa: Y015
@@ -248,6 +252,35 @@ class NodeStatus(_message.Message):
     def WhichOneof(self, oneof_group: _WhichOneofArgType__term) -> _WhichOneofReturnType__term | None: ...
 
 Global___NodeStatus: _TypeAlias = NodeStatus  # noqa: Y015
+
+@_typing.final
+class LocationStatus(_message.Message):
+    """A location with at least one voter. A voter without a location counts as lost with each location."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    LOSS_SURVIVED_FIELD_NUMBER: _builtins.int
+    LOSS_SURVIVED_WHEN_HEALTHY_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    loss_survived: _builtins.bool
+    """Whether users could still sign in if this location were lost now. Only the leader notices a node that hangs."""
+    loss_survived_when_healthy: _builtins.bool
+    """The same if all nodes elsewhere were online."""
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        loss_survived: _builtins.bool = ...,
+        loss_survived_when_healthy: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["loss_survived", b"loss_survived", "loss_survived_when_healthy", b"loss_survived_when_healthy", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LocationStatus: _TypeAlias = LocationStatus  # noqa: Y015
 
 @_typing.final
 class ArchiveStatus(_message.Message):
@@ -369,6 +402,8 @@ class GetStatusResponse(_message.Message):
     UNSAFE_SETTINGS_FIELD_NUMBER: _builtins.int
     WAITING_CHANGES_FIELD_NUMBER: _builtins.int
     FAILED_SERVERS_FIELD_NUMBER: _builtins.int
+    LOCATIONS_FIELD_NUMBER: _builtins.int
+    PREFERRED_LOCATION_FIELD_NUMBER: _builtins.int
     cluster_id: _builtins.str
     quorum: _builtins.bool
     """Whether the responding node is, or follows, a leader that a majority supports."""
@@ -385,6 +420,8 @@ class GetStatusResponse(_message.Message):
     """Whether a user has tried to sign in within the last five seconds. If so, imports pause longer between batches."""
     waiting_changes: _builtins.int
     """The number of staff members with a directory change pending approval. Front ends and connectors don't get it."""
+    preferred_location: _builtins.str
+    """The location to which leadership returns. Empty if there is none."""
     @_builtins.property
     def incarnation(self) -> Global___Incarnation: ...
     @_builtins.property
@@ -417,6 +454,10 @@ class GetStatusResponse(_message.Message):
         connectors don't get them.
         """
 
+    @_builtins.property
+    def locations(self) -> _containers.RepeatedCompositeFieldContainer[Global___LocationStatus]:
+        """Ordered by name. Empty if no voter has a location."""
+
     def __init__(
         self,
         *,
@@ -437,10 +478,12 @@ class GetStatusResponse(_message.Message):
         unsafe_settings: _abc.Iterable[Global___UnsafeSetting] | None = ...,
         waiting_changes: _builtins.int = ...,
         failed_servers: _abc.Iterable[Global___FailedServer] | None = ...,
+        locations: _abc.Iterable[Global___LocationStatus] | None = ...,
+        preferred_location: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "node", b"node"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "cluster_id", b"cluster_id", "command_version", b"command_version", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "node", b"node", "peers", b"peers", "quorum", b"quorum", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "cluster_id", b"cluster_id", "command_version", b"command_version", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "locations", b"locations", "node", b"node", "peers", b"peers", "preferred_location", b"preferred_location", "quorum", b"quorum", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__failure_tolerance: _TypeAlias = _typing.Literal["failure_tolerance"]  # noqa: Y015
     _WhichOneofArgType__failure_tolerance: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance"]  # noqa: Y015

@@ -87,6 +87,11 @@ class SiteStub:
                 request_serializer=watchword_dot_v1_dot_site__pb2.SetMachineRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.SetMachineResponse.FromString,
                 _registered_method=True)
+        self.SetLocation = channel.unary_unary(
+                '/watchword.v1.Site/SetLocation',
+                request_serializer=watchword_dot_v1_dot_site__pb2.SetLocationRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.SetLocationResponse.FromString,
+                _registered_method=True)
         self.RemoveMachine = channel.unary_unary(
                 '/watchword.v1.Site/RemoveMachine',
                 request_serializer=watchword_dot_v1_dot_site__pb2.RemoveMachineRequest.SerializeToString,
@@ -214,6 +219,13 @@ class SiteServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SetLocation(self, request, context):
+        """Sets the location of a machine or a node. Role: operator. A machine without a node may set its own.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RemoveMachine(self, request, context):
         """Ends all certificates of the machine. Role: operator.
         """
@@ -330,6 +342,11 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.SetMachine,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.SetMachineRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.SetMachineResponse.SerializeToString,
+            ),
+            'SetLocation': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetLocation,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.SetLocationRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.SetLocationResponse.SerializeToString,
             ),
             'RemoveMachine': grpc.unary_unary_rpc_method_handler(
                     servicer.RemoveMachine,
@@ -650,6 +667,33 @@ class Site:
             '/watchword.v1.Site/SetMachine',
             watchword_dot_v1_dot_site__pb2.SetMachineRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.SetMachineResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetLocation(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/SetLocation',
+            watchword_dot_v1_dot_site__pb2.SetLocationRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.SetLocationResponse.FromString,
             options,
             channel_credentials,
             insecure,

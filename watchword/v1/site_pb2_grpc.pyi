@@ -63,6 +63,8 @@ class SiteStub:
     """
     SetMachine: _grpc.UnaryUnaryMultiCallable[_site_pb2.SetMachineRequest, _site_pb2.SetMachineResponse]
     """Role: operator."""
+    SetLocation: _grpc.UnaryUnaryMultiCallable[_site_pb2.SetLocationRequest, _site_pb2.SetLocationResponse]
+    """Sets the location of a machine or a node. Role: operator. A machine without a node may set its own."""
     RemoveMachine: _grpc.UnaryUnaryMultiCallable[_site_pb2.RemoveMachineRequest, _site_pb2.RemoveMachineResponse]
     """Ends all certificates of the machine. Role: operator."""
     ListMachines: _grpc.UnaryUnaryMultiCallable[_site_pb2.ListMachinesRequest, _site_pb2.ListMachinesResponse]
@@ -119,6 +121,8 @@ class SiteAsyncStub(SiteStub):
     """
     SetMachine: _aio.UnaryUnaryMultiCallable[_site_pb2.SetMachineRequest, _site_pb2.SetMachineResponse]  # type: ignore[assignment]
     """Role: operator."""
+    SetLocation: _aio.UnaryUnaryMultiCallable[_site_pb2.SetLocationRequest, _site_pb2.SetLocationResponse]  # type: ignore[assignment]
+    """Sets the location of a machine or a node. Role: operator. A machine without a node may set its own."""
     RemoveMachine: _aio.UnaryUnaryMultiCallable[_site_pb2.RemoveMachineRequest, _site_pb2.RemoveMachineResponse]  # type: ignore[assignment]
     """Ends all certificates of the machine. Role: operator."""
     ListMachines: _aio.UnaryUnaryMultiCallable[_site_pb2.ListMachinesRequest, _site_pb2.ListMachinesResponse]  # type: ignore[assignment]
@@ -232,6 +236,14 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_site_pb2.SetMachineResponse, _abc.Awaitable[_site_pb2.SetMachineResponse]]:
         """Role: operator."""
+
+    @_abc_1.abstractmethod
+    def SetLocation(
+        self,
+        request: _site_pb2.SetLocationRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.SetLocationResponse, _abc.Awaitable[_site_pb2.SetLocationResponse]]:
+        """Sets the location of a machine or a node. Role: operator. A machine without a node may set its own."""
 
     @_abc_1.abstractmethod
     def RemoveMachine(

@@ -17,7 +17,15 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.node.errors import ConfigurationError
-from cluster.state.core.names import ALL_ADDRESSES, NODE_NAME, Address, is_ip_address, parse_address
+from cluster.state.core.names import (
+    ALL_ADDRESSES,
+    LOCATION,
+    LOCATION_FORM,
+    NODE_NAME,
+    Address,
+    is_ip_address,
+    parse_address,
+)
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
 from watchword.text_files import UnusableFile, renaming
@@ -225,6 +233,13 @@ class NodeConfiguration(Struct, frozen=True, forbid_unknown_fields=True):
             "or have different hosts."
         ),
     ] = ""
+    location: Annotated[
+        str,
+        Meta(
+            description="The machine's location, such as its data center; see docs/locations.md. The node reports it "
+            "to the cluster whenever it changes here. Empty: none, or as `watchword machine set` says."
+        ),
+    ] = ""
     certificates: CertificateFiles = msgspec.field(default_factory=CertificateFiles)
     log: LogOptions = msgspec.field(default_factory=LogOptions)
     raft: RaftOptions = msgspec.field(default_factory=RaftOptions)
@@ -327,6 +342,8 @@ def parse_configuration(text: str, path: Path) -> LoadedConfiguration:
 def _resolve(options: NodeConfiguration, path: Path) -> LoadedConfiguration:
     """Check the rules that span several options or need parsing, and make paths absolute."""
     base = path.absolute().parent
+    if options.location and not LOCATION.fullmatch(options.location):
+        raise ConfigurationError(f"{path}: location is not a valid name; use {LOCATION_FORM}")
 
     def wrong(problem: str) -> ConfigurationError:
         return ConfigurationError(f"{path}: {problem}; see {MANUAL}")

@@ -22,7 +22,7 @@ from datastore.files import RealFiles
 from datastore.keys import KeyEncryptionKey
 
 # The options, or whole tables, whose changes a running node applies. All others apply after a restart.
-FOLLOWED = frozenset({"log.level", "snapshots", "limits", "events", "backups", "scrub", "kek", "next_kek"})
+FOLLOWED = frozenset({"log.level", "snapshots", "limits", "events", "backups", "scrub", "kek", "next_kek", "location"})
 # The names of the problems that are reported here.
 WRONG_FILE = "configuration_refused"
 RESTART_NEEDED = "configuration_needs_restart"

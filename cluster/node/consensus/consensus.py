@@ -216,6 +216,7 @@ class Consensus:
             state=lambda: self.state,
             status=self.engine.status,
             own=self.file_keys.report,
+            location=lambda: self.options.location,
             monotonic=self.clock.monotonic,
             log=self._log,
         )
@@ -227,7 +228,7 @@ class Consensus:
         return state
 
     def follow(self, options: NodeConfiguration) -> None:
-        """Apply changed options of [snapshots] and [limits]."""
+        """Apply changed options: the location, [snapshots] and [limits]."""
         self.options = options
         self.links.settings = _link_settings(options)
         self.opened.generations.keep = options.snapshots.generations
@@ -398,15 +399,16 @@ class Consensus:
         self._more_to_forget = forget(self.journal, written_index, tail_bytes, (self.engine.needed_index, archive))
 
     async def hand_leadership_over(self, within_s: float) -> None:
-        """If this node is the leader, transfer leadership to another node if possible."""
+        """If this node is the leader, transfer leadership to another node: if possible at the preferred location."""
         if not self.engine.leads or not self.engine.peers:
             return
-        self._guarded(self.engine.transfer_leadership)
-        self.turn_soon()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(within_s):
-                while not self.failed and self.engine.transferring:  # noqa: ASYNC110 - once, at the end
-                    await asyncio.sleep(0.01)
+                for target in (*self.members.preferred_successors()[:1], None):
+                    self._guarded(partial(self.engine.transfer_leadership, target))  # unless another leads by now
+                    self.turn_soon()
+                    while not self.failed and self.engine.transferring:  # noqa: ASYNC110 - once, at the end
+                        await asyncio.sleep(0.01)
 
 
 def _link_settings(options: NodeConfiguration) -> LinkSettings:

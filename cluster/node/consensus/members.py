@@ -1,7 +1,8 @@
 """Acts on the member records in the replicated state.
 
 Every node connects to the members. The leader also changes the log's configuration step by step, and transfers
-leadership when an operator requests it. Called in the node's event loop; nothing here blocks.
+leadership when an operator requests it, or to the preferred location. Called in the node's event loop; nothing here
+blocks.
 """
 
 from __future__ import annotations
@@ -16,18 +17,24 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.clock import NodeClock
 from cluster.node.consensus.membership_steps import MembershipDriver
 from cluster.node.consensus.node_commands import NodeCommands
+from cluster.node.consensus.preferred_leader import ReturnOfLeadership
 from cluster.node.consensus.proposer import Unavailable
 from cluster.raft.engine import Engine
 from cluster.raft.links import PeerAddress
+from cluster.raft.status import PeerStatus
+from cluster.raft.timestamps import LEAD_MS_MAX
 from cluster.state.apply import State
 from cluster.state.core.names import parse_address
 from cluster.state.core.results import Result
+from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import SettleMember
 from cluster.state.members.records import Transfer
 
 LOOK_S: Final = 0.1
 TRANSFER_ASKED_MS_MAX: Final = 10_000
+# A leader that an operator has asked for stays this long, also outside the preferred location.
+TRANSFER_KEPT_MS: Final = 15 * 60_000
 
 
 class Connections(Protocol):
@@ -68,6 +75,8 @@ class Members:
         self._looked_at = -math.inf
         self._settling = False
         self._fulfilled: Transfer | None = None
+        self._followed_ms = clock.wall_ms()  # when this node last was not the leader
+        self._return = ReturnOfLeadership()
         self.driver = MembershipDriver(engine, lambda: member_reads.members(state()), clock.monotonic, self._settle)
 
     def tick(self) -> None:
@@ -79,11 +88,14 @@ class Members:
         self.follow()
         if not self._engine.leads:
             self._fulfilled = member_reads.transfer(self._state())
+            self._followed_ms = self._clock.wall_ms()
             self.driver.pause()
+            self._return.pause()
             return
         if not self._settling:
             self.driver.step()
         self._hand_on_if_asked()
+        self._hand_back(now)
 
     def follow(self) -> None:
         """Connect to all members, and disconnect from all other nodes."""
@@ -112,14 +124,49 @@ class Members:
             return
         if transfer.to_member == self._member_id or self._clock.wall_ms() - transfer.asked_ms > TRANSFER_ASKED_MS_MAX:
             return
+        able = [peer.member_id for peer in self._able()]
+        if transfer.to_member in able or (able and not transfer.to_member):
+            self.driver.hand_on(transfer.to_member or next(iter(self.preferred_successors()), None))
+
+    def _able(self) -> list[PeerStatus]:
+        """The other voters that answer this leader and have caught up."""
         voters = self._engine.configuration.voters
-        able = [
-            peer.member_id
+        return [
+            peer
             for peer in self._engine.status().peers
             if peer.connected and peer.member_id in voters and self._engine.is_filled(peer.member_id)
         ]
-        if transfer.to_member in able or (able and not transfer.to_member):
-            self.driver.hand_on(transfer.to_member or None)
+
+    def preferred_successors(self) -> list[str]:
+        """The voters at the preferred location that could take over from this leader, and would not give up at once."""
+        state = self._state()
+        preferred, members = locations.preferred(state), member_reads.members(state)
+        there = {key for key, each in locations.of_voters(state).items() if each == preferred and members[key].settled}
+        return [
+            peer.member_id
+            for peer in self._able()
+            if preferred and peer.member_id in there and abs(peer.clock_offset_ms or 0) < LEAD_MS_MAX
+        ]
+
+    def _hand_back(self, now: float) -> None:
+        state = self._state()
+        preferred = locations.preferred(state)
+        if not preferred or locations.of_voters(state).get(self._member_id) == preferred or self._was_asked_to_lead():
+            self._return.pause()
+        elif (target := self._return.target(self.preferred_successors(), now)) is not None:
+            self._log.info("leadership_returns", location=preferred, to=member_reads.members(state)[target].name)
+            self.driver.hand_on(target)
+
+    def _was_asked_to_lead(self) -> bool:
+        """Whether this node leads because of an operator's recent request, and not because of a later election."""
+        transfer = member_reads.transfer(self._state())
+        return (
+            transfer is not None
+            and transfer.from_member != self._member_id
+            and transfer.to_member in {"", self._member_id}
+            and self._followed_ms - transfer.asked_ms < TRANSFER_ASKED_MS_MAX
+            and self._clock.wall_ms() - transfer.asked_ms < TRANSFER_KEPT_MS
+        )
 
     def _settle(self, member_id: str, gone: bool) -> None:
         self._log.warning("removal_over" if gone else "removal_given_up", member=member_id, reason=self.driver.refused)

@@ -1,4 +1,4 @@
-"""Reports to the cluster what this node can apply. On the leader's node, also raises the cluster's command version.
+"""Reports what this node can apply, and its location. On the leader's node, also raises the cluster's command version.
 
 `tick` is called in the node's event loop, and never waits. A new leader needs no data from here.
 """
@@ -18,8 +18,9 @@ from cluster.raft.status import EngineStatus
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
+from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
-from cluster.state.members.commands import RaiseVersion, ReportMember
+from cluster.state.members.commands import RaiseVersion, ReportMember, SetLocation
 from cluster.state.members.records import MemberReport
 from cluster.state.members.versions import common_version
 
@@ -35,6 +36,15 @@ def report_due(state: State, member_id: str, own: MemberReport) -> ReportMember 
     if known is not None and replace(known, reported_ms=0) == replace(own, reported_ms=0):
         return None
     return ReportMember(own.command_version, own.release, own.kek_ids, own.data_key_number)
+
+
+def location_due(state: State, member_id: str, configured: str) -> SetLocation | None:
+    """The command that reports the location in this node's configuration; None unless that is new to the cluster."""
+    member = member_reads.members(state).get(member_id)
+    if not configured or member is None or state.identity.command_version < SetLocation.SINCE:
+        return None
+    is_known = locations.record_of(state, member.name).configured == configured
+    return None if is_known else SetLocation(member.name, configured)
 
 
 def rise_due(state: State) -> RaiseVersion | None:
@@ -58,7 +68,9 @@ class Versions:
         own: Callable[[], MemberReport],
         monotonic: Callable[[], float],
         log: FilteringBoundLogger,
+        location: Callable[[], str] = str,
     ) -> None:
+        self._location = location
         self._member_id = member_id
         self._node_commands = node_commands
         self._state = state
@@ -81,6 +93,8 @@ class Versions:
         report = report_due(state, self._member_id, self._own())
         if report is not None:
             self._propose(report, "report")
+        elif (located := location_due(state, self._member_id, self._location())) is not None:
+            self._propose(located, "location")
         elif status.role == "leader" and (rise := rise_due(state)) is not None:
             self._log.info("cluster_version_rises", command_version=rise.command_version)
             self._propose(rise, "raise", version=rise.command_version)

@@ -234,6 +234,7 @@ def _cluster(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric
         yield gauge(
             "failure_tolerance", status.failure_tolerance, "Additional voter failures that the cluster tolerates."
         )
+        yield from _locations(status)
     yield gauge("problems", len(node.problems), "Problems of this node; `watchword status` names each.")
     yield gauge("members", 1 + len(status.peers), "Members of the cluster.")
     roles = [((role,), float(role == engine.role)) for role in ROLES]
@@ -249,6 +250,15 @@ def _cluster(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric
     if engine.clock_offset_ms is not None:
         about = "This node's wall clock minus the median of a majority's."
         yield gauge("clock_offset_seconds", engine.clock_offset_ms / 1000, about)
+
+
+def _locations(status: GetStatusResponse) -> Iterator[Metric]:
+    now = [((each.name,), float(each.loss_survived)) for each in status.locations]
+    healthy = [((each.name,), float(each.loss_survived_when_healthy)) for each in status.locations]
+    if status.locations:
+        about = "1 if sign-ins would continue without this location"
+        yield gauges("location_loss_survived", f"{about}.", ("location",), now)
+        yield gauges("location_loss_survived_when_healthy", f"{about}, with all nodes online.", ("location",), healthy)
 
 
 def _peers(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric]:

@@ -14,7 +14,10 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
+from cluster.state.core.names import LOCATION, LOCATION_FORM
 from cluster.state.core.store import SINGLE
+from cluster.state.members import locations
+from cluster.state.members.commands import SetLocation
 from cluster.state.site import applications, machines, revisions
 from cluster.state.site.commands import (
     ActivateSite,
@@ -152,6 +155,13 @@ class SiteService(AgentCalls):
         await self._gateway.change(command, request.request_id, context)
         return messages.SetMachineResponse()
 
+    async def SetLocation(self, request: messages.SetLocationRequest, context: Context) -> messages.SetLocationResponse:
+        if request.location and not LOCATION.fullmatch(request.location):
+            raise invalid("location", f"must be {LOCATION_FORM}")
+        command = SetLocation(fields.node_name(request.name), request.location)
+        await self._gateway.change(command, request.request_id, context)
+        return messages.SetLocationResponse()
+
     async def RemoveMachine(
         self, request: messages.RemoveMachineRequest, context: Context
     ) -> messages.RemoveMachineResponse:
@@ -187,6 +197,7 @@ class SiteService(AgentCalls):
             machines=[
                 messages.Machine(
                     name=key.decode(),
+                    location=locations.record_of(state, key.decode()).name,
                     allowed=machine.services,
                     services=machines.services_of(state, key.decode()),
                     report=report_message(state.read(MACHINE_REPORTS, key) or MachineReport()),

@@ -22,6 +22,8 @@ USER_ID_BYTES_MAX: Final = 256
 
 CLIENT_NAME: Final = re.compile(r"[A-Za-z0-9._@-]{1,64}")
 NODE_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,63}")
+LOCATION: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,31}")
+LOCATION_FORM: Final = "1 to 32 lowercase letters, digits or . _ -, beginning with a letter or digit"
 LEASE_NAME: Final = re.compile(r"[A-Za-z0-9._@/-]{1,64}")
 SERIAL_NUMBER: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")  # of a token
 KEK_ID: Final = re.compile(r"[0-9a-f]{16}")  # the id of a key-encryption key

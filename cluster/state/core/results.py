@@ -230,6 +230,7 @@ EVENT_KINDS: Final = (
     "machine_certificate_issued",
     "join_code_created",
     "join_code_redeemed",
+    "location_changed",
 )
 
 

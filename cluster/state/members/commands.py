@@ -61,6 +61,16 @@ class TransferLeadership(Command, frozen=True):
     to_member: str
 
 
+class SetLocation(Command, frozen=True):
+    """Sets a machine's location, or removes it if empty. A node, or a machine without one, may set its own."""
+
+    KIND = 420
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR, Role.AGENT, proposer="node/")
+    name: str
+    location: str
+
+
 class ReportMember(Command, frozen=True):
     """A node reports what it can apply and which keys it has. The fields are those of MemberReport."""
 

@@ -21,6 +21,7 @@ INVITATION_SECRET_BYTES: Final = 16
 JOIN_CODE_MS: Final = 3600 * 1000
 JOIN_CODES_MAX: Final = 64  # including used and expired ones that are still kept
 JOIN_CODE_MACHINES_MAX: Final = 16
+LOCATIONS_KEPT: Final = 128  # beyond this number, those of removed machines are deleted
 MEMBER_ID_BYTES: Final = 16
 BACKUP_RECIPIENTS_MAX: Final = 16
 RECIPIENT_ID_BYTES_MAX: Final = 64
@@ -51,6 +52,17 @@ class MemberReport(Record, frozen=True):
     kek_ids: tuple[str, ...] = ()  # of the key-encryption keys that it has
     data_key_number: int = 0
     reported_ms: int = 0
+
+
+class Location(Record, frozen=True):
+    """Where a machine is. The table's key is the name of the machine, or of its node.
+
+    `configured` is what the node last reported from its configuration. It reports only a change, so that it does not
+    undo an operator's command.
+    """
+
+    name: str
+    configured: str = ""
 
 
 class FormerMember(Record, frozen=True):
@@ -130,6 +142,7 @@ class LastBackup(Record, frozen=True):
 
 MEMBERS: Final = Table("members", Member)  # by member id
 MEMBER_REPORTS: Final = Table("member_reports", MemberReport)  # by member id
+LOCATIONS: Final = Table("locations", Location)
 FORMER_MEMBERS: Final = Table("former_members", FormerMember)  # by member id
 INVITATIONS: Final = Table("invitations", Invitation, later_fields=2)  # by id
 JOIN_CODES: Final = Table("join_codes", JoinCode)

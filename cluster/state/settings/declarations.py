@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple, TypeVar
 
+from cluster.state.core.names import LOCATION
 from cluster.state.core.records import COMMAND_VERSION_FIRST, REQUEST_IDS_KEPT_MS_MIN, Record
 from factors import pin as pins
 
@@ -572,6 +573,15 @@ class Settings(Record, frozen=True):
         since=7,
         initial=0,
         risk="imports set phone numbers and email addresses from columns that they guess",
+    )
+    preferred_location: str = _declare(
+        "",
+        TextForm(32, re.compile(f"(?:{LOCATION.pattern})?"), "the name of a location"),
+        Group.SERVERS,
+        said("Preferred location of the leader"),
+        meaning="The [location](locations.md) to which leadership returns. Empty: the one with the majority of the"
+        " nodes, if there is one.",
+        since=7,
     )
 
     @property

@@ -1,0 +1,92 @@
+"""Finds the nodes at the nearest location, so that calls go there, and return there after a failure.
+
+While a client is in use, it asks each node for its status every few seconds, and measures the round trip. In a cluster
+without locations it only asks one node now and then whether there are any, and prefers none.
+"""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Final
+
+from watchword.v1.cluster_pb2 import GetStatusResponse
+
+FIRST_S: Final = 2.0  # a program that ends sooner measures nothing
+AGAIN_S: Final = 5.0
+WITHOUT_LOCATIONS_S: Final = 20.0
+IDLE_S: Final = 900.0  # after so long without a call, the next call starts the measurements again
+SAMPLES: Final = 6  # a node's round trip is the least of these, since load only ever adds to it
+ALIKE_S: Final = 0.002  # locations whose round trips differ by less are equally near
+
+
+def nearest(serving: Mapping[int, tuple[str, float]]) -> list[int]:
+    """The endpoints at the nearest locations. `serving` has the location and the round trip of each."""
+    least_s = min((round_trip_s for _, round_trip_s in serving.values()), default=0.0)
+    locations = {location for location, round_trip_s in serving.values() if round_trip_s <= least_s + ALIKE_S}
+    return [endpoint for endpoint, (location, _) in serving.items() if location in locations]
+
+
+class Nearness:
+    """Shared by a client, its copies and its streams. Endpoints are indexes. `ask` returns None for a silent node."""
+
+    def __init__(
+        self, endpoints: int, ask: Callable[[int], Awaitable[GetStatusResponse | None]], first: int = 0
+    ) -> None:
+        self._ask = ask
+        self._round_trips = [deque[float](maxlen=SAMPLES) for _ in range(endpoints)]
+        self._near: list[int] = []
+        self._spread = self._used = first  # random, so that the clients of a location use all of its nodes
+        self._used_at = 0.0
+        self._watching: asyncio.Task[None] | None = None
+        self._may_watch = endpoints > 1
+
+    def choose(self, usual: int) -> int:
+        """The endpoint that a call should try first: `usual`, unless nearer nodes serve. Call it in the event loop."""
+        self._used = self._near[self._spread % len(self._near)] if self._near and usual not in self._near else usual
+        self._used_at = time.monotonic()
+        if self._may_watch and (self._watching is None or self._watching.done()):
+            self._watching = asyncio.get_running_loop().create_task(self._watch())
+        return self._used
+
+    def failed(self, endpoint: int) -> None:
+        """Don't prefer this endpoint until it has reported again that it serves."""
+        if endpoint in self._near:
+            self._near.remove(endpoint)
+
+    async def close(self) -> None:
+        self._may_watch = False
+        if self._watching is not None and self._watching.cancel():
+            await asyncio.wait({self._watching})
+
+    async def _watch(self) -> None:
+        await asyncio.sleep(FIRST_S)
+        has_locations = False
+        while time.monotonic() - self._used_at < IDLE_S:
+            # If that node is silent, only the others can tell.
+            if has_locations or (status := await self._ask(self._used)) is None or status.locations:
+                has_locations = await self._measure(had_locations=has_locations)
+            await asyncio.sleep(AGAIN_S if has_locations else WITHOUT_LOCATIONS_S)
+        self._near = []
+
+    async def _measure(self, *, had_locations: bool) -> bool:
+        """Ask all nodes, and return whether the cluster has locations."""
+        answers = await asyncio.gather(*map(self._timed, range(len(self._round_trips))))
+        statuses = {endpoint: each for endpoint, each in enumerate(answers) if each is not None}
+        has_locations = any(each.locations for each in statuses.values()) if statuses else had_locations
+        serving = {
+            endpoint: (each.node.location, min(self._round_trips[endpoint]))
+            for endpoint, each in statuses.items()
+            if each.node.serving
+        }
+        self._near = nearest(serving) if has_locations else []
+        return has_locations
+
+    async def _timed(self, endpoint: int) -> GetStatusResponse | None:
+        if not self._round_trips[endpoint] and await self._ask(endpoint) is None:  # this one includes the handshake
+            return None
+        began = time.monotonic()
+        status = await self._ask(endpoint)
+        if status is not None:
+            self._round_trips[endpoint].append(time.monotonic() - began)
+        return status
