@@ -97,6 +97,7 @@ nav:
           - moving/privacyidea.md
           - moving/radius.md
       - Operation:
+          - locations.md
           - backups.md
           - restore.md
           - disaster-recovery.md

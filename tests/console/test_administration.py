@@ -12,6 +12,7 @@ import pytest
 from frontends.console.notices import DONE, WRONG
 from frontends.console.user_import import FILE_BYTES_MAX
 from frontends.site.reading import parsed
+from tests.services.direct_node import DirectNode
 from tests.console.test_console import MARKUP
 from tests.portal.test_portal import alert, title
 from tests.rules.organization import PHONE, Organization, organization
@@ -250,6 +251,16 @@ async def test_the_servers_page_has_the_services_and_the_last_drill(desk: Desk) 
     said = text_of(await desk.get("/servers"))
     for each in ("vpn-1 radius Starting", "Last backup never", "failed at the step “restore”"):
         assert each in said
+
+
+async def test_the_servers_page_says_which_location_can_be_lost(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    status = DirectNode.cluster_status(desk.cluster.node)
+    status.node.location = status.preferred_location = "east"
+    status.locations.add(name="east")
+    status.locations.add(name="west", loss_survived=True)
+    monkeypatch.setattr(DirectNode, "cluster_status", lambda _: status)
+    said = text_of(await desk.get("/servers"))
+    assert "east (preferred) node-1 Sign-ins stop until an administrator acts west Sign-ins continue" in said
 
 
 async def test_the_helpdesk_gets_no_page_that_changes_applications_or_rules(desk: Desk) -> None:

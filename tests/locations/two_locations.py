@@ -55,6 +55,12 @@ class TwoLocations(Fleet):
             raise
         return self
 
+    def _make(self) -> None:
+        super()._make()
+        for number in self.numbers:
+            path = self.node(number) / "watchword.toml"
+            path.write_text(f'location = "{"east" if number in EAST else "west"}"\n{path.read_text()}')
+
     async def close(self) -> None:
         for process in self.radius.values():
             process.close()

@@ -13,6 +13,7 @@ from tests.mutants import (
     histories,
     joining,
     ldap_proxy,
+    locations,
     promises,
     rules,
     site,
@@ -43,6 +44,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *rules.RULES,
     *console.CONSOLE,
     *joining.JOINING,
+    *locations.MUTANTS,
     *web_tokens.MUTANTS,
     *browsers.MUTANTS,
 )

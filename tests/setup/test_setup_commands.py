@@ -78,10 +78,10 @@ def test_an_interrupted_setup_continues_and_its_kit_restores_the_cluster(new_hos
 @pytest.mark.timeout(600)
 def test_machines_join_restart_and_leave(new_host, tmp_path):
     first, second, third, fourth = (new_host(f"vpn-{number}") for number in range(1, 5))
-    made = first.set_up(with_gateway(tmp_path)).document
+    made = first.set_up(with_gateway(tmp_path), "--location", "east").document
     _, _, server, code = made["join"].split()
 
-    joined = second.run("join", server, code[:-1], typed=[code])
+    joined = second.run("join", server, code[:-1], "--location", "west", typed=[code])
     assert (joined.code, "That did not work" in joined.stderr) == (0, True), joined.stderr
     third.failing.add(NODE)
     assert third.run("join", server, code).code == 130
@@ -92,6 +92,8 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
     assert is_accepted(second, made["gateway"]["secret"], CODES[0])
 
     assert "Healthy: 3 of 3" in first.run("status").stdout
+    machines = first.run("machine", "list", "--json").document["machines"]
+    assert [each["location"] for each in machines] == ["east", "west", None]
     assert first.run("restart", "--json").document["restarted"] == [NODE, AGENT]
     first.systemctl("stop", NODE)
     wait_for(lambda: first.run("status", "--json").code == 0, "root's profile to reach the other nodes")

@@ -61,7 +61,7 @@ REFUSALS = {
     "application remove": "there is no application",
     "application show": "there is no application",
     "machine remove": "there is no machine",
-    "machine set": "there is no machine",
+    "machine set": "there is nothing to set",
     "secret remove": "there is no secret",
     "secret rotate": "there is no secret",
     "site apply": "new can't be read",
