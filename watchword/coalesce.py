@@ -54,7 +54,6 @@ class CoalescingVerifier:
         endpoints: Sequence[str],
         *,
         first: int,
-        nearness: Nearness,
         timeout_s: float,
         policy: FailoverPolicy,
         budget: RetryBudget,
@@ -62,12 +61,13 @@ class CoalescingVerifier:
         random: Callable[[], float],
         new_request_id: Callable[[], str],
         incarnations: IncarnationMemory,
+        nearness: Nearness | None = None,
     ) -> None:
         assert in_flight_max > 0, "at least one request must be allowed"
         self._begin = begin
         self._endpoints = [_Endpoint(name) for name in endpoints]
         self._first = first
-        self._nearness = nearness
+        self._nearness = nearness or Nearness()
         self._timeout_s = timeout_s
         self._policy = policy
         self._budget = budget

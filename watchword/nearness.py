@@ -27,11 +27,18 @@ def nearest(serving: Mapping[int, tuple[str, float]]) -> list[int]:
     return [endpoint for endpoint, (location, _) in serving.items() if location in locations]
 
 
+async def _silent(_endpoint: int) -> None:
+    return None
+
+
 class Nearness:
-    """Shared by a client, its copies and its streams. Endpoints are indexes. `ask` returns None for a silent node."""
+    """Shared by a client, its copies and its streams. Without arguments, it prefers no endpoint.
+
+    Endpoints are indexes. `ask` returns the status at one, or None if it is silent.
+    """
 
     def __init__(
-        self, endpoints: int, ask: Callable[[int], Awaitable[GetStatusResponse | None]], first: int = 0
+        self, endpoints: int = 0, ask: Callable[[int], Awaitable[GetStatusResponse | None]] = _silent, first: int = 0
     ) -> None:
         self._ask = ask
         self._round_trips = [deque[float](maxlen=SAMPLES) for _ in range(endpoints)]

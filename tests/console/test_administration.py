@@ -12,10 +12,10 @@ import pytest
 from frontends.console.notices import DONE, WRONG
 from frontends.console.user_import import FILE_BYTES_MAX
 from frontends.site.reading import parsed
-from tests.services.direct_node import DirectNode
 from tests.console.test_console import MARKUP
 from tests.portal.test_portal import alert, title
 from tests.rules.organization import PHONE, Organization, organization
+from tests.services.direct_node import DirectNode
 from tests.web.in_process import BASE, OWN, web
 from tools.site import changes
 from watchword.v1 import administration_pb2 as administration
@@ -254,7 +254,7 @@ async def test_the_servers_page_has_the_services_and_the_last_drill(desk: Desk) 
 
 
 async def test_the_servers_page_says_which_location_can_be_lost(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
-    status = DirectNode.cluster_status(desk.cluster.node)
+    status = await desk.operator.get_status()
     status.node.location = status.preferred_location = "east"
     status.locations.add(name="east")
     status.locations.add(name="west", loss_survived=True)

@@ -261,7 +261,7 @@ def test_every_kind_asks_for_a_role(kind: Kind, role: Role | None) -> None:
     fields |= {"digest": b"", "visit": b"", "answer": 1, "public_key": b"", "role": None, "addresses": []}
     fields |= {"command_version": 1, "release": "1", "number": 1}
     fields |= {"browser_id": "", "by_email": True, "methods": []}
-    fields |= {"kit": ["kit", "", "", 0, False], "machines": 1, "with_node": True, "host": "a"}
+    fields |= {"kit": ["kit", "", "", 0, False], "machines": 1, "with_node": True, "host": "a", "location": ""}
     fields |= {"hash": [bytes(16), bytes(32), 8, 1, 1]}
     fields |= {"rules": [], "accounts": [], "groups": []}
     fields |= {"data": b"x", "replaces": 0, "file": [], "needs": [], "value": [], "services": [], "report": []}

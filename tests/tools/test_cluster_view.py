@@ -60,6 +60,8 @@ def test_a_healthy_cluster() -> None:
         "unsafe_settings",
         "waiting_changes",
         "failed_servers",
+        "locations",
+        "preferred_location",
     ]
     assert {
         "id",

@@ -417,7 +417,15 @@ def test_status(watchword: Run, node: FakeNode) -> None:
     document = json.loads(watchword("status", "--json")[1])
     assert list(document) == [
         *("quorum", "failure_tolerance", "leader", "command_version", "nodes", "leases", "keys", "last_backup"),
-        *("unsafe_settings", "waiting_changes", "failed_servers", "certificates", "services"),
+        *(
+            "unsafe_settings",
+            "waiting_changes",
+            "failed_servers",
+            "locations",
+            "preferred_location",
+            "certificates",
+            "services",
+        ),
     ]
     assert document["last_backup"] == {"made_ms": 1_000, "made_by": last.made_by, "index": 7, "age_ms": 3_999_000}
     assert "last `watchword backup create`: 66 min ago, entry 7" in out
