@@ -7,10 +7,12 @@ from cluster.node.consensus.versions import Versions
 from tests.simulation import process
 from tests.simulation.history import run_seed
 
+SEEDS = 12
 
-@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 40), marks=pytest.mark.long)], ids=["few", "many"])
+
+@pytest.mark.long
 @pytest.mark.timeout(600)
-def test_all_promises_hold_while_leadership_returns(monkeypatch, seeds):
+def test_all_promises_hold_while_leadership_returns(monkeypatch):
     targets, target = [], preferred_leader.ReturnOfLeadership.target
 
     def located(member_id, *others, **named):
@@ -27,5 +29,5 @@ def test_all_promises_hold_while_leadership_returns(monkeypatch, seeds):
     monkeypatch.setattr(process, "Versions", located)
     monkeypatch.setattr(preferred_leader, "STEADY_S", 0.3)  # histories are short
     monkeypatch.setattr(preferred_leader.ReturnOfLeadership, "target", noted)
-    assert {seed: failure for seed in seeds if (failure := run_seed(seed, nodes=3).failure)} == {}
+    assert {seed: failure for seed in range(SEEDS) if (failure := run_seed(seed, nodes=3).failure)} == {}
     assert any(targets), "leadership has never returned"

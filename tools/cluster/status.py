@@ -103,20 +103,7 @@ async def status(
         is_healthy = view.quorum and not needs_repair(view, problems) and all(each["serving"] for each in view.nodes)
         healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
         session.output.answer({}, healthy + view.headline())
-        session.output.table(COLUMNS, [node_row(node) for node in view.nodes], CORE)
-        if view.command_version is not None and (session.output.wide or not is_terminal()):
-            session.output.answer({}, f"command version of the cluster: {view.command_version}")
-        if view.locations:
-            session.output.table(locations_view.COLUMNS, locations_view.rows_of(view))
-        if services:
-            session.output.table(services_view.COLUMNS, [services_view.row_of(each) for each in services])
-        if archives := [archive_row(node) for node in view.nodes if node["archive"]]:
-            session.output.table(ARCHIVE_COLUMNS, archives)
-        if view.last_backup is not None:
-            age = duration(view.last_backup["age_ms"])
-            session.output.answer({}, f"last `watchword backup create`: {age} ago, entry {view.last_backup['index']}")
-        if view.leases:
-            session.output.table(LEASE_COLUMNS, [lease_row(lease) for lease in view.leases])
+        print_tables(session, view, services)
     for line in problems:
         session.output.note(line)
     for unsafe in view.unsafe_settings:
@@ -130,6 +117,25 @@ async def status(
     if view.waiting_changes:
         session.output.note("warning: a directory wants to change staff: review it with `watchword user approve`")
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
+
+
+def print_tables(session: Session, view: "ClusterView", services: list[dict[str, Any]]) -> None:
+    from tools.cluster import locations_view, services_view
+
+    session.output.table(COLUMNS, [node_row(node) for node in view.nodes], CORE)
+    if view.command_version is not None and (session.output.wide or not is_terminal()):
+        session.output.answer({}, f"command version of the cluster: {view.command_version}")
+    if view.locations:
+        session.output.table(locations_view.COLUMNS, locations_view.rows_of(view))
+    if services:
+        session.output.table(services_view.COLUMNS, [services_view.row_of(each) for each in services])
+    if archives := [archive_row(node) for node in view.nodes if node["archive"]]:
+        session.output.table(ARCHIVE_COLUMNS, archives)
+    if view.last_backup is not None:
+        age = duration(view.last_backup["age_ms"])
+        session.output.answer({}, f"last `watchword backup create`: {age} ago, entry {view.last_backup['index']}")
+    if view.leases:
+        session.output.table(LEASE_COLUMNS, [lease_row(lease) for lease in view.leases])
 
 
 def reminders_of(session: Session, view: "ClusterView", site: "ListMachinesResponse") -> Iterator[str]:

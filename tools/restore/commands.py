@@ -186,7 +186,6 @@ def restore(
 
     For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """
-    from tools.nodes.joining import checked_location
     from tools.restore.restore_run import Asked, restore_command
 
     if kit is None and directory is None:
@@ -212,6 +211,6 @@ def restore(
         hosts=tuple(hosts or ()),
         operator=operator,
         incarnation=incarnation or 0,
-        location=checked_location(location),
+        location=location or "",
     )
     return restore_command(session, asked, kit)

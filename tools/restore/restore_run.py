@@ -33,7 +33,7 @@ from tools.development import files as development_files
 from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import service
 from tools.nodes.errors import print_node_error
-from tools.nodes.joining import check_kek_place, checked_hosts, options_of
+from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
 from tools.ownership import hand_over
 from tools.progress import Progress
 from tools.restore.report import document_of, lines_of
@@ -101,6 +101,7 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
 
 def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> int:
     """Restore, and return the exit code."""
+    checked_location(asked.location)
     try:
         if kit is not None:
             from tools.restore.with_kit import restore_with_kit
