@@ -3,6 +3,7 @@
     python -m bench                            all parts: about half an hour
     python -m bench --only calls --rounds 1    one part
     python -m bench --quick                    ratios alone, a JSON object each, in a few minutes
+    python -m bench --quick --only front-ends  some of them: pin, calls, front-ends or data-files
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed
 calls            fdatasync, an empty gRPC call, sign-ins
@@ -10,6 +11,7 @@ streams          sign-ins on streams
 pin              sign-ins with PIN and code, compared with the PIN's hash alone
 rules            the nodes' processor time for a sign-in with 200 access rules, compared with none
 start-up         a node's start and memory, by number of users
+memory           the memory of a machine with a node and all services of `watchword setup`
 leader-killed    the time without answers
 follower-killed  the delay of calls
 backups          sign-ins while a backup is made
@@ -18,12 +20,12 @@ people           sign-ins while a directory's connector adds people
 tokens           sign-ins while an import adds tokens
 users            sign-ins while an import adds users
 phones           50 calls at once, and sign-ins by code meanwhile
-peers            etcd and privacyIDEA beside our sign-ins
+peers            etcd and privacyIDEA beside our sign-ins by gRPC, RADIUS and /validate/check
 pages            portal, console and Entra pages with 100,000 people, and sign-ins by code meanwhile
 ldap             a search through the LDAP proxy, and directly
 overload         twice the rate that the cluster can take
 slow-disk        half that rate, with slower syncs
-endurance        half that rate for twenty minutes, with backups; runs only if it is named
+endurance        half that rate for twenty minutes, with rules, the agent and backups; runs only if it is named
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ import os
 import platform
 import tempfile
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -51,6 +53,7 @@ from bench import (
     headline,
     ldap_proxy,
     leader_killed,
+    memory,
     overload,
     pages,
     peers,
@@ -76,6 +79,7 @@ PARTS = (
     "pin",
     "rules",
     "start-up",
+    "memory",
     "leader-killed",
     "follower-killed",
     "backups",
@@ -194,6 +198,11 @@ async def measure_start_up(directory: Path) -> dict[str, Any]:
     return {"start_up": found}
 
 
+async def measure_memory(directory: Path) -> dict[str, Any]:
+    print(f"  the memory of a machine with all services of `watchword setup`, and {memory.USERS} users", flush=True)
+    return {"memory": await memory.measure_new(directory / "memory")}
+
+
 async def measure_leader_killed(directory: Path, times: int) -> dict[str, Any]:
     print(f"  the leader is killed {times} times", flush=True)
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "killed", leader_killed.PEOPLE)
@@ -278,6 +287,8 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await measure_rules(directory)
     if "start-up" in parts:
         results |= await measure_start_up(directory)
+    if "memory" in parts:
+        results |= await measure_memory(directory)
     if "leader-killed" in parts:
         results |= await measure_leader_killed(directory, options.kills)
     if "follower-killed" in parts:
@@ -303,8 +314,8 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
     return results
 
 
-async def print_ratios(directory: Path, rounds: int) -> None:
-    async for figure in quick.measure(directory, rounds):
+async def print_ratios(directory: Path, rounds: int, parts: Sequence[str]) -> None:
+    async for figure in quick.measure(directory, rounds, parts):
         print(json.dumps(figure), flush=True)
 
 
@@ -312,9 +323,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument(
-        "--only", action="append", choices=PARTS + ONLY_IF_NAMED, metavar="PART", help="run this part; may be repeated"
-    )
+    parser.add_argument("--only", action="append", metavar="PART", help="run this part; may be repeated")
     parser.add_argument("--quick", action="store_true", help="print a few ratios only, as JSON lines")
     parser.add_argument(
         "--rounds", type=int, help=f"rounds of calls, streams and pin (default {ROUNDS}; {quick.ROUNDS} with --quick)"
@@ -341,10 +350,13 @@ def main() -> None:
     parser.add_argument("--dir", type=Path, help="directory for the clusters' files (default: the temporary directory)")
     parser.add_argument("--json", type=Path, help="file for the figures (default: bench/results/TIME.json)")
     options = parser.parse_args()
+    known = quick.PARTS if options.quick else PARTS + ONLY_IF_NAMED
+    if unknown := [part for part in options.only or () if part not in known]:
+        parser.error(f"there is no part {unknown[0]}; choose from {', '.join(known)}")
     options.rounds = options.rounds or (quick.ROUNDS if options.quick else ROUNDS)
     with tempfile.TemporaryDirectory(prefix="watchword-bench-", dir=options.dir) as directory:
         if options.quick:
-            asyncio.run(print_ratios(Path(directory), options.rounds))
+            asyncio.run(print_ratios(Path(directory), options.rounds, options.only or quick.PARTS))
             return
         results = asyncio.run(measure(options, Path(directory)))
     print(*report.lines(results), sep="\n")

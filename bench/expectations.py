@@ -21,6 +21,7 @@ PAGE_MS_MAX = 150.0
 CONSOLE_PAGE_MS_MAX = 200.0
 PAGES_P99_RATIO_MAX = 1.2
 RESIDENT_MIB_MAX = 300.0
+MACHINE_MIB_MAX = 600.0
 START_S_MAX = 5.0
 OVERLOAD_P99_MS_MAX = FailoverPolicy().attempt_s_max * 1e3  # later the client library asks another node
 OVERLOAD_MEMORY_RATIO_MAX = 1.1
@@ -132,6 +133,13 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
             ),
             Expectation("100,000 users: a node's start until it serves, s", most["serves_s"]["worst"], START_S_MAX),
         ]
+    if machine := results.get("memory", {}).get("total"):
+        found += [
+            Expectation(
+                f"a machine with all services of setup: {size} size, MiB", machine[f"{size}_mib"], MACHINE_MIB_MAX
+            )
+            for size in ("proportional", "resident")
+        ]
     if overload := results.get("overload"):
         found += _of_overload(overload)
     if endurance := results.get("endurance"):
@@ -142,13 +150,14 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
 def _of_endurance(endurance: dict[str, Any]) -> list[Expectation]:
     return [
         Expectation("endurance: calls that were not accepted", 1 - endurance["seen"]["accepted_part"], 0),
+        Expectation("endurance: RADIUS requests that were not accepted", endurance["radius"]["failed"], 0),
         Expectation(
-            "endurance: a node's memory, last quarter's of the third's",
+            "endurance: a process's memory, last quarter's of the third's",
             endurance["memory_ratio"],
             ENDURANCE_MEMORY_RATIO_MAX,
         ),
         Expectation(
-            "endurance: open files of a node, more in the last quarter than in the third",
+            "endurance: a process's open files, more in the last quarter than in the third",
             endurance["more_open_files"],
             ENDURANCE_OPEN_FILES_MAX,
         ),

@@ -1,4 +1,4 @@
-"""etcd, which stores, and privacyIDEA, which signs people in, beside our sign-ins: with the same load generator."""
+"""Compares etcd's puts with our sign-ins by gRPC, and privacyIDEA's `/validate/check` with ours and with RADIUS."""
 
 from __future__ import annotations
 
@@ -6,8 +6,11 @@ import asyncio
 from pathlib import Path
 from typing import Any
 
-from bench import etcd, privacyidea, sign_ins
+from bench import etcd, front_ends, privacyidea, sign_ins
 from bench.cluster_under_test import ClusterUnderTest
+from bench.population import IdlePeople
+
+FRONT_END_LEVELS = (*privacyidea.LEVELS, (front_ends.CALLERS, 6.0))
 
 
 async def measure_new(directory: Path) -> dict[str, Any]:
@@ -28,7 +31,9 @@ async def measure_new(directory: Path) -> dict[str, Any]:
     cluster.start()
     try:
         await cluster.ready()
-        figures["watchword"] = await sign_ins.measure(cluster)
+        people = IdlePeople(sign_ins.PEOPLE)
+        figures["watchword"] = await sign_ins.measure(cluster, people=people)
+        figures |= await front_ends.measure(cluster, people, FRONT_END_LEVELS)
     finally:
         await asyncio.to_thread(cluster.stop)
     return figures

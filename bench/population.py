@@ -83,8 +83,8 @@ class Person:
 class IdlePeople:
     """People who are not signing in at the moment."""
 
-    def __init__(self, people: int) -> None:
-        self._idle = deque(Person(number) for number in range(people))
+    def __init__(self, people: int, first: int = 0) -> None:
+        self._idle = deque(Person(number) for number in range(first, first + people))
 
     def take(self) -> Person:
         return self._idle.popleft()

@@ -15,39 +15,40 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import data_files, empty_call, pin, stream
+from bench import data_files, empty_call, front_ends, pin, stream
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, median
 from bench.population import IdlePeople
-from bench.sign_ins import signing_in
+from bench.sign_ins import PEOPLE, signing_in
 from cluster.state.sign_in.records import PinHash
 from watchword.client import Client
 
+PARTS = ("pin", "calls", "front-ends", "data-files")
 ROUNDS = 9
 DATA_FILE_ROUNDS = 5
 PEOPLE_WITH_PINS = 900
 HASHES_S = 1.0
+FRONT_END_CALLS = 1_600
 
 Figure = dict[str, str | float | list[float]]
 
 
 class Round(NamedTuple):
-    """The calls per second in one round, and the servers' processor time for each call."""
+    """The calls per second in one round, and the processor time of the servers and the front end for each call."""
 
     rate: float
     cpu_ms: float
+    front_end_cpu_ms: float = 0.0
 
 
 Load = Callable[[], Awaitable[Round]]
 
 
-async def measure(directory: Path, rounds: int = ROUNDS) -> AsyncIterator[Figure]:
-    for figure in await _pins(directory / "pin", rounds):
-        yield figure
-    for figure in await _calls(directory / "calls", rounds):
-        yield figure
-    ratios = await data_files.p99_ratios(directory / "data-files", min(rounds, DATA_FILE_ROUNDS))
-    yield {"figure": "data-file-p99", "rounds": len(ratios), **_summary("ratio", ratios)}
+async def measure(directory: Path, rounds: int = ROUNDS, parts: Sequence[str] = PARTS) -> AsyncIterator[Figure]:
+    for part, figures in zip(PARTS, (_pins, _calls, _front_ends, _data_files), strict=True):
+        if part in parts:
+            for figure in await figures(directory / part, rounds):
+                yield figure
 
 
 async def alternate(baseline: Load, loads: Mapping[str, Load], rounds: int) -> list[Figure]:
@@ -68,6 +69,7 @@ async def alternate(baseline: Load, loads: Mapping[str, Load], rounds: int) -> l
             **_summary("ratio", [load.rate / base.rate for load, base in pairs]),
             **_summary("nodes_cpu_ms", [load.cpu_ms for load, _ in pairs]),
             **_summary("cpu_ratio", [load.cpu_ms / base.cpu_ms for load, base in pairs]),
+            **(_summary("front_end_cpu_ms", own) if any(own := [load.front_end_cpu_ms for load, _ in pairs]) else {}),
         }
         for name, pairs in found.items()
     ]
@@ -134,3 +136,29 @@ async def _calls(directory: Path, rounds: int) -> list[Figure]:
             "unary-192/empty": partial(one_round, signing_in(idle, channels), 192, 2_000, pids),
         }
         return await alternate(partial(one_round, echo, 192, 3_000, echo_pids), loads, rounds)
+
+
+async def _front_ends(directory: Path, rounds: int) -> list[Figure]:
+    """Compare RADIUS with a stream to the same node, and `/validate/check` with RADIUS."""
+    async with _cluster(directory, PEOPLE) as cluster, AsyncExitStack() as stack:
+        idle, pids = IdlePeople(PEOPLE), cluster.pids()
+        both = await stack.enter_async_context(front_ends.running(cluster, idle))
+        client = await stack.enter_async_context(Client(stream.profile_of(cluster, both.node), timeout_s=30.0))
+        streaming = stream.streaming(idle, [await stack.enter_async_context(client.stream())])
+
+        async def through(front_end: front_ends.FrontEnd) -> Round:
+            meter = CpuMeter([front_end.pid])
+            found = await one_round(front_end.sign_in, front_ends.CALLERS, FRONT_END_CALLS, pids)
+            return found._replace(front_end_cpu_ms=meter.used_s() * 1e3 / FRONT_END_CALLS)
+
+        streams = partial(one_round, streaming, front_ends.CALLERS, FRONT_END_CALLS, pids)
+        radius, plugin = partial(through, both.radius), partial(through, both.plugin)
+        return [
+            *await alternate(streams, {"radius/streams": radius}, rounds),
+            *await alternate(radius, {"plugin/radius": plugin}, rounds),
+        ]
+
+
+async def _data_files(directory: Path, rounds: int) -> list[Figure]:
+    ratios = await data_files.p99_ratios(directory, min(rounds, DATA_FILE_ROUNDS))
+    return [{"figure": "data-file-p99", "rounds": len(ratios), **_summary("ratio", ratios)}]

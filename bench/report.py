@@ -11,8 +11,10 @@ LOADS = (
     ("empty call, one server", "empty_call", "one_server"),
     ("empty call, three servers", "empty_call", "three_servers"),
     ("etcd's puts, three members", "peers", "etcd"),
+    ("our sign-ins by gRPC", "peers", "watchword"),
     ("privacyIDEA, one server", "peers", "privacyidea"),
-    ("our sign-ins beside them", "peers", "watchword"),
+    ("our /validate/check", "peers", "plugin"),
+    ("our RADIUS", "peers", "radius"),
 )
 
 
@@ -27,10 +29,11 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
     yield from _headline(results.get("headline", {}))
     yield from _loads(results)
     yield from _start_up(results.get("start_up", {}))
+    yield from _memory(results.get("memory", {}))
     if pins := results.get("pin"):
         yield (
-            f"\nPIN and code: {pins['pin_sign_ins_a_second']:.1f} a second beside {pins['bare_hashes_a_second']:.1f}"
-            f" bare hashes ({pins['ratio']:.2f}); p50 {pins['p50_ms']:.0f} ms"
+            f"\nPIN and code: {pins['first_a_second']:.1f} a second at first and {pins['later_a_second']:.0f} later,"
+            f" beside {pins['bare_hashes_a_second']:.1f} bare hashes; p50 {pins['p50_ms']:.0f} ms"
         )
     if rules := results.get("rules"):
         yield f"\naccess rules: {rules['with_us']:.0f} µs for a sign-in, and {rules['without_us']:.0f} µs without rules"
@@ -162,10 +165,15 @@ def _endurance(endurance: dict[str, Any]) -> Iterator[str]:
         f" {seen['p50_ms']:.0f} ms, p99 {seen['p99_ms']:.0f} ms; {endurance['data_files']} data files,"
         f" {endurance['backups']} backups"
     )
-    for number, node in enumerate(endurance["nodes"], 1):
-        memory = ", ".join(f"{each:.1f}" for each in node["resident_mib"])
-        files = ", ".join(f"{each:.0f}" for each in node["open_files"])
-        yield f"  node-{number}, by quarters: {memory} MiB; {files} open files"
+    radius = endurance["radius"]
+    yield (
+        f"  also by RADIUS: {radius['a_second']:.0f} a second, {radius['failed']} of {radius['calls']} not accepted;"
+        f" p50 {radius['p50_ms']:.0f} ms, p99 {radius['p99_ms']:.0f} ms; {endurance['rules']} access rules"
+    )
+    for name, process in endurance["processes"].items():
+        memory = ", ".join(f"{each:.1f}" for each in process["resident_mib"])
+        files = ", ".join(f"{each:.0f}" for each in process["open_files"])
+        yield f"  {name}, by quarters: {memory} MiB; {files} open files"
     pace = endurance["pace_ms"]
     yield _pace(pace)
     if pace["refused_p50"]:
@@ -213,6 +221,13 @@ def _recovery(recovery: dict[str, Any]) -> Iterator[str]:
         rates = [mib / max(each[f"{word}_s"] - start_s, 0.001) for word in ("create", "verify", "restore")]
         figures = (mib, *rates, mib / each["cp_sync_sha256sum_s"], each["recovery_s"])
         yield f"{int(users):10,} " + " ".join(f"{figure:17.1f}" for figure in figures)
+
+
+def _memory(memory: dict[str, Any]) -> Iterator[str]:
+    if memory:
+        yield f"\n{'one machine, MiB':16} {'resident':>9} {'proportional':>13} {'private':>8}"
+    for name, each in memory.items():
+        yield f"{name:16} {each['resident_mib']:9.0f} {each['proportional_mib']:13.0f} {each['private_mib']:8.0f}"
 
 
 def _start_up(start_up: dict[str, Any]) -> Iterator[str]:

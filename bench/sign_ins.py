@@ -67,10 +67,10 @@ def signing_in(
 
 
 async def measure(
-    cluster: ClusterUnderTest, levels: Sequence[tuple[int, float]] = LEVELS
+    cluster: ClusterUnderTest, levels: Sequence[tuple[int, float]] = LEVELS, people: IdlePeople | None = None
 ) -> dict[str, dict[str, float]]:
     """The figures of each level."""
-    people = IdlePeople(PEOPLE)
+    people = people or IdlePeople(PEOPLE)
     channels = [cluster.channel(name) for name in cluster.endpoints]
     figures = {}
     try:
