@@ -43,6 +43,7 @@ class Cluster(Protocol):
         access: AccessContext,
         application: str = "",
         address: str = "",
+        other_names: Iterable[str] = (),
         needs_factor: bool = False,
         without_passkeys: bool = False,
     ) -> Requirement: ...
