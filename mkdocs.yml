@@ -62,16 +62,19 @@ nav:
           - console.md
           - tokens.md
           - pins.md
-          - phones.md
+          - sms.md
+          - calls.md
           - app.md
           - push.md
           - store-app.md
       - Applications:
           - radius.md
+          - radius-troubleshooting.md
           - rules.md
           - entra.md
           - oidc.md
           - ldap.md
+          - api.md
           - web.md
       - VPNs and gateways:
           - gateways/cisco.md
@@ -80,6 +83,7 @@ nav:
           - gateways/nps-rd-gateway.md
           - gateways/openvpn.md
           - gateways/opnsense-pfsense.md
+          - gateways/proxies.md
           - gateways/ssh-sudo.md
           - gateways/strongswan.md
           - gateways/windows-vpn.md
@@ -111,19 +115,31 @@ nav:
           - settings.md
           - configuration.md
           - hand-written-files.md
+          - examples/README.md
+      - Features:
+          - rules-reference.md
+          - radius-reference.md
+          - ldap-reference.md
+          - oidc-reference.md
+          - directory-reference.md
+          - import-reference.md
+          - mail-reference.md
+          - phones.md
+          - console-reference.md
       - Monitoring:
           - metrics.md
           - events.md
           - log-events.md
           - errors.md
       - Programming:
-          - api.md
+          - api-reference.md
           - client.md
           - format.md
       - Release notes: project/CHANGELOG.md
   - Explanation:
       - architecture.md
       - sign-in-page.md
+      - portal-security.md
       - Security: project/SECURITY.md
       - performance.md
       - For developers:

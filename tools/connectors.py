@@ -39,7 +39,7 @@ async def directory(_session: Session, config: ConfigOption) -> ExitCode:
     """Synchronize users from Active Directory or LDAP.
 
     Runs until SIGTERM. You can run it on several machines: one instance is active, and another takes over if it fails.
-    The profile needs the connector role: watchword client add directory --role connector. docs/directory.md describes
+    The profile needs the connector role: watchword client add directory --role connector. docs/examples describes
     the configuration.
 
     Exit codes: 2 if the configuration is invalid.
@@ -59,7 +59,7 @@ async def voice(session: Session, config: ConfigOption) -> ExitCode:
 
     Runs until SIGTERM. Calls go through a PBX or a SIP provider. You can run it on several machines: one instance is
     active, and another takes over if it fails. The profile needs the caller role: watchword client add voice --role
-    caller. docs/phones.md describes the configuration.
+    caller. docs/examples/voice.toml is an example.
 
     Exit codes: 2 if the configuration is invalid.
 

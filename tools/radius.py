@@ -41,7 +41,7 @@ def radius(
 ) -> int:
     """Run a RADIUS server for VPNs and other clients.
 
-    Runs until SIGTERM. You can run any number of instances. docs/radius.md describes the configuration.
+    Runs until SIGTERM. You can run any number of instances. docs/examples/radius.toml is an example.
 
     Exit codes: 0 after SIGTERM; 2 if the configuration, a secret's file, the profile or an address cannot be used.
 

@@ -10,7 +10,7 @@ from connectors.directory.options import DirectoryOptions, Options
 from connectors.errors import ConfigurationError
 from connectors.outgoing import Failover
 
-MANUAL = "docs/directory.md"
+MANUAL = "docs/site-reference.md"
 USER_NAMES = {"active-directory": ("userPrincipalName", "sAMAccountName"), "ldap": ("uid",)}
 
 

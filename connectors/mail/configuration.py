@@ -18,7 +18,7 @@ from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLE_USER, SAMPLES, Templates, Text
 
-MANUAL = "docs/mail.md"
+MANUAL = "docs/site-reference.md"
 _NO_ADDRESS = tuple(
     (re.compile(pattern, re.IGNORECASE), cause)
     for pattern, cause in (

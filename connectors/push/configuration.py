@@ -8,7 +8,7 @@ from connectors.configuration import errors_in, load_options
 from connectors.outgoing import HttpAccess, http_access
 from connectors.push.options import Options
 
-MANUAL: Final = "docs/push.md"
+MANUAL: Final = "docs/site-reference.md"
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from connectors.sms.provider import Provider
 from connectors.sms.smpp import Smpp
 from connectors.sms.smpp_session import Access, Host
 
-MANUAL = "docs/phones.md"
+MANUAL = "docs/site-reference.md"
 DEFAULT_ACCOUNT = "texts"  # the name of the default account, for all countries without their own
 PASSWORD_BYTES_MAX = 128  # SMPP allows 8, but providers issue longer passwords
 PORT_MAX = 65_535
@@ -50,7 +50,7 @@ def _accounts(options: Options, base: Path) -> Callable[[], Accounts]:
                 raise ConfigurationError(f"{name}.{language}: {wrong}", advice="write {code} where the code belongs")
     default = _provider(options, base, options.timeout_s)
     if default is None:
-        raise ConfigurationError("one of [smpp] and [http] is needed", advice=f"{MANUAL} has examples")
+        raise ConfigurationError("one of [smpp] and [http] is needed", advice="docs/sms.md has examples")
     own = [_provider(account, base, options.timeout_s) for account in options.account]
 
     def accounts() -> Accounts:

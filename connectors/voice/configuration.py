@@ -19,7 +19,7 @@ from connectors.voice.options import Options, TrunkOptions
 from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import Trunk
 
-MANUAL = "docs/phones.md"
+MANUAL = "docs/site-reference.md"
 HOSTS: Final = Path("/etc/hosts")
 PORTS_A_PROCESS: Final = 2  # one for UDP and TCP, and the next one for TLS
 RTP_PORTS_MIN: Final = 10  # for each process

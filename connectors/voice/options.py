@@ -1,4 +1,4 @@
-"""The options of the voice connector, each with its range. docs/phones.md explains them."""
+"""The options of the voice connector, each with its range. docs/site-reference.md explains them."""
 
 from typing import Annotated, Literal
 

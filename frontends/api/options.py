@@ -1,4 +1,4 @@
-"""The options of `[api]`. docs/api.md explains them."""
+"""The options of `[api]`. docs/site-reference.md explains them."""
 
 from typing import Annotated
 

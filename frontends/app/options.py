@@ -1,4 +1,4 @@
-"""The options of `[app]`. docs/app.md explains them."""
+"""The options of `[app]`. docs/site-reference.md explains them."""
 
 from msgspec import Struct
 

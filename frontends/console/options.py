@@ -1,4 +1,4 @@
-"""The options of `[console]`. docs/console.md explains them."""
+"""The options of `[console]`. docs/site-reference.md explains them."""
 
 from typing import Annotated
 

@@ -1,4 +1,4 @@
-"""The options of `[entra]`. docs/entra.md explains them."""
+"""The options of `[entra]`. docs/site-reference.md explains them."""
 
 from typing import Annotated, Literal
 

@@ -11,7 +11,7 @@ from frontends.ldap_proxy.options import ClientOptions, Options, directory_of
 from frontends.password.access import LdapAccess, ldap_accesses
 from frontends.server_certificate import load_certificate
 
-MANUAL = "docs/ldap.md"
+MANUAL = "docs/site-reference.md"
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""The options of the LDAP proxy, each with its range. docs/ldap.md explains them."""
+"""The options of the LDAP proxy, each with its range. docs/site-reference.md explains them."""
 
 from collections.abc import Sequence
 from typing import Annotated, Literal

@@ -1,4 +1,4 @@
-"""The options of `[oidc]`. docs/oidc.md explains them."""
+"""The options of `[oidc]`. docs/site-reference.md explains them."""
 
 from typing import Annotated, Literal
 

@@ -9,7 +9,7 @@ from connectors.ldap import endpoint_of
 from frontends.errors import ConfigurationError
 from frontends.password.options import LdapOptions, LdapTables, tables_of
 
-MANUAL = "docs/radius.md"
+MANUAL = "docs/site-reference.md"
 GLOBAL_CATALOG_PORTS = frozenset({3268, 3269})
 
 

@@ -1,4 +1,4 @@
-"""The options of a table `[ldap]`, each with its range. docs/radius.md explains them."""
+"""The options of a table `[ldap]`, each with its range. docs/site-reference.md explains them."""
 
 from typing import Annotated
 

@@ -1,4 +1,4 @@
-"""The options of `[plugins]`. docs/plugins/README.md explains them."""
+"""The options of `[plugins]`. docs/site-reference.md explains them."""
 
 from typing import Annotated
 

@@ -1,4 +1,4 @@
-"""The options of `[portal]`. docs/portal.md explains them."""
+"""The options of `[portal]`. docs/site-reference.md explains them."""
 
 from msgspec import Struct
 

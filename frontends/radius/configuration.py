@@ -24,7 +24,7 @@ from frontends.radius.options import AccountingOptions, ClientOptions, Options, 
 from frontends.radius.packets import VALUE_BYTES_MAX, Attribute
 from frontends.radius.typed import is_encoding
 
-MANUAL = "docs/radius.md"
+MANUAL = "docs/site-reference.md"
 _TYPED = str.maketrans("–—’", "--'", "“”„")
 
 

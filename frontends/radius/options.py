@@ -1,4 +1,4 @@
-"""The options of the RADIUS server's configuration, each with its range. docs/radius.md explains them."""
+"""The options of the RADIUS server's configuration, each with its range. docs/site-reference.md explains them."""
 
 from collections.abc import Collection
 from typing import Annotated, Literal

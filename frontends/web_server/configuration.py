@@ -10,7 +10,7 @@ from frontends.errors import ConfigurationError
 from frontends.server_certificate import load_certificate
 from frontends.web_server.options import UNIX, WebOptions
 
-MANUAL = "docs/web.md"
+MANUAL = "docs/site-reference.md"
 
 
 @dataclass(frozen=True, slots=True)

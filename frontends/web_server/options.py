@@ -1,4 +1,4 @@
-"""The options of `watchword web`, each with its range. docs/web.md explains them."""
+"""The options of `watchword web`, each with its range. docs/site-reference.md explains them."""
 
 from typing import Annotated, Literal
 

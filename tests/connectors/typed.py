@@ -15,8 +15,8 @@ DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 
 def commands_of(page: str) -> list[str]:
-    """The arguments of each line of a page that begins with `watchword`, in order."""
-    return re.findall(r"^watchword (.+)$", (DOCS / page).read_text(), re.MULTILINE)
+    """The arguments of each `watchword` command on a page, or in the comments of an example file, in order."""
+    return re.findall(r"^(?: *|# \$ )watchword (.+)$", (DOCS / page).read_text(), re.MULTILINE)
 
 
 def block_of(page: str, kind: str) -> str:

@@ -1,23 +1,29 @@
-"""The commands and configuration examples of docs/radius.md."""
+"""The manual's commands and configuration examples for RADIUS."""
 
 from __future__ import annotations
 
 import re
+import textwrap
 from pathlib import Path
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "radius.md"
 GATEWAYS = PAGE.with_name("gateways")
+EXAMPLES = PAGE.with_name("examples")
 MOVING = PAGE.with_name("moving") / "radius.md"
-BLOCK = re.compile(r"^ *```(?P<kind>sh run=|toml )(?P<name>[a-z-]+)\n(?P<text>.*?)^ *```$", re.MULTILINE | re.DOTALL)
-DICTIONARY = re.compile(r"^ +VENDOR .*?END-VENDOR \w+$", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^ *```toml (?P<name>[a-z-]+)\n(?P<text>.*?)^ *```$", re.MULTILINE | re.DOTALL)
 
 
 def blocks() -> dict[str, str]:
-    text = PAGE.read_text() + MOVING.read_text()
-    return {match["name"]: match["text"] for match in BLOCK.finditer(text)}
+    """The two example files, the groups of commands in the comments of the smaller one, and the rule for forwarding."""
+    least = (EXAMPLES / "radius.toml").read_text()
+    commands = [each.replace("# $ ", "") for each in re.findall(r"(?m)(?:^# \$ .*\n)+", least)]
+    return {
+        "least": least.partition("\n\n")[2],
+        "complete": (EXAMPLES / "radius-complete.toml").read_text(),
+        **dict(zip(("prepare", "check", "try", "renew"), commands, strict=True)),
+        **{match["name"]: textwrap.dedent(match["text"]) for match in BLOCK.finditer(MOVING.read_text())},
+    }
 
 
 def dictionary() -> str:
-    found = DICTIONARY.search(PAGE.read_text())
-    assert found is not None
-    return found[0]
+    return (EXAMPLES / "dictionary.example").read_text()

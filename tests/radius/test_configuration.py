@@ -165,16 +165,6 @@ def test_dictionaries_as_debian_has_them(tmp_path: Path) -> None:
         assert found.clients[0].attributes == ((26, (2636).to_bytes(4, "big") + b"\x01\x07staff"),)
 
 
-@pytest.mark.parametrize("page", sorted(manual.GATEWAYS.glob("*.md")), ids=lambda page: page.stem)
-def test_the_settings_on_the_page_of_each_gateway(tmp_path: Path, page: Path) -> None:
-    """Each page has a client, and needs the tables that the main page describes."""
-    clients = "".join(re.findall(r"^```toml\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL))
-    if "[upstream]" not in clients:
-        clients += UPSTREAM
-    text = re.sub(r'"file:[^"]+"', '"file:secret"', clients) + LDAP + 'bind_as = "{user}"\n'
-    assert configured(tmp_path, text).clients
-
-
 def test_no_file(tmp_path: Path) -> None:
     with pytest.raises(ConfigurationError, match="--config FILE"):
         load_configuration(tmp_path / "radius.toml")

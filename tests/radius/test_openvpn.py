@@ -7,6 +7,7 @@ import base64
 import re
 import shutil
 import socket
+import textwrap
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -34,9 +35,9 @@ LOCAL = "proto udp\nverb 3\nifconfig-noexec\nroute-noexec\n"  # no address and n
 
 def block(name: str) -> str:
     """A block of the manual's page: its lines after `# name`."""
-    found = re.search(rf"^```\n# {re.escape(name)}.*?\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    found = re.search(rf"^ *```\n *# {re.escape(name)}.*?\n(.*?)^ *```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
     assert found is not None, name
-    return found[1]
+    return textwrap.dedent(found[1])
 
 
 @contextmanager

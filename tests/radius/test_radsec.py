@@ -44,7 +44,7 @@ def configurations(directory: Path, port: int, watchword: int) -> tuple[str, str
     subprocess.run(
         [program("openssl", "openssl"), *CERTIFICATE.split()], cwd=directory, check=True, capture_output=True
     )
-    (server,) = re.findall(r"(?s)```conf radsecproxy\n(.*?)```", manual.PAGE.read_text())
+    (server,) = re.findall(r"(?s)```conf radsecproxy\n(.*?)```", (manual.GATEWAYS / "proxies.md").read_text())
     for printed, local in (
         ("port 1812", f"port {watchword}"),
         ("*:2083", f"127.0.0.1:{port}"),

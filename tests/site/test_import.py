@@ -2,7 +2,6 @@
 
 import json
 import re
-import textwrap
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from functools import cache
@@ -29,24 +28,38 @@ from tools.site.hand_written import read_source
 from watchword.v1.site_pb2 import Delivery
 
 __all__ = ["start"]
-DOCS = Path(__file__).resolve().parents[2] / "docs"
 PROFILE = 'profile = "client.toml"\n'
 RADIUS = manual.blocks()["least"]
 LDAP = 'servers = ["ldaps://dc1.example.com", "ldaps://dc2.example.com"]\nca_file = "ca-of-the-domain.pem"\n'
 ACCOUNT = 'bind_name = "watchword@example.com"\npassword = "file:password"\nbase = "DC=example,DC=com"\n'
+SEVERAL = """
+[[ldap]]
+servers = ["ldaps://dc-1.corp.example"]
+bind_name = "watchword@corp.example"
+password = "file:ldap.secret"
+base = "DC=corp,DC=example"
+
+[[ldap]]
+domains = ["lab.example", "LAB"]
+servers = ["ldaps://ldap.lab.example"]
+bind_as = "uid={user},ou=people,dc=lab,dc=example"
+base = "dc=lab,dc=example"
+name_attribute = "uid"
+"""
 PUSH = PROFILE + 'contact = "mailto:it@example.org"\n'
 PROXY = 'proxy = "http://proxy.example.org:3128"\n'
 
 
-def example(page: str, having: str) -> str:
-    blocks = re.findall(r"^ *```toml.*?\n(.*?)^ *```$", (DOCS / page).read_text(), re.MULTILINE | re.DOTALL)
-    return textwrap.dedent(next(each for each in blocks if having in each))
+def example(name: str) -> str:
+    """An example file of the manual, without the comments at its top."""
+    return (manual.EXAMPLES / f"{name}.toml").read_text().partition("\n\n")[2]
 
 
-WEB = example("web.md", "state_keys")
-SYNC = example("directory.md", "active-directory")
-OIDC = example("oidc.md", "[oidc]")
-MAIL = re.sub(r"contact = .*", 'contact = "Helpdesk, extension 1234"', example("mail.md", "sender ="))
+ENTRA = example("entra").partition("\n\n")[2]
+WEB = example("web")
+SYNC = example("active-directory")
+OIDC = example("web-oidc")
+MAIL = re.sub(r"contact = .*", 'contact = "Helpdesk, extension 1234"', example("mail"))
 NETWORKS = '[console]\nnetworks = ["192.0.2.0/24"]\n'
 APP = WEB.replace("mfa.", "app.").replace('certificate_file = "tls.pem"\nkey = "file:tls.key"\n', "") + "[app]\n"
 
@@ -115,21 +128,21 @@ def managed(result: Imported, folder: Path) -> dict[str, Any]:
 INSTALLATIONS = {
     "least": {"radius": RADIUS},
     "complete": {"radius": manual.blocks()["complete"], "directory": SYNC},
-    "several directories": {"radius": RADIUS + 'password = "ldap"\n' + example("radius.md", "[[ldap]]")},
+    "several directories": {"radius": RADIUS + 'password = "ldap"\n' + SEVERAL},
     "bind_as": {
-        "directory": example("directory.md", 'kind = "ldap"'),
-        "web": WEB + example("console.md", "[console]").replace("[console]\n", NETWORKS) + "[portal]\n",
+        "directory": example("ldap"),
+        "web": WEB + example("web-console").replace("[console]\n", NETWORKS) + "[portal]\n",
     },
     "pages": {
-        "web": WEB + example("entra.md", "[entra]") + PROXY + OIDC + example("plugins/README.md", "[plugins]"),
+        "web": WEB + ENTRA + PROXY + OIDC + example("web-plugins"),
         "app": APP,
         "push": PUSH,
     },
     "connectors": {
         "web": WEB + "[portal]\n",
         "mail": MAIL.partition("[enrolment]")[0],
-        "texts": example("phones.md", "[smpp]"),
-        "calls": example("phones.md", "rtp_ports"),
+        "texts": example("texts"),
+        "calls": example("voice"),
         "syslog": PROFILE + 'server = "siem.example.org"\ncertificate = "siem.pem"\nkey = "siem.key"\n',
         "directory": 'lease = "hr"\n' + SYNC,
     },
@@ -150,7 +163,7 @@ def test_directory_organization_and_proxy_are_written_once(tmp_path: Path) -> No
     result = imported(
         tmp_path,
         radius=f'{RADIUS}password = "ldap"\n[ldap]\n{LDAP}{ACCOUNT}',
-        web=f"{WEB}{example('entra.md', '[entra]')}{PROXY}[portal.ldap]\n{LDAP}{ACCOUNT}",
+        web=f"{WEB}{ENTRA}{PROXY}[portal.ldap]\n{LDAP}{ACCOUNT}",
         directory=SYNC,
         mail=MAIL,
         push=PUSH + PROXY,
@@ -203,7 +216,7 @@ def test_the_present_site_keeps_its_text_secrets_and_keys(tmp_path: Path) -> Non
         ("", {"a": SYNC, "b": SYNC.replace("VPN users", "All")}, "b.toml: items .* differs"),
         (
             "",
-            {"a": f"{RADIUS}[ldap]\n{LDAP}{ACCOUNT}", "b": WEB + example("console.md", "[console]")},
+            {"a": f"{RADIUS}[ldap]\n{LDAP}{ACCOUNT}", "b": WEB + example("web-console")},
             "b.toml: console.ldap.servers differs",
         ),
         (PRESENT, {"a": RADIUS + '[domains]\nCORP = ""'}, "a.toml: domains differs from the present site"),

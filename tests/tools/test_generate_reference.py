@@ -18,3 +18,8 @@ def test_every_log_event_has_a_meaning_and_is_still_logged(program: str) -> None
     assert described == set(logged_events(program)) | (described & set(LEVELS)), (
         "see tools/generate_reference/log_meanings.py"
     )
+
+
+def test_every_option_of_the_site_file_has_a_description() -> None:
+    rows = PAGES["site-reference.md"]().splitlines()
+    assert [row for row in rows if row.endswith("|  |")] == [], "see tools/generate_reference/site_options.toml"

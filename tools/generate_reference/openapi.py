@@ -1,4 +1,4 @@
-"""frontends/api/openapi.json and the table of methods in docs/api.md, from the gRPC contract and its comments."""
+"""Generates frontends/api/openapi.json and the methods in docs/api-reference.md from the gRPC contract."""
 
 import json
 import re

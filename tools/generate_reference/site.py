@@ -1,6 +1,8 @@
 """docs/site-reference.md: the tables of the site file, and the options of agent.toml."""
 
+import tomllib
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -12,38 +14,38 @@ from frontends.site.reading import choices_of, is_secret
 
 INTRODUCTION: Final = """# Site file reference
 
-This page lists the tables of the site file with their options. Each table links to the page that explains them. A
+This page lists the tables of the [site file](site.md) with their options. Names that end in `_s` are in seconds. A
 *secret*, a *file* or a *folder* is stored with `watchword secret set NAME`, and written as `"secret:NAME"`. An option
 `proxy` defaults to the address in `[proxy]`. The table `[settings]` has the [cluster's settings](settings.md).
 
-This page is generated from `frontends/site/schema.py`.
+This page is generated from `frontends/site/schema.py` and `tools/generate_reference/site_options.toml`.
 """
 PAGES: Final = {
-    "organization": "web.md#your-organizations-look",
-    "proxy": "entra.md",
+    "organization": "web.md#add-your-logo-and-colors",
+    "proxy": "site.md",
     "plugins": "plugins/README.md",
     "plugin": "plugins/README.md",
-    "texts": "phones.md#texts",
-    "calls": "phones.md#calls",
+    "texts": "sms.md",
+    "calls": "calls.md",
     "syslog": "siem.md",
 }
-DIRECTORY: Final = (
-    " [radius.md](radius.md#all-options) explains the options that check passwords, under `[ldap]`; its `timeout_s` is"
-    " `password_timeout_s` here. Further directories are `[directories.NAME]`, with the same options."
+DIRECTORY: Final = " Further directories are `[directories.NAME]`, with the same options."
+MEANINGS: Final[dict[str, dict[str, str]]] = tomllib.loads(
+    Path(__file__).with_name("site_options.toml").read_text(encoding="utf-8")
 )
 
 
 def site_reference() -> str:
     sections = [
-        _section(f"`[{name}]`", _see(name) + (DIRECTORY if name == "directory" else ""), kind)
+        _section(f"`[{name}]`", _see(name) + (DIRECTORY if name == "directory" else ""), kind, name)
         for name, kind in schema.TABLES.items()
     ]
     sections += [
-        _section(f'`[applications.NAME]` with `kind = "{name}"`', _see(name), kind)
+        _section(f'`[applications.NAME]` with `kind = "{name}"`', _see(name), kind, f"applications.{name}")
         for name, kind in schema.APPLICATIONS.items()
     ]
-    machine = "This file is in the agent's directory, and has what belongs to one machine."
-    return "\n".join([INTRODUCTION, *sections, _section("`agent.toml`", machine, MachineOptions)])
+    machine = "This file is in the agent's directory, and has the options of one machine."
+    return "\n".join([INTRODUCTION, *sections, _section("`agent.toml`", machine, MachineOptions, "agent")])
 
 
 def _see(name: str) -> str:
@@ -51,11 +53,18 @@ def _see(name: str) -> str:
     return f"See [{page.partition('#')[0]}]({page})."
 
 
-def _section(title: str, text: str, kind: type[Struct]) -> str:
+def _meaning(table: str, option: str) -> str:
+    """Return an option's description, or an empty string if it has none. A prompt is described by its default."""
+    if option.startswith("prompts."):
+        return "A text that users see or type."
+    return MEANINGS.get(table, {}).get(option) or MEANINGS["common"].get(option.rpartition(".")[2], "")
+
+
+def _section(title: str, text: str, kind: type[Struct], name: str) -> str:
     table = inspect.type_info(kind)
     assert isinstance(table, inspect.StructType)
-    rows = "".join(f"| {' | '.join(row)} |\n" for row in _rows(table, "", {}))
-    return f"## {title}\n{text}\n\n| option | type or range | default |\n|---|---|---|\n{rows}"
+    rows = "".join(f"| {' | '.join(row)} | {_meaning(name, row[0].strip('`'))} |\n" for row in _rows(table, "", {}))
+    return f"## {title}\n{text}\n\n| option | type or range | default | description |\n|---|---|---|---|\n{rows}"
 
 
 def _rows(table: inspect.StructType, prefix: str, seen: dict[type, str]) -> Iterator[tuple[str, str, str]]:

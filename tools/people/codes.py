@@ -37,7 +37,7 @@ async def set_(
     On a terminal, the command prompts twice without echo. Otherwise it reads standard input. The PIN cannot be passed
     as an argument, since other users could see it in the process list.
 
-    Exit codes: 1 if the user had this PIN before; 2 if it breaks a rule of docs/pins.md.
+    Exit codes: 1 if the user had this PIN before; 2 if it breaks a PIN rule of docs/settings.md.
 
     With --json: {"user_id", "must_change"}
     """

@@ -69,7 +69,7 @@ async def connector(session: Session, config: ConfigOption) -> ExitCode:
 
     Runs until SIGTERM, and sends initial PINs, enrollment links and change notifications. You can run it on several
     machines: one instance is active, and another takes over if it fails. The profile needs the mailer role: watchword
-    client add mail --role mailer. docs/mail.md describes the configuration.
+    client add mail --role mailer. docs/examples/mail.toml is an example.
     """
     configuration = load(session, config)
     if isinstance(configuration, ExitCode):

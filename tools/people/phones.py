@@ -48,7 +48,7 @@ async def texts(_session: Session, config: ConfigOption) -> ExitCode:
     """Send codes by text message (SMS).
 
     Runs until SIGTERM. You can run it on several machines: one instance is active, and another takes over if it fails.
-    The profile needs the caller role: watchword client add texts --role caller. docs/phones.md describes the
+    The profile needs the caller role: watchword client add texts --role caller. docs/examples describes the
     configuration.
     """
     from connectors.sms.configuration import load_configuration
@@ -63,7 +63,7 @@ async def push(_session: Session, config: ConfigOption) -> ExitCode:
     """Send push notifications to the Watchword app.
 
     Runs until SIGTERM. You can run it on several machines: one instance is active, and another takes over if it fails.
-    The profile needs the caller role: watchword client add push --role caller. docs/push.md describes the
+    The profile needs the caller role: watchword client add push --role caller. docs/site-reference.md has the
     configuration.
     """
     from connectors.push.configuration import load_configuration
@@ -168,7 +168,7 @@ def _print_status(session: Session, document: dict[str, Any]) -> None:
         routes = (route for route in document["routes"] if route["connector"] == each["name"])
         lines.extend(route_line(route, is_running=each["held"]) for route in routes)
     if not lines:
-        lines.append("no connector has run yet: see docs/phones.md to start one")
+        lines.append("no connector has run yet: see docs/sms.md or docs/calls.md")
     session.output.answer({}, *lines, "")
     rows = [
         (

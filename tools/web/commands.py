@@ -18,7 +18,7 @@ HELP = """Serve the sign-in pages, the portal and the console.
 Microsoft Entra ID, plug-ins and applications can ask for a second factor there, and users can enroll their own.
 
 `watchword web --config FILE` serves until SIGTERM. Run as many of these as you like, behind a load balancer.
-docs/web.md describes the configuration.
+docs/examples/web.toml is an example.
 
 Exit codes: 0 after SIGTERM; 2 if the configuration, a secret's file, the profile or an address cannot be used.
 

@@ -122,7 +122,7 @@ def loaded(config: Path) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
     try:
         options = load_options(config, WebOptions, MANUAL)
         if options.entra is None:
-            raise InvalidArgument(f"{config} has no table [entra]", advice="docs/entra.md says how to write it")
+            raise InvalidArgument(f"{config} has no table [entra]", advice="see docs/examples/entra.toml")
         return options, options.entra, http_access(options.entra, config.absolute().parent, "entra.")
     except ConfigurationError as error:
         message, advice = error.problem_and_advice()

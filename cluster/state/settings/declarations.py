@@ -447,7 +447,7 @@ class Settings(Record, frozen=True):
         Group.PHONES,
         said("Users may reply to a text message with its code"),
         meaning="Whether users may reply to a text message with its code, instead of typing it"
-        " ([phones.md](phones.md#answers-by-text)).",
+        " ([details](phones.md#replies-by-text-message)).",
         since=6,
     )
     app_address: str = _declare(
@@ -467,7 +467,7 @@ class Settings(Record, frozen=True):
         Group.DEVICES,
         said("Always require number matching"),
         meaning="Whether users must type two digits of the sign-in page into the app. On: sign-ins that show no"
-        " digits, as at [gateways that hold packets](radius.md#gateways-that-hold-packets), can't use the app."
+        " digits, as at [gateways that can't prompt](radius-reference.md#gateways-that-cant-prompt), can't use the app."
         " Off: users approve these with one tap, and a tap by mistake lets an attacker in. All others still ask"
         " for the digits.",
         since=6,
@@ -509,7 +509,8 @@ class Settings(Record, frozen=True):
         Range(0, 3_650),
         Group.SERVERS,
         said("Days that the names of deleted users are kept"),
-        meaning="For how many days the names of deleted users are kept, for [reports](console.md#reports) and the"
+        meaning="For how many days the names of deleted users are kept, for"
+        " [reports](everyday.md#create-reports-for-an-audit) and the"
         " audit trail. 0: not at all.",
         since=6,
     )
@@ -519,7 +520,7 @@ class Settings(Record, frozen=True):
         Group.SELF_SERVICE,
         said("Make changes after a single proof, such as a code"),
         meaning="Whether a portal session that was opened with one proof (a code, a recovery code, a call or a text"
-        " message) may make changes without a [second one](portal.md). It is on in a cluster that was upgraded"
+        " message) may make changes without a [second one](portal-security.md). It is on in a cluster that was upgraded"
         " from 0.2.0 or earlier.",
         since=7,
         initial=0,
@@ -532,7 +533,8 @@ class Settings(Record, frozen=True):
         Group.SERVERS,
         said("OpenID Connect reports codes and calls as phishing-resistant"),
         meaning="Whether codes, calls, text messages and the Watchword app earn the phishing-resistant `acr` values of"
-        " [OpenID Connect](oidc.md#methods-acr-and-amr) that `acr_methods` doesn't list. It is on in a cluster"
+        " [OpenID Connect](oidc-reference.md#methods-acr-and-amr) that `acr_methods` doesn't list."
+        " It is on in a cluster"
         " that was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=0,
@@ -544,7 +546,7 @@ class Settings(Record, frozen=True):
         Group.SERVERS,
         said("Every front end may exempt users by network"),
         meaning="Whether every certificate with the role `frontend` may exempt users by their network, which also"
-        " tells it which users exist. If it is off, [`exempt_networks`](radius.md#fewer-calls) needs the role"
+        " tells it which users exist. If it is off, [`exempt_networks`](radius-reference.md#exemptions) needs the role"
         " `exemptions`. It is on in a cluster that was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=0,
@@ -556,7 +558,8 @@ class Settings(Record, frozen=True):
         Group.LOCKOUT,
         said("Failed sign-ins without a password per application and hour (0: no limit)"),
         meaning="How many sign-ins without a password may fail at one application in an hour, for all users together,"
-        " before it [refuses codes from new addresses](portal.md#guessing). 0: no limit, as in a cluster that"
+        " before it [refuses codes from new addresses](portal-security.md#the-failure-budget)."
+        " 0: no limit, as in a cluster that"
         " was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=100,
@@ -568,7 +571,8 @@ class Settings(Record, frozen=True):
         SWITCH,
         Group.SERVERS,
         said("Imports use guessed columns without asking"),
-        meaning="Whether an [import](import.md#columns) uses a column that it recognizes only by its contents, without"
+        meaning="Whether an [import](import-reference.md#user-columns) uses a column that it recognizes only by its"
+        " contents, without"
         " asking. It is on in a cluster that was upgraded from release 0.2.0.",
         since=7,
         initial=0,

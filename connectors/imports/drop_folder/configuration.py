@@ -1,4 +1,4 @@
-"""Reads and checks the configuration of the drop folder's connector. docs/import.md explains its options."""
+"""Reads and checks the import folder's configuration. docs/import-reference.md lists its options."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,7 +18,7 @@ from connectors.imports.users.decisions import WITH_WORDS, Decisions, word_of
 from connectors.imports.users.mapping import COLUMNS as USER_COLUMNS
 from connectors.imports.users.mapping import UserMapping
 
-MANUAL = "docs/import.md"
+MANUAL = "docs/import-reference.md"
 
 
 class TokenOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -20,7 +20,7 @@ def connector_profile(cluster: Cluster) -> Path:
     """The profile of a new client with the role connector, created with the manual's command."""
     directory = cluster.directory / "directory"
     if not directory.exists():
-        add, _ = commands_of("directory.md")[0].split(" && ")
+        add, _ = commands_of("examples/ldap.toml")[0].split(" && ")
         arguments = [*shlex.split(add), "--profile", str(cluster.directory / "client.toml")]
         subprocess.run([*COMMAND, *arguments], cwd=cluster.directory, check=True, capture_output=True, timeout=60)
     return directory / "client.toml"

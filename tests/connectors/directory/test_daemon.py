@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import re
 import shlex
 import signal
 import subprocess
@@ -16,14 +15,14 @@ from connectors.directory.configuration import load_configuration
 from tests.connectors.directory import openldap
 from tests.connectors.directory.servers import ldif
 from tests.connectors.directory.site import Site
+from tests.connectors.typed import DOCS, commands_of
 from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
 from tests.services.certificates import Authority
 from watchword.people_calls import CHANGES_MAX
 
 pytestmark = pytest.mark.timeout(240)
 
-PAGE = Path(__file__).resolve().parents[3] / "docs" / "directory.md"
-BLOCK = re.compile(r"^```(?P<kind>\w+)\n(?P<text>.*?)^```$", re.MULTILINE | re.DOTALL)
+EXAMPLES = [(DOCS / "examples" / name).read_text() for name in ("active-directory.toml", "ldap.toml")]
 PEOPLE, GROUPS = f"ou=people,{openldap.BASE}", f"ou=groups,{openldap.BASE}"
 COUNT = 4 * CHANGES_MAX
 
@@ -53,10 +52,6 @@ def slapd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[openldap.Slapd]:
     slapd.close()
 
 
-def pages(kind: str) -> list[str]:
-    return [match["text"] for match in BLOCK.finditer(PAGE.read_text()) if match["kind"] == kind]
-
-
 def for_the_test(text: str, slapd: openldap.Slapd, profile: Path) -> str:
     """The page's configuration, with the names of the test's servers and files."""
     for there, here in {
@@ -75,7 +70,7 @@ def test_the_manuals_configurations_are_valid(tmp_path: Path) -> None:
         (tmp_path / name).touch(0o600)
         (tmp_path / name).write_bytes(b"x" if name == "password" else Authority().certificate_pem)
     kinds = []
-    for text in pages("toml"):
+    for text in EXAMPLES:
         (tmp_path / "directory.toml").write_text(text)
         kinds.append(load_configuration(tmp_path / "directory.toml").options.directory.kind)
     assert kinds == ["active-directory", "ldap"]
@@ -107,7 +102,7 @@ async def test_a_killed_or_paused_run_loses_and_doubles_nothing(
     site = Site(cluster, tmp_path, "directory", openldap.READER_PASSWORD)
     profile = site.written("").read_text().split('"')[1]
     configuration = tmp_path / "directory.toml"
-    text = for_the_test(pages("toml")[1], slapd, Path(profile))
+    text = for_the_test(EXAMPLES[1], slapd, Path(profile))
     configuration.write_text(text.replace('name = "everybody else"', 'name = "everybody else"\nmail = true'))
 
     started: list[Process] = []
@@ -139,9 +134,7 @@ async def test_a_killed_or_paused_run_loses_and_doubles_nothing(
         )
 
     # The page's commands, on a cluster that has all people by now.
-    first_steps, waiting, moved = pages("sh")
-    for line in (*first_steps.splitlines(), *moved.splitlines()):
-        await asyncio.to_thread(run, shlex.split(line, comments=True)[1:], tmp_path, cluster)
-    told = await asyncio.to_thread(run, shlex.split(waiting.splitlines()[0])[1:], tmp_path, cluster)
+    for line in dict.fromkeys((*commands_of("examples/ldap.toml")[1:], *commands_of("directory.md"))):
+        await asyncio.to_thread(run, shlex.split(line), tmp_path, cluster)
+    told = await asyncio.to_thread(run, ["directory", "status"], tmp_path, cluster)
     assert f"{COUNT} users" in told
-    assert waiting.splitlines()[1] == "watchword directory approve"

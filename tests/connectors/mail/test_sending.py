@@ -26,7 +26,7 @@ from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import Letterhead, compose
 from connectors.mail.templates import Text
 from tests.connectors.mail.postfix import PASSWORD, USER, Postfix
-from tests.connectors.typed import Typed, block_of, commands_of
+from tests.connectors.typed import DOCS, Typed, commands_of
 from tests.end_to_end.running import WAIT_S, Cluster, Process, wait_for
 from tools.main import run
 from watchword.v1 import people_pb2 as people
@@ -85,15 +85,16 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def directory(cluster: Cluster, postfix: Postfix, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A connector's directory, set up with the commands of docs/mail.md. Only the mail server's name is different."""
+    """A connector's directory, set up with the manual's commands. Only the mail server's name is different."""
     directory = tmp_path_factory.mktemp("mailer")
     profile = str(cluster.directory / "client.toml")
-    join = commands_of("mail.md")[0].replace("--out mail && cd mail", f"--out {directory}").split()
+    join = commands_of("examples/mail.toml")[0].replace("--out mail && cd mail", f"--out {directory}").split()
     assert run([*join, "--profile", profile]) == 0
     (directory / "password").touch(0o600)
     (directory / "password").write_text(PASSWORD)
     server = f'host = "127.0.0.1"\nport = {postfix.ports["starttls"]}\nca_file = "{postfix.ca_file}"'
-    (directory / "mail.toml").write_text(block_of("mail.md", "toml").replace('host = "smtp.example.org"', server))
+    example = (DOCS / "examples" / "mail.toml").read_text()
+    (directory / "mail.toml").write_text(example.replace('host = "smtp.example.org"', server))
     return directory
 
 
@@ -207,7 +208,7 @@ def test_a_mail_whose_result_was_lost_is_sent_again_and_audited(
 def test_the_commands_of_the_manual_and_a_mail_that_failed(
     cluster: Cluster, postfix: Postfix, directory: Path, connector: Callable[[Path], Process], typed: Typed
 ) -> None:
-    _, preview, trial, connect, status = commands_of("mail.md")
+    _, preview, trial, connect, status = commands_of("examples/mail.toml")
     assert connect == "connector mail --config mail.toml"
     assert "Guten Tag Anna Berg," in typed(preview)
     typed(trial)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 import tomllib
 from pathlib import Path
@@ -17,7 +16,6 @@ from connectors.voice.messages import Closed
 from connectors.voice.options import AnswerOptions, Options, TrunkOptions
 from connectors.voice.prompts import PARTS, Prompts
 from connectors.voice.trunks import Trunk, caller_id_of, dialled, outcome_of, trunks_for
-from tests.services.certificates import Authority
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import OUTCOME_BUSY, OUTCOME_NO_ANSWER
 
@@ -159,16 +157,11 @@ def test_a_pbx_on_the_same_machine_is_called_from_there(tmp_path: Path, server: 
     assert load_configuration(path).begin.address == address
 
 
-def test_the_manuals_examples_are_valid(tmp_path: Path) -> None:
-    manual = (LANGUAGES.parent / "docs" / "phones.md").read_text(encoding="utf-8")
-    examples = [each for each in re.findall(r"```toml\n(.*?)```", manual, re.DOTALL) if "[[trunk]]" in each]
+def test_the_manuals_example_is_valid(tmp_path: Path) -> None:
     (tmp_path / "password").touch(0o600)
     (tmp_path / "password").write_text("not-a-secret")
-    (tmp_path / "pbx-ca.pem").write_bytes(Authority().certificate_pem)
-    assert examples
-    for example in examples:
-        (tmp_path / "voice.toml").write_text(example)
-        assert load_configuration(tmp_path / "voice.toml").trunks
+    (tmp_path / "voice.toml").write_text((LANGUAGES.parent / "docs/examples/voice.toml").read_text())
+    assert load_configuration(tmp_path / "voice.toml").trunks
 
 
 def test_each_language_has_all_parts_and_a_known_voice() -> None:
