@@ -38,7 +38,7 @@ def test_imports_by_command_and_through_a_folder(
     (tmp_path / "people.csv").write_text(block_of("import.md", "csv"))
     (tmp_path / "tokens.csv").write_text(f"4712,{SECRET},60\n")
     (tmp_path / "who-has-which.csv").write_text("4712,anna\n")
-    look, people, _, tokens, join, connect, pair, export, open_export, give, take = commands_of("import.md")
+    look, people, tokens, join, connect, pair, export, open_export, give, take = commands_of("import.md")
     looked = run(look)
     assert "\tanna\t+493012345678\tanna@example.org\t" in looked
     assert looked.endswith("\n2 rows, 0 of them wrong; nothing was changed\n")
