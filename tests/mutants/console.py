@@ -76,7 +76,7 @@ CONSOLE = (
     _row(
         "take_an_address",
         LIMITED,
-        _never(applications._check_peers, 'wanted.kind == "radius"'),
+        _always(applications._check_peers, 'wanted.kind != "radius"'),
         _FIXED,
         "its address was taken",
     ),
