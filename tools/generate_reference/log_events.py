@@ -34,8 +34,7 @@ _EVENT: Final = re.compile(r"[a-z]+(_[a-z]+)*")
 
 INTRODUCTION: Final = """# Log events
 
-Nodes, connectors, agents, RADIUS servers and web programs write one JSON object for each event, with the fields
-`event`,
+All of Watchword's servers write one JSON object for each event. It has the fields `event`,
 `level` and `time`, and those below. Nodes add `node`, and RADIUS servers `client` and `request_id` if the event is
 about a request. Warnings about other nodes (`peer_…`, `another_process`) also have `peer`, problems of archive and
 backups `reason`, and results of mails `mail_id` and `error`. Names of events do not change. `watchword status` shows

@@ -8,7 +8,7 @@ OF_ALL_SERVERS: Final = {
     "reloaded": "After SIGHUP, the log was reopened and the certificates were reloaded.",
 }
 OF_NODES: Final = {
-    "fenced": "A failover has replaced this node's cluster. It serves no more: run `watchword rejoin`.",
+    "fenced": "A failover has replaced this node's cluster. The node no longer serves clients: run `watchword rejoin`.",
     "address_changed": "The configured address is not the one that the cluster knows. This is expected behind NAT.",
     "another_process": "Another process runs as this node: stop one of them, and never run a copy of a node.",
     "archive_ahead": "A file in the archive directory has later entries than this cluster: move it away.",
