@@ -10,7 +10,6 @@ validation:
   absolute_links: warn
   unrecognized_links: warn
   anchors: warn
-not_in_nav: /decisions/0*.md
 
 theme:
   name: material
@@ -35,6 +34,7 @@ extra:
     project/: 0
     decisions/: 0
     pysyncobj.md: 0.1
+    recovery-by-hand.md: 0.3
     format.md: 0.2
     testing.md: 0.2
     log-events.md: 0.3
@@ -44,12 +44,13 @@ extra:
 nav:
   - Home: index.md
   - Tutorials:
+      - demo.md
       - install.md
-      - roll-out.md
   - How-to guides:
       - Install and configure:
-          - setup.md
+          - roll-out.md
           - site.md
+          - machines.md
           - containers.md
           - manual-install.md
           - upgrade.md
@@ -105,11 +106,14 @@ nav:
           - backups.md
           - restore.md
           - disaster-recovery.md
+          - recovery-by-hand.md
           - keys-and-certificates.md
+          - monitoring.md
           - siem.md
           - troubleshooting.md
   - Reference:
       - Configuration:
+          - setup.md
           - command-line.md
           - site-reference.md
           - settings.md
@@ -126,6 +130,8 @@ nav:
           - mail-reference.md
           - phones.md
           - console-reference.md
+          - backup-reference.md
+          - keys-reference.md
       - Monitoring:
           - metrics.md
           - events.md

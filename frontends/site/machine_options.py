@@ -1,4 +1,4 @@
-"""The options of `agent.toml`: what belongs to one machine, and not to the site. docs/site.md explains them."""
+"""The options of `agent.toml`: what belongs to one machine, and not to the site. See docs/site-reference.md."""
 
 from typing import Annotated, Literal
 

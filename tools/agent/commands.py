@@ -41,7 +41,7 @@ def agent(
     The agent gets their options, secrets and certificates from the cluster, restarts them when these change, and starts
     them from its last good revision while the cluster is down. At its first start, it gets its own certificate through
     --node. A machine without a node needs a directory from `watchword machine invite`. With --systemd, which
-    watchword-agent.service uses, the packaged node is the default. docs/site.md has more.
+    watchword-agent.service uses, the packaged node is the default. docs/architecture.md has more.
 
     Exit codes: 0 after SIGTERM; 2 if the directory, the node's files or agent.toml cannot be used.
 

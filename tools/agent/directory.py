@@ -56,7 +56,7 @@ def load_options(directory: Path) -> MachineOptions:
     try:
         return msgspec.convert(options_in(path, OPTIONS_BYTES_MAX) if path.exists() else {}, MachineOptions)
     except msgspec.ValidationError as error:
-        problem, advice = option_problem(str(error), MachineOptions.__struct_fields__, "docs/site.md")
+        problem, advice = option_problem(str(error), MachineOptions.__struct_fields__, "docs/site-reference.md")
         raise InvalidArgument(f"{path}: {problem}", advice=advice) from error
     except UnusableFile as error:
         raise InvalidArgument(f"{path}: {error}", advice=error.advice) from error

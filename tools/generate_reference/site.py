@@ -20,9 +20,22 @@ This page lists the tables of the [site file](site.md) with their options. Names
 
 This page is generated from `frontends/site/schema.py` and `tools/generate_reference/site_options.toml`.
 """
+LIMITS: Final = """## Limits
+The site file and each secret may have 1 MiB, and all revisions and secrets together 32 MiB. There can be 1,000
+applications, 16 further directories, 2,000 secrets and 64 machines.
+
+## File encodings
+Configuration files, secrets, keys, certificates, email templates and RADIUS dictionaries may be UTF-8, or UTF-16 with a
+byte-order mark, and may have any line endings.
+
+- **Configuration files:** most invisible characters are ignored, and non-breaking spaces and hyphens count as ordinary
+  ones. Put names with a backslash in single quotes, and write paths with `/`.
+- **Certificates and keys** may have text around them, such as that of an email.
+- **Secrets** are used exactly as written, without the line endings around them. Keep them to ASCII.
+"""
 PAGES: Final = {
     "organization": "web.md#add-your-logo-and-colors",
-    "proxy": "site.md",
+    "proxy": "site.md#use-an-http-proxy",
     "plugins": "plugins/README.md",
     "plugin": "plugins/README.md",
     "texts": "sms.md",
@@ -44,8 +57,8 @@ def site_reference() -> str:
         _section(f'`[applications.NAME]` with `kind = "{name}"`', _see(name), kind, f"applications.{name}")
         for name, kind in schema.APPLICATIONS.items()
     ]
-    machine = "This file is in the agent's directory, and has the options of one machine."
-    return "\n".join([INTRODUCTION, *sections, _section("`agent.toml`", machine, MachineOptions, "agent")])
+    machine = "This optional file in the agent's directory applies to one machine. Restart the agent after a change."
+    return "\n".join([INTRODUCTION, *sections, _section("`agent.toml`", machine, MachineOptions, "agent"), LIMITS])
 
 
 def _see(name: str) -> str:

@@ -182,7 +182,7 @@ def restore(
     Exit codes: 1 if the source is incomplete or damaged; 2 for a usage error; 3 for a wrong key; 4 if the source is
     from a newer release. In these cases, no node is created.
 
-    With --json: an object that docs/restore.md describes
+    With --json: an object that docs/backup-reference.md describes
 
     For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """

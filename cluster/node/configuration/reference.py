@@ -11,7 +11,7 @@ import msgspec
 from cluster.node.configuration.options import NodeConfiguration
 from cluster.node.configuration.watch import FOLLOWED
 
-INTRODUCTION = """# A node's configuration
+INTRODUCTION = """# Node configuration: watchword.toml
 
 Each node has one TOML file, which `watchword serve --config FILE` reads. `watchword config check FILE` checks it.
 A node does not start with an unknown, missing or wrong option; the error names the option and what to change.

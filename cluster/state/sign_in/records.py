@@ -56,7 +56,7 @@ class Pin(Record, frozen=True):
     """A user's PIN, and earlier ones, newest first.
 
     At least one earlier PIN is kept: a repeated request that was decided with it must be recognized
-    (docs/decisions/0021).
+    (docs/decisions/README.md).
     """
 
     current: PinHash
