@@ -7,7 +7,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
-  # Lets the web pages use port 443 without root.
+  # Lets the web pages use ports 443 and 80 without root.
   sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
   stop_grace_period: 90s
   environment:
@@ -30,7 +30,7 @@ services:
     <<: *node
     hostname: watchword-1
     volumes: ["data-1:/data", "backups:/backups"]
-    ports: ["1812:1812/udp", "443:443"]
+    ports: ["1812:1812/udp", "443:443", "80:80"]
   watchword-2:
     <<: *node
     hostname: watchword-2

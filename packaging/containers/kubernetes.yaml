@@ -22,6 +22,7 @@ spec:
     - {name: radius, port: 1812, protocol: UDP}
     - {name: accounting, port: 1813, protocol: UDP}
     - {name: https, port: 443}
+    - {name: http, port: 80} # for ACME
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -70,7 +71,7 @@ spec:
         runAsGroup: 10001
         fsGroup: 10001
         seccompProfile: {type: RuntimeDefault}
-        sysctls: # lets the web pages use port 443 without root
+        sysctls: # lets the web pages use ports 443 and 80 without root
           - {name: net.ipv4.ip_unprivileged_port_start, value: "0"}
       containers:
         - name: watchword

@@ -26,6 +26,25 @@ from tests.install.machines import Lab, wait_for
 SERVICES = yaml.safe_load((ROOT / "packaging/containers/compose.yaml").read_text())["services"]
 FIRST, SECOND, THIRD = SERVICES
 GROUP = 10001
+SITE = """
+organization = {name = "Example Ltd"}
+backups = {directory = "/backups/watchword"}
+web = {address = "https://mfa.corp.example"}
+portal = {}
+console = {}
+"""
+# The site has only a temporary certificate.
+GET_PAGE = """
+import http.client, ssl, sys
+path = sys.argv[1]
+for _ in range(5):
+    connection = http.client.HTTPSConnection("127.0.0.1", context=ssl._create_unverified_context())
+    connection.request("GET", path, headers={"Host": "mfa.corp.example"})
+    response = connection.getresponse()
+    print(response.status, path, response.read())
+    if not (path := response.getheader("Location", "").removeprefix("https://mfa.corp.example")):
+        break
+"""
 # Podman's default limits are higher than those that some hosts allow.
 LIMITS = ("--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096")
 
@@ -33,7 +52,8 @@ LIMITS = ("--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096")
 class Containers:
     def __init__(self, lab: Lab) -> None:
         self.lab, self.folder = lab, lab.folder / "containers"
-        storage = ("--root", f"{self.folder}/storage", "--runroot", f"/run/{lab.name}")
+        storage = ["--root", f"{self.folder}/storage", "--runroot", f"/run/{lab.name}"]
+        storage += ["--storage-driver=overlay", "--storage-opt=overlay.skip_mount_home=true"]  # leaves no mount behind
         self.buildah = [program("buildah", "buildah"), *storage]
         self.podman = [program("podman", "podman"), *storage, "--tmpdir", f"/run/{lab.name}/podman"]
         self.podman += ["--runtime", program("runc", "runc"), "--cgroup-manager=cgroupfs", "--events-backend=none"]
@@ -59,6 +79,8 @@ class Containers:
     def start(self, name: str) -> None:
         service, volume = SERVICES[name], self.folder / name
         call("chmod", "-R", "g+rwX", volume)  # as the kubelet does at each start
+        for setting, value in service["sysctls"].items():  # Podman sets none in a namespace that it has not created
+            call("nsenter", f"--net=/run/netns/{self.places[name].namespace}", "sysctl", f"{setting}={value}")
         options = [
             *(["--read-only", "--read-only-tmpfs=false"] if service["read_only"] else []),
             *(f"--cap-drop={each}" for each in service["cap_drop"]),
@@ -121,7 +143,7 @@ class Gateway:
         return next((each for each in ("Accept", "Reject") if f"Received Access-{each}" in output), "")
 
     def until_answering(self, server: str) -> None:
-        wait_for(lambda: self.containers.logs(server).count('"service_started"'), f"RADIUS at {server}", 180, 1)
+        wait_for(lambda: self.ask(server), f"RADIUS at {server}", 180, 1)
 
     def sign_in_until(self, stop: threading.Event) -> list[str]:
         """Signs in again and again, at the first server that answers."""
@@ -144,7 +166,6 @@ def containers(lab: Lab) -> Iterator[Containers]:
         for name in SERVICES:
             print(f"{name}:\n{made.logs(name)[-3000:]}")  # noqa: T201
         call(*made.podman, "rm", "--all", "--force", "--time=0")
-        subprocess.run(["umount", "--recursive", made.folder / "storage/overlay"], capture_output=True, check=False)
         for folder in (made.folder, Path("/run", lab.name)):
             shutil.rmtree(folder, ignore_errors=True)
 
@@ -157,8 +178,10 @@ def test_containers_survive_the_loss_of_one_volume_and_are_restored_after_the_lo
     before = containers.until_whole()
     assert containers.attempt(FIRST, "id", "-u").stdout == "10001\n"
     assert "Read-only" in containers.attempt(FIRST, "touch", "/var/tmp").stderr
-    site = '[backups]\ndirectory = "/backups/watchword"\n'
-    containers.watchword(FIRST, "site", "apply", "/dev/stdin", stdin=site)
+    containers.watchword(FIRST, "site", "apply", "/dev/stdin", stdin=SITE)
+    for path in ("/", "/console"):
+        page = containers.attempt(SECOND, "python3", "-c", GET_PAGE, path).stdout
+        assert page.splitlines()[-1].startswith(f"200 {path}"), page
     vpn = containers.watchword(SECOND, "application", "add", "vpn", "--radius", containers.places["gateway"].address)
     containers.watchword(THIRD, "user", "add", "alice")
     containers.watchword(THIRD, "token", "add", "alice", "--type", "hotp", "--secret", SECRET)

@@ -12,7 +12,7 @@ import pytest
 from playwright.sync_api import Error, sync_playwright
 
 from tests.debian_packages import program
-from tests.install import domain, packages
+from tests.install import bases, domain, packages
 from tests.install.gateway import ACCEPTED, REJECTED, Gateway, Token
 from tests.install.machines import DOMAIN, Lab, Machine, wait_for
 from tests.install.terminal import from_manual, typed
@@ -75,12 +75,14 @@ class Site:
         self.seconds += time.monotonic() - began
         return screen
 
-    def install_new_machines(self) -> None:
-        self.machines = [domain.member(self.lab, f"vpn-{number}", number) for number in (1, 2, 3)]
+    def install_new_machines(self, release: int) -> None:
+        base = bases.server(release)
+        self.machines = [domain.member(self.lab, f"vpn-{number}", number, base) for number in (1, 2, 3)]
+        install = from_manual("install.md", "install").replace("VERSION_debian12", f"{__version__}_debian{release}")
         for machine in self.machines:
             machine.run("mkdir /mnt/backups; echo '/share/backups /mnt/backups none bind' >> /etc/fstab; mount -a")
-            shutil.copy(packages.built(), machine.path("/root"))
-            self.follow(machine, from_manual("install.md", "install").replace("VERSION", __version__))
+            shutil.copy(packages.built(release), machine.path("/root"))
+            self.follow(machine, install)
 
     def join(self, screen: str) -> None:
         """Lets the other machines join with the host and the code on the first one's screen."""
@@ -122,7 +124,7 @@ class Site:
 def site(lab: Lab) -> Site:
     (lab.share / "backups").mkdir()
     site = Site(lab, domain.start(lab))
-    site.install_new_machines()
+    site.install_new_machines(12)
     answers = {QUESTIONS[key]: answer for key, answer in ANSWERS.items()}
     screen = site.follow(site.machines[0], from_manual("install.md", "setup"), answers)
     assert "warning" not in screen, screen
@@ -240,7 +242,7 @@ def test_the_kit_and_the_backups_bring_everything_back_on_new_machines(site: Sit
     for machine in site.machines:
         machine.remove()
     site.seconds = 0
-    site.install_new_machines()
+    site.install_new_machines(13)
     restore = from_manual("disaster-recovery.md", "kit").replace(KIT, f"/share/{KIT}")
     site.join(site.follow(site.machines[0], restore, {"": site.passphrase}))
     print(f"the six commands took {site.seconds:.0f} s")  # noqa: T201

@@ -24,6 +24,7 @@ from cluster.state.members.records import MEMBERS_MAX
 from datastore.files import RealFiles, write_file
 from datastore.private_files import replace_file
 from tools.agent.directory import IN_MEMORY, OPTIONS_FILE, file_system_of
+from tools.agent.program_files import HAPROXY_PATH
 from tools.nodes.joining import Options, options_of
 from watchword.errors import InvalidArgument
 
@@ -160,7 +161,8 @@ def follow_environment(layout: Layout) -> None:
     next_kek = f"file:{layout.next_kek}" if layout.next_kek.exists() else ""
     _update(layout.config, {"kek": f"file:{layout.kek}", "next_kek": next_kek}, {})
     folders = [str(layout.backups)] if layout.backups else []
-    _update(layout.agent / OPTIONS_FILE, {"backup_folders": folders}, {"host": layout.own.host})
+    defaults = {"host": layout.own.host, "haproxy": Path(HAPROXY_PATH).exists()}
+    _update(layout.agent / OPTIONS_FILE, {"backup_folders": folders}, defaults)
 
 
 def _update(file: Path, options: Mapping[str, object], defaults: Mapping[str, object]) -> None:
