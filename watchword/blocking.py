@@ -193,6 +193,7 @@ class BlockingVerifier:
         application: str = "",
         address: str = "",
         access: AccessContext | None = None,
+        without_password: bool = False,
         request_id: str | None = None,
     ) -> Verification:
         """Check a passcode, as `Client.verify` does. Grant access only if `accepted` is true."""
@@ -204,6 +205,7 @@ class BlockingVerifier:
                 application=application,
                 address=address,
                 access=access,
+                without_password=without_password,
                 request_id=request_id,
             )
         )

@@ -103,12 +103,20 @@ class CoalescingVerifier:
         application: str = "",
         address: str = "",
         access: AccessContext | None = None,
+        without_password: bool = False,
         request_id: str | None = None,
     ) -> Verification:
         """Check a passcode, as `Client.verify` does. Grant access only if `accepted` is true."""
         request_id = self._new_request_id() if request_id is None else request_id
         request = verify_request(
-            request_id, user_id, passcode, token_id=token_id, application=application, address=address, access=access
+            request_id,
+            user_id,
+            passcode,
+            token_id=token_id,
+            application=application,
+            address=address,
+            access=access,
+            without_password=without_password,
         )
         if len(request_id) > REQUEST_ID_CHARACTERS_MAX:
             # The node would end the stream, and with it the requests of other callers.

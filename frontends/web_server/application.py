@@ -11,15 +11,7 @@ from starlette.responses import FileResponse, PlainTextResponse, Response
 from starlette.routing import Route
 from starlette.types import ASGIApp
 
-from frontends.api.service import api_service
-from frontends.app.service import app_service
-from frontends.console.service import console_service
-from frontends.entra.service import entra_service
 from frontends.errors import ConfigurationError
-from frontends.mailbox.service import mailbox_service
-from frontends.oidc.service import oidc_service
-from frontends.plugins.service import plugins_service
-from frontends.portal.service import portal_service
 from frontends.web.forms import FormError
 from frontends.web.languages import said
 from frontends.web.look import look_routes
@@ -28,13 +20,18 @@ from frontends.web_server.configuration import Configuration
 from frontends.web_server.guard import Guard
 from watchword.errors import WatchwordError
 
+# ruff: noqa: PLC0415 - see services_of
+
 STATIC = Path(__file__).parents[1] / "web" / "static"
 STATIC_FILES = {each.name: each for each in STATIC.iterdir()}
 CACHED = {"cache-control": "public, max-age=3600"}
 
 
 def services_of(configuration: Configuration, site: Site) -> tuple[Service, ...]:
-    """Build a service for each table of the configuration. Raises ConfigurationError."""
+    """Build a service for each table of the configuration. Raises ConfigurationError.
+
+    Only these services are imported. Behind HAProxy each one has a process, which the others would only make larger.
+    """
     options = configuration.options
     tables = [name for name in options.__struct_fields__ if isinstance(getattr(options, name), Struct)]
     if "app" in tables and len(tables) > 1:
@@ -43,20 +40,36 @@ def services_of(configuration: Configuration, site: Site) -> tuple[Service, ...]
         )
     services = []
     if options.entra is not None:
+        from frontends.entra.service import entra_service
+
         services.append(entra_service(options.entra, site))
     if options.plugins is not None:
+        from frontends.plugins.service import plugins_service
+
         services.append(plugins_service(options.plugins, site))
     if options.oidc is not None:
+        from frontends.oidc.service import oidc_service
+
         services.append(oidc_service(options.oidc, site))
     if options.portal is not None:
+        from frontends.portal.service import portal_service
+
         services.append(portal_service(options.portal, site))
     if options.console is not None:
+        from frontends.console.service import console_service
+
         services.append(console_service(options.console, site))
     if options.api is not None:
+        from frontends.api.service import api_service
+
         services.append(api_service(options.api, site))
     if options.app is not None:
+        from frontends.app.service import app_service
+
         services.append(app_service(options.app, site, configuration.look))
     if options.mailbox is not None:
+        from frontends.mailbox.service import mailbox_service
+
         services.append(mailbox_service(options.mailbox, site))
     return tuple(services)
 
