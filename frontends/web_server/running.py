@@ -20,7 +20,7 @@ from frontends.web.pages import Pages
 from frontends.web.site import Site
 from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import Configuration
-from frontends.web_server.connections import HeaderTimeout
+from frontends.web_server.connections import Connection
 from frontends.web_server.streaming import StreamingClient
 from frontends.web_server.tls import server_tls
 from watchword.client import Client
@@ -65,7 +65,7 @@ def server_of(app: ASGIApp, configuration: Configuration) -> "Server":
     tls = server_tls(configuration)
     settings = uvicorn.Config(
         app,
-        http=HeaderTimeout,
+        http=Connection,
         ws="none",
         lifespan="off",
         log_config=None,

@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from cluster.state.users import identities
 from frontends import methods
@@ -12,8 +13,8 @@ from frontends.oidc.service import OidcPages
 from frontends.web import look
 from frontends.web.questions import Answered
 from frontends.web.second_factor import SecondFactor
-from frontends.web_server import guard
-from frontends.web_server.connections import HeaderTimeout
+from frontends.web_server import connections, guard
+from frontends.web_server.connections import Connection
 from tests.mutants.mutant import Mutant, Patch, Test
 from tests.raft.remedies import nothing, replacing
 
@@ -128,8 +129,22 @@ _ROWS: tuple[tuple[str, str, Patch, str, str], ...] = (
     (
         "wait_for_headers_for_ever",
         "idle connections end",
-        replacing(HeaderTimeout, "_start_deadline", nothing),
+        replacing(Connection, "_start_deadline", nothing),
         "tests/web/test_running.py::test_a_connection_without_a_request_is_closed",
+        "the connection stays open",
+    ),
+    (
+        "take_trailers_for_headers",
+        "a user can't choose the IP address that rules see",
+        replacing(Connection, "on_header", HttpToolsProtocol.on_header),
+        "tests/web/test_connections.py::test_a_trailer_is_not_a_header",
+        "x-forwarded-for",
+    ),
+    (
+        "buffer_any_amount_of_headers",
+        "a limit for headers",
+        replacing(connections, "INCOMPLETE_BYTES_MAX", 1 << 30),
+        "tests/web/test_connections.py::test_unfinished_headers_have_a_limit",
         "the connection stays open",
     ),
     (
