@@ -6,6 +6,7 @@ this machine lacks something that a test can't install, such as a kernel module.
 Set WATCHWORD_SKIPS=fail on a machine that has root, FUSE and loop devices. Then these skips fail as well.
 """
 
+import gc
 import logging
 import os
 from collections.abc import Generator, Iterator
@@ -18,6 +19,9 @@ SKIPS = "WATCHWORD_SKIPS"
 
 # `make test-install` runs these, by naming their folder.
 collect_ignore = ["install"]
+
+# As in `watchword` itself. With the default, tests that make many objects spend much time on collections.
+gc.set_threshold(20_000)
 
 # Tests don't measure speed. Hypothesis would, outside CI, and fail on a busy machine or while it fills its caches.
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])

@@ -51,6 +51,7 @@ def import_all() -> None:
     for name in (*(f"tools.{name}" for name in MODULES), *PROGRAMS):
         importlib.import_module(name)
     importlib.import_module("frontends.web.pages").templates()
+    importlib.import_module("connectors.mail.templates").Templates.load(None, "en", {"organisation": "", "contact": ""})
 
 
 def serve(tests: list[str]) -> int:

@@ -65,6 +65,13 @@ def parsed(path: Path) -> ast.Module:
     return ast.parse(text(path))
 
 
+@cache
+def nodes(path: Path) -> tuple[ast.AST, ...]:
+    """The definitions, calls and exception handlers of a file."""
+    kinds = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Call, ast.ExceptHandler)
+    return tuple(node for node in ast.walk(parsed(path)) if isinstance(node, kinds))
+
+
 def findings(pattern: re.Pattern[str], paths: list[Path]) -> list[str]:
     return [
         f"{path}:{number}: {line.strip()}"
@@ -81,7 +88,7 @@ def test_the_projects_files_are_found() -> None:
 def test_no_function_is_too_long() -> None:
     long = {}
     for path in sources(*ROOMS):
-        for node in ast.walk(parsed(path)):
+        for node in nodes(path):
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
                 lines = (node.end_lineno or node.lineno) - node.lineno + 1
                 if lines > FUNCTION_LINES_MAX:
@@ -121,7 +128,7 @@ def test_broad_excepts_have_a_reason() -> None:
     broad = []
     for path in sources(*ROOMS, "bench"):
         lines = text(path).splitlines()
-        for node in ast.walk(parsed(path)):
+        for node in nodes(path):
             if not isinstance(node, ast.ExceptHandler) or not is_broad(node):
                 continue
             raises_again = any(isinstance(inner, ast.Raise) for inner in ast.walk(node))
@@ -134,7 +141,7 @@ def test_only_tools_print() -> None:
     prints = [
         f"{path}:{node.lineno}"
         for path in sources(*(room for room in ROOMS if room != "tools"))
-        for node in ast.walk(parsed(path))
+        for node in nodes(path)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "print"
     ]
     assert prints == []

@@ -10,14 +10,16 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from difflib import get_close_matches
-from functools import partial
+from functools import lru_cache, partial
 from itertools import product
 from pathlib import Path
+from types import CodeType
 from typing import Any, Final
 
 from babel import Locale, UnknownLocaleError
 from babel.dates import format_date, format_time
 from jinja2 import (
+    BaseLoader,
     FunctionLoader,
     StrictUndefined,
     Template,
@@ -144,14 +146,7 @@ class Templates:
                     return _source(path), str(path), None
             return None
 
-        environment = ImmutableSandboxedEnvironment(
-            loader=FunctionLoader(included),
-            undefined=StrictUndefined,
-            autoescape=lambda name: name is not None and name.endswith(".html"),
-            auto_reload=False,
-            trim_blocks=True,
-            lstrip_blocks=True,
-        )
+        environment = _sandbox(FunctionLoader(included))
 
         def read(folders: Iterable[tuple[str, Path]]) -> dict[tuple[str, str], _Parts]:
             """The templates in the folders, each with its language."""
@@ -250,6 +245,23 @@ def _check_layout(path: Path) -> None:
         raise ConfigurationError(f"{path}: it has no block for the email's text", advice=f"write {TEXT_BLOCK} there")
 
 
+def _sandbox(loader: BaseLoader | None = None) -> ImmutableSandboxedEnvironment:
+    return ImmutableSandboxedEnvironment(
+        loader=loader,
+        undefined=StrictUndefined,
+        autoescape=lambda name: name is not None and name.endswith(".html"),
+        auto_reload=False,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+
+
+@lru_cache(maxsize=256)
+def _compiled(source: str, path: Path) -> CodeType:
+    """Compiling takes most of the time of loading, and each load has the same built-in templates."""
+    return _sandbox().compile(source, path.name, str(path))
+
+
 def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Template, Template]:
     """The subject and the body. An HTML file has only a body."""
     source = _source(path).lstrip("\n")
@@ -260,7 +272,7 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
                 f"{path}: the file does not begin with a subject", advice=f"begin it with {SUBJECT}…"
             )
         parts = (first[label.end() :], line_end + text)
-        codes = [environment.compile(part, path.name, str(path)) for part in parts]
+        codes = [_compiled(part, path) for part in parts]
     except TemplateSyntaxError as error:
         advice = "if { and # stand together, put a space between" if "comment" in str(error) else "correct that line"
         advice = "remove Word's tags from between the braces" if re.search(r"\{\{[^{}]*<span", source) else advice

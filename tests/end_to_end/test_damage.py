@@ -97,6 +97,7 @@ async def until(condition: Callable[[], bool], process: Process) -> None:
         await asyncio.sleep(0.05)
 
 
+@pytest.mark.long
 async def test_damage_to_a_running_nodes_files_is_repaired_and_sign_ins_go_on(
     machines: Machines, tmp_path: Path
 ) -> None:

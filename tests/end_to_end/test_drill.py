@@ -125,6 +125,7 @@ async def test_a_drill_beside_three_running_nodes(start: Start, places: Path) ->
     )
 
 
+@pytest.mark.long
 def test_a_drill_from_a_file_without_a_cluster(start: Start, places: Path, tmp_path: Path) -> None:
     cluster = start("--nodes", "1")
     assert cluster.stop() == 0

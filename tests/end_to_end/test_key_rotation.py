@@ -73,6 +73,7 @@ def keks_of(directory: Path) -> set[tuple[str, ...]]:
     return {header_of(RealFiles(), str(path)).kek_ids for path in files}
 
 
+@pytest.mark.long
 @pytest.mark.timeout(400)
 async def test_data_key_and_key_encryption_key_while_people_sign_in(machines: Machines, tmp_path: Path) -> None:
     await machines.until_serving()

@@ -63,6 +63,7 @@ def backups(tmp_path: Path) -> Path:
     return tmp_path / "backups"
 
 
+@pytest.mark.long
 def test_create_and_prune(start: Start, backups: Path, tmp_path: Path) -> None:
     cluster = start("--nodes", "1")
     target = backups / "the.backup"
@@ -105,6 +106,7 @@ def made_anew(kept: Path, backups: Path) -> None:
     shutil.copytree(kept, backups)
 
 
+@pytest.mark.long
 def test_restore(start: Start) -> None:
     cluster = start("--nodes", "1")
     assert cluster.stop() == 0

@@ -109,6 +109,7 @@ def test_every_block_is_run_by_a_test_here() -> None:
     assert [words for words in TOLD if words not in cases] == []
 
 
+@pytest.mark.long
 async def test_while_others_run(machines: Machines) -> None:
     join(machines, 2)
     join(machines, 3)
@@ -155,6 +156,7 @@ async def test_while_others_run(machines: Machines) -> None:
     assert machines.done == PROCEDURES["while others run"]
 
 
+@pytest.mark.long
 async def test_by_a_restore(machines: Machines) -> None:
     first = machines.safe / "first" / "client.toml"
     join(machines, 2)
@@ -252,6 +254,7 @@ async def test_alone(machines: Machines) -> None:
     assert PROCEDURES["alone"] <= machines.done
 
 
+@pytest.mark.long
 async def test_one_machine_is_reverted_and_then_gets_another_address(machines: Machines) -> None:
     join(machines, 2)
     join(machines, 3)

@@ -106,6 +106,7 @@ async def problems(machines: Machines) -> list[str]:
     return [problem["name"] for node in nodes for problem in node["problems"]]
 
 
+@pytest.mark.long
 @pytest.mark.timeout(400)  # sixteen starts and stops
 async def test_a_rolling_upgrade_and_the_way_back_while_everybody_signs_in(machines: Machines) -> None:
     old, new = (VERSION, False), (NEXT_VERSION, True)

@@ -156,7 +156,7 @@ class Test:
         return self._run(dict(os.environ))
 
     def _run(self, environment: dict[str, str], *options: str) -> RunOutcome:
-        command = [sys.executable, "-m", "pytest", "-q", "-x", "-p", "no:cacheprovider", "--tb=short"]
+        command = [sys.executable, "-m", "pytest", "-q", "-x", "-p", "no:cacheprovider", "--tb=short", "-m", ""]
         environment.pop("PYTEST_CURRENT_TEST", None)
         done = subprocess.run(
             [*command, *options, self.node_id],

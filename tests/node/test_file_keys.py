@@ -290,9 +290,9 @@ def test_a_power_cut_at_any_step_of_a_new_data_key_is_survived() -> None:
     assert power_cuts(Machine.rotate, (OLD,)) > 15
 
 
-def test_a_power_cut_at_any_step_of_a_key_exchange_is_survived() -> None:
-    assert power_cuts(lambda machine: machine.rotate(NEW), (OLD, NEW)) > 60
-    assert power_cuts(lambda machine: machine.rotate(NEW), (NEW, OLD)) > 60
+@pytest.mark.parametrize("keys", [(OLD, NEW), pytest.param((NEW, OLD), marks=pytest.mark.long)])
+def test_a_power_cut_at_any_step_of_a_key_exchange_is_survived(keys) -> None:
+    assert power_cuts(lambda machine: machine.rotate(NEW), keys) > 60
 
 
 def test_the_order_of_keys_in_the_configuration_does_not_matter() -> None:

@@ -11,7 +11,7 @@ from tests.raft.actor import AppliedEntry
 from tests.raft.stage import Stage, group, member
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 5))])
 def test_whatever_the_network_and_the_power_do_the_logs_agree(seed: int) -> None:
     """Loss, duplication, reordering, power cuts, snapshots and transfers. Without faults, all members must agree."""
     stage = Stage("abcde" if seed % 5 == 4 else "abc", seed=seed, settings=RaftSettings(snapshot_chunk_bytes=150))

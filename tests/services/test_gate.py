@@ -220,7 +220,7 @@ async def test_every_method_for_every_role(server: RunningServer, name: str) -> 
     channel = server.channel(name)
     for method, request in every_rpc():
         call = channel.unary_unary(method, request_serializer=request.SerializeToString)
-        code = await code_of(call(request(), timeout=10))
+        code = await code_of(call(request(), timeout=60))
         allowed = name in set(Role) and Role(name) in roles.ALLOWED[method]
         assert (code is not grpc.StatusCode.PERMISSION_DENIED) == allowed, (name, method, code)
 

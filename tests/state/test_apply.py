@@ -245,9 +245,9 @@ def test_the_logs_time_does_not_go_back(driver: Driver) -> None:
 
 
 @pytest.mark.parametrize("kind", [kind for kind in Kind if kind != Kind.BARRIER])
-@pytest.mark.parametrize("role", [*Role, None])
-def test_every_kind_asks_for_a_role(kind: Kind, role: Role | None) -> None:
-    driver = Driver(new_state(roles={OPERATOR: [role] if role else []}))
+def test_every_kind_asks_for_a_role(kind: Kind) -> None:
+    clients = {role: f"{OPERATOR}-{number}" for number, role in enumerate([*Role, None])}
+    driver = Driver(new_state(roles={client: [role] if role else [] for role, client in clients.items()}))
     fields: dict[str, Any] = {"user_id": "anna", "passcode": "1", "type": 1, "token_id": "t", "code": "1"}
     fields |= {"first_code": "1", "second_code": "2"}
     fields |= {"splits": [], "seconds": 60, "reason": "lost", "values": []}
@@ -286,10 +286,12 @@ def test_every_kind_asks_for_a_role(kind: Kind, role: Role | None) -> None:
     fields |= {"value": b"x"} if command.__name__ == "StoreCertificate" else {}
     wanted = [field.name for field in msgspec.structs.fields(command) if field.required]
     built = msgspec.convert([fields[name] for name in wanted], command)
-    for client in (OPERATOR, STRANGER, ""):
+    # Those who are refused come first, since an allowed command can change what the others may do.
+    allowed = [client for role, client in clients.items() if role in CURRENT.rows[kind].roles]
+    for client in (STRANGER, "", *(each for each in clients.values() if each not in allowed), *allowed):
         result = driver.run(built, client=client, generated=bytes(30))
         denied = result.code is Code.PERMISSION_DENIED and result.field != "machine"  # that is a handler's refusal
-        assert denied is not (client == OPERATOR and role in CURRENT.rows[kind].roles)
+        assert denied is (client not in allowed), client
 
 
 def test_every_kind_has_a_row_and_a_proposer() -> None:

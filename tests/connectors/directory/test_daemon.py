@@ -96,6 +96,7 @@ async def stopped_in_the_middle(site: Site, connector: Process, people: int, by:
         await client.release_lease("directory", lease.epoch)
 
 
+@pytest.mark.long
 async def test_a_killed_or_paused_run_loses_and_doubles_nothing(
     cluster: Cluster, slapd: openldap.Slapd, tmp_path: Path
 ) -> None:

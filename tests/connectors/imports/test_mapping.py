@@ -117,13 +117,14 @@ def test_leavers_are_found_in_their_own_rows(heading: str, cell: str, has_left: 
     [
         ("Expires", "Mar 3 2020", True),
         ("Austritt", "31.12.2020", True),
-        ("Exit date", f"{datetime.now(UTC):%Y-%m-%d}", False),
+        ("Exit date", "TODAY", False),
         ("Exit date", "2099-01-01", False),
         ("Valid to", "31.12.9999", False),
         ("Password expires", "2020-01-01", False),
     ],
 )
 def test_a_past_exit_date_marks_a_leaver(heading: str, cell: str, has_left: bool) -> None:
+    cell = cell.replace("TODAY", f"{datetime.now(UTC):%Y-%m-%d}")  # the day can change after the tests are collected
     person = only(f"user,{heading}\nanna,{cell}\n", UserMapping(disable_leavers=True)).person
     assert person.HasField("enabled") is has_left
 

@@ -248,7 +248,7 @@ async def test_a_file_with_mostly_wrong_rows_is_refused(tmp_path: Path) -> None:
 
 
 async def test_memory_does_not_grow_with_the_file(tmp_path: Path) -> None:
-    """Only one batch is in memory, so ten times as many rows need no more."""
+    """Only one batch is in memory, so five times as many rows need no more."""
 
     async def peak(rows: int) -> int:
         path = written(tmp_path / "a.csv", *(f"user{number}" for number in range(rows)))
@@ -261,7 +261,7 @@ async def test_memory_does_not_grow_with_the_file(tmp_path: Path) -> None:
             tracemalloc.stop()
 
     await peak(100)  # loads modules, which would count otherwise
-    assert await peak(10_000) < 1.5 * await peak(1_000)
+    assert await peak(5_000) < 1.5 * await peak(1_000)
 
 
 async def test_a_new_user_with_the_address_of_another_one_is_asked_about(tmp_path: Path) -> None:

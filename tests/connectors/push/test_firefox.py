@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
+import pytest
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
@@ -89,6 +90,7 @@ def firefox(directory: Path, url: str, push_server: str) -> Iterator[None]:
             browser.wait(WAIT_S)
 
 
+@pytest.mark.long
 async def test_firefox_is_woken(tmp_path: Path) -> None:
     key, told = PushKey.new(), asyncio.Queue[dict[str, object]]()
 
