@@ -1,8 +1,10 @@
 """`watchword site check`, against servers on loopback."""
 
 import asyncio
+import gc
 import json
 import socket
+import warnings
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -48,7 +50,10 @@ class Prober:
         found = {}
         for plan in plans_of(delivery, MachineOptions(), self._directory):
             directory = Child(plan, self._directory).directory
-            await asyncio.to_thread(probe, plan.command.split(), directory / OPTIONS_FILE)
+            # A probe is a process of its own, and does not wait for TLS connections to finish closing.
+            with warnings.catch_warnings(action="ignore", category=ResourceWarning):
+                await asyncio.to_thread(probe, plan.command.split(), directory / OPTIONS_FILE)
+                gc.collect()
             printed = self._capsys.readouterr().err
             assert secrets.get("password", b"\0").decode() not in printed
             found |= {(plan.name, each["server"]): each["state"] for each in map(json.loads, printed.splitlines())}
