@@ -108,6 +108,7 @@ nav:
           - disaster-recovery.md
           - recovery-by-hand.md
           - keys-and-certificates.md
+          - stolen-disk.md
           - monitoring.md
           - siem.md
           - troubleshooting.md

@@ -73,6 +73,7 @@ MODULES: Final = {
     "cluster.settings": {"settings"},
     "cluster.events": {"events"},
     "cluster.keys": {"key"},
+    "authority.commands": {"authority"},
     "backup.commands": {"backup"},
     "backup.archives": {"archive"},
     "restore.drill": {"drill"},
@@ -98,7 +99,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 # In the order in which help lists the commands.
 SECTIONS: Final = {
     "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export", "report", "mail", "phones", "directory"),
-    "Cluster": ("status", "events", "settings", "client", "api-key", "key", "lease"),
+    "Cluster": ("status", "events", "settings", "client", "api-key", "key", "authority", "lease"),
     "Site": ("site", "application", "rules", "secret", "machine", "agent"),
     "Machines": ("setup", "join", "restart", "leave"),
     "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),

@@ -29,6 +29,7 @@ from watchword.access import AccessContext, Requirement
 from watchword.account_calls import AccountCalls
 from watchword.api_key_calls import ApiKeyCalls
 from watchword.app_calls import AppCalls
+from watchword.authority_calls import AuthorityCalls
 from watchword.backup_calls import BackupCalls
 from watchword.browser_calls import BrowserCalls
 from watchword.calls import Stubs
@@ -77,6 +78,7 @@ Response = TypeVar("Response", bound=Message)
 class Client(
     AccountCalls,
     ApiKeyCalls,
+    AuthorityCalls,
     ClientCalls,
     CodeCalls,
     ContinuationCalls,

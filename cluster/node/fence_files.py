@@ -10,18 +10,12 @@ import msgspec
 
 from cluster.node.directory import FENCED
 from cluster.node.errors import DataRefusedError
+from cluster.node.fence_rules import Fence
 from cluster.raft.fence_notice import Notice
 from datastore.files import RealFiles
 from datastore.private_files import replace_file
 
 LIFTED: Final = "fences-lifted"
-
-
-class Fence(msgspec.Struct, frozen=True):
-    """`peers`: the peer addresses of this node's other members, to which it passes the notice on."""
-
-    notice: Notice
-    peers: tuple[str, ...]
 
 
 def read_fence(directory: Path) -> Fence | None:

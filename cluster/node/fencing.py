@@ -18,7 +18,8 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.certificates.listening import listen
 from cluster.node.certificates.tls_files import peer_contexts
-from cluster.node.fence_files import Fence, why
+from cluster.node.fence_files import why
+from cluster.node.fence_rules import Fence
 from cluster.node.metrics.exposition import CONTENT_TYPE
 from cluster.node.metrics.port import JSON
 from cluster.node.metrics.responder import HttpResponder, Page
@@ -26,9 +27,7 @@ from cluster.node.signals import handling_signals
 from cluster.node.startup import Prepared
 from cluster.raft.fence_notice import Notice, encode_notice
 from cluster.raft.framing import encode_frame
-from cluster.state.apply import State
 from cluster.state.core.names import parse_address
-from cluster.state.members import failovers
 
 # An attempt is short and soon repeated, so that a link that returns is used within seconds.
 AGAIN_S: Final = 1.0
@@ -38,22 +37,6 @@ watchword_fenced 1
 # TYPE watchword_serving gauge
 watchword_serving 0
 """
-
-
-def notice_of(state: State, now_ms: int) -> tuple[Notice, list[str]] | None:
-    """The notice that a node with this state sends, and the peer addresses that get it."""
-    if (failover := failovers.announced(state, now_ms)) is None:
-        return None
-    identity, first = state.identity, failover.first
-    notice = Notice(
-        identity.incarnation_counter,
-        identity.incarnation_id,
-        failover.at_ms,
-        first.name,
-        first.client_address,
-        first.peer_address,
-    )
-    return notice, failovers.replaced(state, failover)
 
 
 async def announce(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+from collections import deque
 from random import SystemRandom
 from typing import Any, NamedTuple
 
@@ -34,11 +35,13 @@ from cluster.node.consensus.refused_frames import look_for_refusals
 from cluster.node.errors import EXIT_STOPPED, AddressError, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY
-from cluster.node.fence_files import Fence, lifted, read_fence, write_fence
+from cluster.node.fence_files import lifted, read_fence, write_fence
+from cluster.node.fence_rules import RIVALS_KEPT, Fence, fence_for, notice_of
 from cluster.node.instruments import Measures
 from cluster.node.logs import Threshold
 from cluster.node.metrics.exposition import Sources
 from cluster.node.metrics.port import metrics_responder
+from cluster.node.next_authority import follow_authority
 from cluster.node.open_files import connections_max, raise_limit
 from cluster.node.problems import Problems
 from cluster.node.recovery_advice import changed_address
@@ -50,7 +53,7 @@ from cluster.node.startup import Prepared
 from cluster.node.storage.snapshot_policy import SnapshotPolicy, disk_space_problem
 from cluster.node.view import ClusterViews, Leadership
 from cluster.raft.errors import RaftError
-from cluster.raft.fence_notice import Notice, Standing, fences
+from cluster.raft.fence_notice import Notice
 from cluster.services.administration import AdministrationService
 from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.app.app import AppService
@@ -81,9 +84,6 @@ from cluster.services.users.people import PeopleService
 from cluster.state.challenges.commands import ReturnLease
 from cluster.state.clients.reads import is_revoked
 from cluster.state.core.records import Role
-from cluster.state.core.store import SINGLE
-from cluster.state.members.membership import members_of
-from cluster.state.members.records import FAILOVER
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 
@@ -185,6 +185,7 @@ class Node:
         self._stopped: asyncio.Future[int] = self._loop.create_future()
         self.reason = ""  # why the node failed
         self.fence: Fence | None = None
+        self._rivals: deque[Notice] = deque(maxlen=RIVALS_KEPT)
         self.is_terminated = False
         measures, limits = Measures(), trail_limits(self._options.events)
         self._events = event_writer(
@@ -324,9 +325,10 @@ class Node:
             for work in (
                 *(self._watch_health(), self._maintain(), self._files.watch(), self._scrub.run()),
                 self._console.keep_up(),
+                follow_authority(self._consensus, self._files.certificate, self._is_settled, self._log),
                 self._bootstrap_port().run(),
                 fencing.announce(
-                    lambda: fencing.notice_of(self._consensus.state, self._clock.wall_ms()),
+                    lambda: notice_of(self._consensus.state, self._clock.wall_ms(), self._rivals),
                     lambda: self._consensus.links.client_tls,
                 ),
             )
@@ -348,7 +350,13 @@ class Node:
             self._log.warning("certificate_ends_soon", days_left=days, file=str(self._configuration.certificate_file))
 
     def _hosting(self) -> Hosting:
-        return Hosting(Leadership(self._consensus), IssuingAuthority(), os.urandom)
+        return Hosting(Leadership(self._consensus), IssuingAuthority(), os.urandom, self._trusted_roots)
+
+    def _trusted_roots(self) -> bytes:
+        return b"" if self._client_port.is_distrusting else self._files.certificate.tls.root_pem
+
+    def _is_settled(self) -> bool:
+        return self._views.is_ready() and not self._client_port.is_distrusting
 
     def _bootstrap_port(self) -> BootstrapPort:
         return BootstrapPort(
@@ -461,12 +469,11 @@ class Node:
 
     def _told_of_failover(self, notice: Notice) -> None:
         """Stop serving if the failover replaces this node's incarnation."""
-        state, identity = self._consensus.state, self._opened.identity
-        failover = state.read(FAILOVER, SINGLE)
-        own = Standing(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
-        if not self._stopped.done() and fences(notice, own, self._lifted):
-            others = (each for member_id, each in members_of(state).items() if member_id != self._opened.member_id)
-            self.fence = Fence(notice, tuple(each.peer_address for each in others))
+        fence = fence_for(notice, self._consensus.state, self._opened.member_id, self._lifted)
+        if fence is None:
+            self._rivals.append(notice)
+        elif not self._stopped.done():
+            self.fence = fence
             self._stopped.set_result(EXIT_STOPPED)
 
     def _failed(self, error: Exception) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from structlog.typing import FilteringBoundLogger
 
+from cluster.node.certificates.checks import roots_in
 from cluster.node.certificates.client_port import ClientPort
 from cluster.node.certificates.renewal import Contexts, NodeCertificate
 from cluster.node.certificates.tls_files import TlsFiles
@@ -96,8 +97,9 @@ class FileReloader:
 
     async def _use_certificate(self, tls: TlsFiles, contexts: Contexts) -> None:
         """Use the certificate for new connections of clients and peers."""
-        await self._client_port.change(tls, distrusted=tls.root_pem != self.certificate.tls.root_pem)
-        self._consensus.links.renew(*contexts)
+        distrusted = not roots_in(self.certificate.tls.root_pem) <= roots_in(tls.root_pem)
+        await self._client_port.change(tls, distrusted=distrusted)
+        self._consensus.links.renew(*contexts, distrusted=distrusted)
 
     def _apply(self, options: NodeConfiguration) -> None:
         """Apply every option that `configuration.watch.FOLLOWED` lists."""

@@ -5,7 +5,7 @@ node's certificate of the same cluster. Nodes send notices only if `watchword fa
 state, which a restore and a drill never do, or if they are fenced themselves.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Annotated, Final, NamedTuple
 
 import msgspec
@@ -43,6 +43,11 @@ def fences(notice: Notice, own: Standing, lifted: Collection[str] = ()) -> bool:
     if notice.incarnation_id == own.incarnation_id or notice.incarnation_id in lifted:
         return False
     return Standing(notice.counter, notice.at_ms, notice.incarnation_id) > own
+
+
+def may_announce(certified: tuple[str, str] | None, cluster_id: str, was_removed: Callable[[str], bool]) -> bool:
+    """Whether a notice counts. `certified`: the cluster id and member id in the sender's certificate, if any."""
+    return certified is not None and certified[0] == cluster_id and not was_removed(certified[1])
 
 
 def encode_notice(notice: Notice) -> bytes:

@@ -137,9 +137,15 @@ class Links:
         self._accepting = asyncio.get_running_loop().create_task(self._accept(listening))
         self._accepting.add_done_callback(lambda _: listening.close())  # also if it is cancelled before it starts
 
-    def renew(self, server_tls: ssl.SSLContext, client_tls: ssl.SSLContext) -> None:
-        """Use other certificates for new connections. Open ones stay."""
+    def renew(self, server_tls: ssl.SSLContext, client_tls: ssl.SSLContext, *, distrusted: bool = False) -> None:
+        """Use other certificates for new connections. Open ones stay, unless a root certificate is `distrusted` now."""
         self._server_tls, self._client_tls = server_tls, client_tls
+        if distrusted:
+            for connection in list(self._unauthenticated):
+                connection.end()
+            peers = self._peers
+            self._connect_to({})  # this also ends the attempts that are under way
+            self._connect_to(peers)
 
     def set_peers(self, peers: Mapping[str, PeerAddress]) -> None:
         """Set the addresses of the other members, by member id, and end the connections to all others.

@@ -12,7 +12,7 @@ import asyncio
 import ssl
 from typing import Protocol, cast
 
-from cluster.raft.fence_notice import Notice, decode_notice
+from cluster.raft.fence_notice import Notice, decode_notice, may_announce
 from cluster.raft.framing import FrameDecoder, FramingError, encode_frame
 from cluster.raft.handshake import (
     INTRODUCTION_BYTES_MAX,
@@ -225,8 +225,7 @@ class Accepted(PeerConnection):
         self._open(other.member_id)
 
     def _notice_received(self, notice: Notice) -> None:
-        certified = self._certified()
-        if certified is None or certified[0] != self._owner.own.cluster_id or self._owner.was_removed(certified[1]):
+        if not may_announce(self._certified(), self._owner.own.cluster_id, self._owner.was_removed):
             raise RefusedError("the notice of a failover is not from a node of this cluster")
         self._owner.told_of_failover(notice)
         self.end()

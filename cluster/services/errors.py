@@ -438,6 +438,21 @@ class ErrorKind(Enum):
         "CLUSTER_VERSION",
     )
 
+    AUTHORITY_CHANGED = _precondition(
+        "no replacement of the certificate authority with this root is under way",
+        "see `watchword authority status`",
+        "root_certificate",
+    )
+    AUTHORITY_PENDING = _precondition(
+        "not all nodes have completed the previous step of the authority's replacement",
+        "see `watchword authority status`; start the nodes that are offline, or remove those that are lost",
+        "step",
+    )
+    AUTHORITY_REPLACING = _precondition(
+        "the cluster issues no such certificate while its certificate authority is being replaced",
+        "finish `watchword authority replace` first",
+        "csr",
+    )
     KEK_IN_FORCE = _precondition(
         "key-encryption key {id} is already in use",
         "make a new one (`watchword key new FILE`) and give it to every node first",

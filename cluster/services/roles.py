@@ -34,11 +34,14 @@ from cluster.state.clients.commands import (
     AcquireLease,
     AddClient,
     ApproveConnector,
+    CertifyHolder,
     PutConnector,
     ReleaseLease,
     RenewClient,
     RenewLease,
+    ReportHolder,
     RevokeClient,
+    StepAuthority,
 )
 from cluster.state.core.commands import Access, allow
 from cluster.state.core.names import KEY, PERSON
@@ -217,6 +220,10 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "AcceptClock": AcceptClock.ACCESS,
         "RotateKeys": RotateKeys.ACCESS,
         "GetKeys": allow(*AUDIT),
+        "GetAuthority": allow(*Role),
+        "StepAuthority": StepAuthority.ACCESS,
+        "ReportHolder": ReportHolder.ACCESS,
+        "CertifyHolder": CertifyHolder.ACCESS,
         "ReleaseLease": ReleaseLease.ACCESS,
         "ListLeases": allow(*LEASES),
     },

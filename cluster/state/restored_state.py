@@ -19,7 +19,7 @@ from cluster.state.apply import Position, Record, State
 from cluster.state.browsers.records import BROWSERS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
-from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, ROLES, IssuedCertificate
+from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
 from cluster.state.codes_used_later import LaterUse, furthest
 from cluster.state.core import digest
 from cluster.state.core.commands import VERSION
@@ -172,6 +172,7 @@ class _Work:
             MEMBERS.name: self._member,
             PINS.name: self._pin,
             RECOVERY_CODES.name: self._recovery_codes,
+            REPLACEMENT.name: _replacement,
             ROLES.name: self._client,
             TOKENS.name: self._token,
             # The only member is a new one. It starts with a new data key, under the key that the restore was given.
@@ -343,6 +344,12 @@ class _Work:
         """The key with a generation that is not newer than the present one: see `requests`."""
         number = min(int.from_bytes(key[:_NUMBER_BYTES], "big"), self.now_ms // GENERATION_MS)
         return number.to_bytes(_NUMBER_BYTES, "big") + key[_NUMBER_BYTES:]
+
+
+def _replacement(key: bytes, packed: bytes) -> Iterator[Record]:
+    """An unfinished replacement of the authority returns to its first step: the new node has an old certificate."""
+    found = REPLACEMENT.decode(packed)
+    yield REPLACEMENT.name, key, _encode(replace(found, step=Step.TRUST) if found.is_under_way else found)
 
 
 def _gone(_key: bytes, _packed: bytes) -> Iterator[Record]:

@@ -2,13 +2,15 @@
 
 import asyncio
 import json
+import socket
 import ssl
 import subprocess
 
 import httpx
 import pytest
 
-from cluster.node import fencing
+from cluster.node import fence_rules, fencing
+from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.configuration.options import load_configuration
 from cluster.node.restore.restored_node import begin_incarnation
 from cluster.node.restore.source import recover_source
@@ -124,13 +126,19 @@ async def test_neither_a_trial_restore_nor_a_certificate_without_a_node_fences(s
     cluster.kill(1)
     fail_over(cluster, 1)
     run(cluster, "backup", "create", tmp_path / "backup")
-
     keys = OpeningKeys((load_kek(f"file:{cluster.directory / 'kek.key'}"),))
+    with socket.create_server(("127.0.0.1", 0)) as rival:  # an earlier failover on an unknown machine is answered
+        rival.settimeout(60)
+        earlier = Notice(2, "aa", 1, "x", "127.0.0.1:1", f"127.0.0.1:{rival.getsockname()[1]}")
+        as_node = peer_contexts(*node.tls_files, [load_kek(f"file:{cluster.directory / 'kek.key'}")])[1]
+        await fencing._send(encode_frame(encode_notice(earlier)), str(node.peer), as_node)
+        rival.accept()[0].close()
+
     recovered = recover_source(BackupFiles(), tmp_path / "backup", keys)
     now_ms = recovered.state.position.stamp_ms
     trial = begin_incarnation(recovered, Member("trial", "a:1", "a:2"), 0, Options(), bytes, now_ms)
-    assert fencing.notice_of(recovered.state, now_ms) is not None
-    assert fencing.notice_of(trial.state, now_ms) is None
+    assert fence_rules.notice_of(recovered.state, now_ms) is not None
+    assert fence_rules.notice_of(trial.state, now_ms) is None
 
 
 @pytest.mark.long

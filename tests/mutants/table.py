@@ -5,9 +5,11 @@ import re
 from tests.mutants import (
     api,
     audit_trail,
+    authority,
     browsers,
     console,
     credentials,
+    failover,
     gateways,
     hazards,
     histories,
@@ -47,5 +49,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *locations.MUTANTS,
     *web_tokens.MUTANTS,
     *browsers.MUTANTS,
+    *failover.MUTANTS,
+    *authority.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

@@ -141,7 +141,8 @@ def test_every_service_has_a_limit_of_calls_under_way() -> None:
 def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
     changing = {method for method, request in every_rpc() if "request_id" in request.DESCRIPTOR.fields_by_name}
     own = "/watchword.v1.Administration/RenewClient"  # its own certificate
-    assert {method for method in changing if Role.AUDITOR in roles.ALLOWED[method]} == {own}
+    report = "/watchword.v1.Cluster/ReportHolder"  # the same, while the authority is replaced
+    assert {method for method in changing if Role.AUDITOR in roles.ALLOWED[method]} == {own, report}
     assert Role.HELPDESK not in roles.ALLOWED["/watchword.v1.Administration/AddToken"]
     assert {method for method, allowed in roles.ALLOWED.items() if not allowed} <= roles.FOR_INVITED | roles.FOR_NODES
     assert {method for method, allowed in roles.ALLOWED.items() if Role.FRONTEND in allowed} == {
@@ -163,6 +164,8 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Authentication/GetAcrRules",
         "/watchword.v1.Cluster/GetStatus",
         "/watchword.v1.Cluster/ReportFailedServers",
+        "/watchword.v1.Cluster/GetAuthority",
+        "/watchword.v1.Cluster/ReportHolder",
         "/watchword.v1.Challenges/Begin",
         "/watchword.v1.Challenges/Exempt",
         "/watchword.v1.Challenges/Await",
@@ -185,6 +188,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "GetStatus",
         "ReportFailedServers",  # changes only the answering node's memory
         "GetKeys",
+        "GetAuthority",
         "Read",
         "ListMail",
         "GetConnector",

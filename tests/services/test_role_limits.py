@@ -39,6 +39,7 @@ def test_only_staff_roles_and_connectors_read_user_records():
 
 def test_connectors_for_phones_and_email_start_no_sign_in_and_edit_no_user():
     common = {"Administration/RenewClient", "People/GetConnector", "People/PutConnector", "Cluster/GetStatus"}
+    common |= {"Cluster/GetAuthority", "Cluster/ReportHolder"}
     common |= {f"Cluster/{each}" for each in ("AcquireLease", "RenewLease", "ReleaseLease", "ListLeases")}
     common |= {"Cluster/ReportFailedServers"}
     assert methods_of(Role.CALLER) - common == {"Errands/Attend", "Errands/Report"}

@@ -211,6 +211,8 @@ async def test_an_agent_can_call_only_the_methods_of_agents(site: Site) -> None:
         *(f"Cluster/{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "GetStatus")),
         "Cluster/ReportFailedServers",
         "Administration/RenewClient",
+        "Cluster/GetAuthority",
+        "Cluster/ReportHolder",
     }, "other methods"
     agent = site.client(leaf)
     assert await reason(agent.renew_client(CSR)) == "NOT_THIS_MACHINE"

@@ -1,5 +1,7 @@
 """The simulated cluster: its machines, their network, and the checks that compare machines."""
 
+from copy import copy
+
 from cluster.state.apply import State
 from cluster.state.handlers import CURRENT
 from cluster.state.members import reads as member_reads
@@ -89,6 +91,14 @@ class Cluster:
         machine = self._add(name, None)
         machine.faults_ended = self.network.faults_ended
         return machine
+
+    def beside(self, founding: Founding, name: str) -> "Cluster":
+        """A restored cluster with one new machine, in the same network, while this one goes on."""
+        other = copy(self)
+        other.machines, other.former, other.founding = [], [], founding
+        other.checks = other._new_checks([founding.member_ids[name]])
+        other._add(name, None)
+        return other
 
     @property
     def active(self) -> list[Machine]:

@@ -10,6 +10,7 @@ import sys
 import time
 
 from tests.simulation.cluster_loss import SOURCES
+from tests.simulation.failover import run_failover
 from tests.simulation.faults import FAULTS
 from tests.simulation.history import Outcome, run_seed
 
@@ -41,11 +42,14 @@ def options_of(arguments: list[str]) -> argparse.Namespace:
     parser.add_argument("--source", choices=tuple(SOURCES), help="lose the cluster, and restore it from this")
     parser.add_argument("--emphasis", type=_emphasis, metavar="FAULT=ODDS,...", help="set the odds of these faults")
     parser.add_argument("--site", action="store_true", help="also change the site file, secrets and machines")
+    parser.add_argument("--failover", action="store_true", help="cut the link between two locations, and fail over")
     parser.add_argument("-q", "--quiet", action="store_true", help="print one line for each seed, without traces")
     return parser.parse_args(arguments)
 
 
 def run(seed: int, options: argparse.Namespace) -> Outcome:
+    if options.failover:
+        return run_failover(seed)
     return run_seed(
         seed,
         nodes=options.nodes,

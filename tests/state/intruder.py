@@ -201,6 +201,7 @@ class Intrusion(Accounts):
             "shows_number": lambda: self.random.random() < 0.8,
             "application": lambda: choice(("portal", "VPN")),
             "step": lambda: choice(tuple(PasswordStep)),
+            "reached": lambda: 1,
             "begun": lambda: self._recent(self.counted, ""),
             "lease": lambda: lease,
             "epoch": lambda: held.epoch if held else 1,

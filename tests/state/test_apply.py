@@ -262,6 +262,8 @@ def test_every_kind_asks_for_a_role(kind: Kind) -> None:
     fields |= {"command_version": 1, "release": "1", "number": 1}
     fields |= {"browser_id": "", "by_email": True, "methods": []}
     fields |= {"kit": ["kit", "", "", 0, False], "machines": 1, "with_node": True, "host": "a", "location": ""}
+    fields |= {"step": 1, "reached": 1, "root": b"", "certificates": []}
+    fields |= {"holder": "", "chains": [], "first": [b"", 0, 0]}
     fields |= {"hash": [bytes(16), bytes(32), 8, 1, 1]}
     fields |= {"rules": [], "accounts": [], "groups": []}
     fields |= {"data": b"x", "replaces": 0, "file": [], "needs": [], "value": [], "services": [], "report": []}

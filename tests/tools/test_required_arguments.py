@@ -95,8 +95,10 @@ REFUSALS = {
 }
 # Those that need --config would serve until they are stopped, or contact other servers. They get as far as this error.
 NO_CONFIGURATION = r"\bnew\b.*[Nn]o such file"
-# These would listen on fixed ports, or change this machine's installation. tests/setup and tests/failover run them.
+# These would listen on fixed ports, or change this machine's installation or the cluster's authority. tests/setup,
+# tests/failover and tests/authority run them.
 ONLY_PARSED = {
+    "authority replace",
     "up",
     "container",
     "setup",

@@ -20,6 +20,7 @@ from cluster.state.site.records import TURN
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError
 from tools.agent import certificates
+from tools.agent.authority import AuthorityFollower
 from tools.agent.backups import NodeBackups
 from tools.agent.checks import Checks
 from tools.agent.directory import Kept, load_kept, save_kept
@@ -60,6 +61,7 @@ class Agent:
         self._backups = NodeBackups(options)
         self._checks = Checks(lambda: [*self._running.values()], self._backups)
         self._renewal = Renewal(lambda: self._client, launcher, options, log)
+        self._authority = AuthorityFollower(profile, log)
         self._progress: SiteProgress | None = None  # as the nodes last told it
         self._dealt_with: SiteProgress | None = None
         self._problem = ""  # why the latest change has failed here
@@ -123,6 +125,8 @@ class Agent:
         """Deal with the latest change, if there is one, and report. Raises WatchwordError."""
         if (progress := self._progress) is None:
             return
+        if await self._authority.install(self._client, self._kept, progress.authority):
+            self._dealt_with = None
         if progress != self._dealt_with:
             await certificates.renew_own(self._client, self._profile)
             await self._learn(progress.endpoints)
@@ -134,6 +138,7 @@ class Agent:
                 await self._renewal.take(self._good, 0)
                 self._dealt_with = progress
         await self._report()
+        await self._authority.report(self._client, [each.plan for each in self._running.values()])
         self._trouble = ""
 
     async def _learn(self, members: Sequence[str]) -> None:

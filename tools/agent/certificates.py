@@ -7,6 +7,7 @@ from pathlib import Path
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from cluster.node.certificates.checks import is_under
 from cluster.node.certificates.tls_files import load_tls_files
 from cluster.node.configuration.options import load_configuration
 from cluster.node.key_ring import load_keks
@@ -65,7 +66,8 @@ async def certified(plan: Plan, kept: Kept, profile: Profile, client: Client | N
     name = "+".join(plan.services)
     key, chain = kept.certificates.get(name, (b"", b""))
     is_usable = bool(chain) and is_of(chain, profile.certificate_file.read_bytes())
-    if client is not None and (not is_usable or is_due(chain, datetime.now(UTC))):
+    is_trusted = is_under(chain, profile.ca_file.read_bytes())  # the authority may have been replaced
+    if client is not None and (not is_usable or not is_trusted or is_due(chain, datetime.now(UTC))):
         private = ec.generate_private_key(ec.SECP256R1())
         answer = await client.issue_certificate(plan.services, signed_request(private))
         key, chain = kept.certificates[name] = key_pem(private), answer.certificate_chain

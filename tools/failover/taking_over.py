@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from cluster.node import fence_files
 from cluster.node.clock import system_wall_ms
+from cluster.node.fence_rules import takeover
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import restore
 from cluster.node.restore.state_copy import Recovered
@@ -111,10 +112,12 @@ def _write_new_files(
     place: Place, recovered: Recovered, others: list[GetStatusResponse], counter_jump: int
 ) -> dict[str, Any]:
     fence, now_ms = fence_files.read_fence(place.node.directory), system_wall_ms()
-    known = [*(each.incarnation.counter for each in others), fence.notice.counter if fence else 0]
-    known += fence_files.lifted(place.node.directory).values()
-    peers = [fence.notice.peer_address] if fence else []
-    peers += [node.peer_address for each in others for node in (each.node, *each.peers) if node.peer_address]
+    planned = takeover(
+        fence,
+        fence_files.lifted(place.node.directory),
+        (each.incarnation.counter for each in others),
+        (node.peer_address for each in others for node in (each.node, *each.peers) if node.peer_address),
+    )
     keks = place.keks()
     wanted = member_reads.key_status(recovered.state, keks[0].id).kek_id
     plan = Plan(
@@ -122,8 +125,8 @@ def _write_new_files(
         node=place.planned(),
         kek=next((each for each in keks if each.id == wanted), keks[0]),
         kek_spec=place.node.kek,
-        incarnation=max(known) + 1,
-        options=Options(counter_jump, failover=True, further_peers=tuple(peers)),
+        incarnation=planned.incarnation,
+        options=Options(counter_jump, failover=True, further_peers=planned.further_peers),
     )
     shutil.rmtree(place.new_files, ignore_errors=True)
     made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)

@@ -68,6 +68,7 @@ OF_NODES: Final = {
     "leader_changed": "There is a new leader, or none.",
     "member_rolled_back": "A node came back with older data, and is refused: run `watchword node recover` there.",
     "node_key_not_sealed": "The file of the node's private key could not be encrypted.",
+    "authority_request": "The node asks for new certificates: confirm this fingerprint to replace the CA.",
     "node_key_sealed": "The file of the node's private key was encrypted.",
     "not_serving": "The node serves no clients.",
     "out_of_service": "The cluster uses a newer release than this node: upgrade the node.",
@@ -100,6 +101,7 @@ OF_NODES: Final = {
 }
 OF_CONNECTORS: Final = {
     "acme_renewed": "Agent: the cluster has a new certificate for browsers, by ACME.",
+    "authority_request": "The agent asks for new certificates: confirm this fingerprint to replace the CA.",
     "acme_failed": "Agent: ACME has given no certificate for browsers; `why` gives the cause.",
     "agent_ended": "A container's agent has ended, and is started again.",
     "change_failed": "Agent: this machine could not take a change to the site; `why` gives the cause.",

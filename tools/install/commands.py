@@ -214,7 +214,7 @@ async def create(
     document = {"file": str(made.file), "passphrase": made.passphrase, "has_root_key": made.has_root_key}
     session.output.answer(document, *made.lines())
     if not made.has_root_key:
-        session.output.note("This kit has no root key. A restore doesn't need it, but keep the file that has it.")
+        session.output.note("This kit has no root key. A restore doesn't need it, but keep any file that has it.")
     return ExitCode.OK
 
 

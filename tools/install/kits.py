@@ -69,12 +69,14 @@ async def create(client: Client, host: Host, former: Kit | None) -> Made:
     if parse_kek(KEK, files[KEK]).id != kek_id:
         advice = "finish the rotation as docs/keys-and-certificates.md says"
         raise FailedPrecondition("the key in /etc/watchword is not the cluster's present key", advice=advice)
-    if former is not None and former.files[kit_file.CA] != (host.node / kit_file.CA).read_bytes():
+    replaced = (await client.get_authority()).replaced_roots
+    if former is not None and former.files[kit_file.CA] not in ((host.node / kit_file.CA).read_bytes(), *replaced):
         raise InvalidArgument("the former kit belongs to another cluster", advice="name this cluster's kit")
     files[RECOVERY_KEY] = former.files[RECOVERY_KEY] if former else recovery_text(new_recovery_key(os.urandom)).encode()
-    if former is not None and ROOT_KEY in former.files:
+    # The key of a root that `watchword authority replace` has made is never stored.
+    if not replaced and former is not None and ROOT_KEY in former.files:
         files[ROOT_KEY] = former.files[ROOT_KEY]
-    elif (host.node / ROOT_KEY).exists():
+    elif not replaced and (host.node / ROOT_KEY).exists():
         files[ROOT_KEY] = (host.node / ROOT_KEY).read_bytes()
     name = f"{CLIENT_PREFIX}{time.strftime('%Y%m%d', time.gmtime())}-{os.urandom(2).hex()}"
     files |= await _new_operator(client, host, name)

@@ -65,7 +65,10 @@ def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, An
         recovered = recover_source(BackupFiles(), asked.source, keys, until, progress.count)
     # Anyone who knows the public recovery key can make a file that it opens, but not an issuing CA below this root.
     if client_reads.issuing_key(recovered.state).root_certificate.strip() != kit.files[CA].strip():
-        raise DataRefusedError(f"{recovered.file} is not from the cluster of this kit; name that cluster's backups")
+        raise DataRefusedError(
+            f"{recovered.file} is not from the cluster of this kit, or has another certificate authority; name that"
+            " cluster's backups, and after `watchword authority replace` use a kit and a backup that were made since"
+        )
     if member_reads.key_status(recovered.state, kek.id).kek_id != kek.id:
         kek = new_kek(os.urandom)  # the kit's key was retired, perhaps because it was stolen
     options = Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes)

@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import authority_pb2 as watchword_dot_v1_dot_authority__pb2
 from watchword.v1 import cluster_pb2 as watchword_dot_v1_dot_cluster__pb2
 from watchword.v1 import keys_pb2 as watchword_dot_v1_dot_keys__pb2
 from watchword.v1 import leases_pb2 as watchword_dot_v1_dot_leases__pb2
@@ -111,6 +112,26 @@ class ClusterStub:
                 '/watchword.v1.Cluster/GetKeys',
                 request_serializer=watchword_dot_v1_dot_keys__pb2.GetKeysRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_keys__pb2.GetKeysResponse.FromString,
+                _registered_method=True)
+        self.GetAuthority = channel.unary_unary(
+                '/watchword.v1.Cluster/GetAuthority',
+                request_serializer=watchword_dot_v1_dot_authority__pb2.GetAuthorityRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_authority__pb2.GetAuthorityResponse.FromString,
+                _registered_method=True)
+        self.StepAuthority = channel.unary_unary(
+                '/watchword.v1.Cluster/StepAuthority',
+                request_serializer=watchword_dot_v1_dot_authority__pb2.StepAuthorityRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_authority__pb2.StepAuthorityResponse.FromString,
+                _registered_method=True)
+        self.ReportHolder = channel.unary_unary(
+                '/watchword.v1.Cluster/ReportHolder',
+                request_serializer=watchword_dot_v1_dot_authority__pb2.ReportHolderRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_authority__pb2.ReportHolderResponse.FromString,
+                _registered_method=True)
+        self.CertifyHolder = channel.unary_unary(
+                '/watchword.v1.Cluster/CertifyHolder',
+                request_serializer=watchword_dot_v1_dot_authority__pb2.CertifyHolderRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_authority__pb2.CertifyHolderResponse.FromString,
                 _registered_method=True)
 
 
@@ -230,6 +251,36 @@ class ClusterServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetAuthority(self, request, context):
+        """Returns the progress of the latest replacement of the certificate authority.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def StepAuthority(self, request, context):
+        """Begins a step of that replacement. FAILED_PRECONDITION with the reason AUTHORITY_PENDING until all nodes have
+        reported the step before, AUTHORITY_CHANGED if the replacement has another root. The last step revokes the clients
+        without a new certificate, and deletes all invitations and join codes.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportHolder(self, request, context):
+        """Reports the caller's step, and asks for new certificates.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CertifyHolder(self, request, context):
+        """Stores the new certificates of a holder, which the operator has signed outside the cluster.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ClusterServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -307,6 +358,26 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.GetKeys,
                     request_deserializer=watchword_dot_v1_dot_keys__pb2.GetKeysRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_keys__pb2.GetKeysResponse.SerializeToString,
+            ),
+            'GetAuthority': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetAuthority,
+                    request_deserializer=watchword_dot_v1_dot_authority__pb2.GetAuthorityRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_authority__pb2.GetAuthorityResponse.SerializeToString,
+            ),
+            'StepAuthority': grpc.unary_unary_rpc_method_handler(
+                    servicer.StepAuthority,
+                    request_deserializer=watchword_dot_v1_dot_authority__pb2.StepAuthorityRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_authority__pb2.StepAuthorityResponse.SerializeToString,
+            ),
+            'ReportHolder': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportHolder,
+                    request_deserializer=watchword_dot_v1_dot_authority__pb2.ReportHolderRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_authority__pb2.ReportHolderResponse.SerializeToString,
+            ),
+            'CertifyHolder': grpc.unary_unary_rpc_method_handler(
+                    servicer.CertifyHolder,
+                    request_deserializer=watchword_dot_v1_dot_authority__pb2.CertifyHolderRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_authority__pb2.CertifyHolderResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -714,6 +785,114 @@ class Cluster:
             '/watchword.v1.Cluster/GetKeys',
             watchword_dot_v1_dot_keys__pb2.GetKeysRequest.SerializeToString,
             watchword_dot_v1_dot_keys__pb2.GetKeysResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetAuthority(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/GetAuthority',
+            watchword_dot_v1_dot_authority__pb2.GetAuthorityRequest.SerializeToString,
+            watchword_dot_v1_dot_authority__pb2.GetAuthorityResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def StepAuthority(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/StepAuthority',
+            watchword_dot_v1_dot_authority__pb2.StepAuthorityRequest.SerializeToString,
+            watchword_dot_v1_dot_authority__pb2.StepAuthorityResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportHolder(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/ReportHolder',
+            watchword_dot_v1_dot_authority__pb2.ReportHolderRequest.SerializeToString,
+            watchword_dot_v1_dot_authority__pb2.ReportHolderResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CertifyHolder(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/CertifyHolder',
+            watchword_dot_v1_dot_authority__pb2.CertifyHolderRequest.SerializeToString,
+            watchword_dot_v1_dot_authority__pb2.CertifyHolderResponse.FromString,
             options,
             channel_credentials,
             insecure,

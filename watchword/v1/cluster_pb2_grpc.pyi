@@ -5,6 +5,7 @@ The cluster: the status of its nodes, leases, members and keys."""
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import authority_pb2 as _authority_pb2
 from watchword.v1 import cluster_pb2 as _cluster_pb2
 from watchword.v1 import keys_pb2 as _keys_pb2
 from watchword.v1 import leases_pb2 as _leases_pb2
@@ -80,6 +81,17 @@ class ClusterStub:
     the reason ROTATION_PENDING during another rotation, KEK_NOT_HELD if a node lacks the new key-encryption key.
     """
     GetKeys: _grpc.UnaryUnaryMultiCallable[_keys_pb2.GetKeysRequest, _keys_pb2.GetKeysResponse]
+    GetAuthority: _grpc.UnaryUnaryMultiCallable[_authority_pb2.GetAuthorityRequest, _authority_pb2.GetAuthorityResponse]
+    """Returns the progress of the latest replacement of the certificate authority."""
+    StepAuthority: _grpc.UnaryUnaryMultiCallable[_authority_pb2.StepAuthorityRequest, _authority_pb2.StepAuthorityResponse]
+    """Begins a step of that replacement. FAILED_PRECONDITION with the reason AUTHORITY_PENDING until all nodes have
+    reported the step before, AUTHORITY_CHANGED if the replacement has another root. The last step revokes the clients
+    without a new certificate, and deletes all invitations and join codes.
+    """
+    ReportHolder: _grpc.UnaryUnaryMultiCallable[_authority_pb2.ReportHolderRequest, _authority_pb2.ReportHolderResponse]
+    """Reports the caller's step, and asks for new certificates."""
+    CertifyHolder: _grpc.UnaryUnaryMultiCallable[_authority_pb2.CertifyHolderRequest, _authority_pb2.CertifyHolderResponse]
+    """Stores the new certificates of a holder, which the operator has signed outside the cluster."""
 
 @_typing.type_check_only
 class ClusterAsyncStub(ClusterStub):
@@ -130,6 +142,17 @@ class ClusterAsyncStub(ClusterStub):
     the reason ROTATION_PENDING during another rotation, KEK_NOT_HELD if a node lacks the new key-encryption key.
     """
     GetKeys: _aio.UnaryUnaryMultiCallable[_keys_pb2.GetKeysRequest, _keys_pb2.GetKeysResponse]  # type: ignore[assignment]
+    GetAuthority: _aio.UnaryUnaryMultiCallable[_authority_pb2.GetAuthorityRequest, _authority_pb2.GetAuthorityResponse]  # type: ignore[assignment]
+    """Returns the progress of the latest replacement of the certificate authority."""
+    StepAuthority: _aio.UnaryUnaryMultiCallable[_authority_pb2.StepAuthorityRequest, _authority_pb2.StepAuthorityResponse]  # type: ignore[assignment]
+    """Begins a step of that replacement. FAILED_PRECONDITION with the reason AUTHORITY_PENDING until all nodes have
+    reported the step before, AUTHORITY_CHANGED if the replacement has another root. The last step revokes the clients
+    without a new certificate, and deletes all invitations and join codes.
+    """
+    ReportHolder: _aio.UnaryUnaryMultiCallable[_authority_pb2.ReportHolderRequest, _authority_pb2.ReportHolderResponse]  # type: ignore[assignment]
+    """Reports the caller's step, and asks for new certificates."""
+    CertifyHolder: _aio.UnaryUnaryMultiCallable[_authority_pb2.CertifyHolderRequest, _authority_pb2.CertifyHolderResponse]  # type: ignore[assignment]
+    """Stores the new certificates of a holder, which the operator has signed outside the cluster."""
 
 class ClusterServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -267,5 +290,40 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         request: _keys_pb2.GetKeysRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_keys_pb2.GetKeysResponse, _abc.Awaitable[_keys_pb2.GetKeysResponse]]: ...
+
+    @_abc_1.abstractmethod
+    def GetAuthority(
+        self,
+        request: _authority_pb2.GetAuthorityRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_authority_pb2.GetAuthorityResponse, _abc.Awaitable[_authority_pb2.GetAuthorityResponse]]:
+        """Returns the progress of the latest replacement of the certificate authority."""
+
+    @_abc_1.abstractmethod
+    def StepAuthority(
+        self,
+        request: _authority_pb2.StepAuthorityRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_authority_pb2.StepAuthorityResponse, _abc.Awaitable[_authority_pb2.StepAuthorityResponse]]:
+        """Begins a step of that replacement. FAILED_PRECONDITION with the reason AUTHORITY_PENDING until all nodes have
+        reported the step before, AUTHORITY_CHANGED if the replacement has another root. The last step revokes the clients
+        without a new certificate, and deletes all invitations and join codes.
+        """
+
+    @_abc_1.abstractmethod
+    def ReportHolder(
+        self,
+        request: _authority_pb2.ReportHolderRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_authority_pb2.ReportHolderResponse, _abc.Awaitable[_authority_pb2.ReportHolderResponse]]:
+        """Reports the caller's step, and asks for new certificates."""
+
+    @_abc_1.abstractmethod
+    def CertifyHolder(
+        self,
+        request: _authority_pb2.CertifyHolderRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_authority_pb2.CertifyHolderResponse, _abc.Awaitable[_authority_pb2.CertifyHolderResponse]]:
+        """Stores the new certificates of a holder, which the operator has signed outside the cluster."""
 
 def add_ClusterServicer_to_server(servicer: ClusterServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

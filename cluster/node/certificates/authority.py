@@ -10,10 +10,19 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.asymmetric.types import CertificatePublicKeyTypes
 
-from cluster.node.certificates.checks import UNREADABLE
-from cluster.node.certificates.x509 import Credential, issue_joiner, sign_client, sign_node, valid_until_ms
+from cluster.node.certificates.checks import UNREADABLE, check_authority, is_under, roots_in
+from cluster.node.certificates.x509 import (
+    Credential,
+    issue_joiner,
+    parsed,
+    sign_client,
+    sign_node,
+    valid_until_ms,
+    validity,
+)
+from cluster.node.errors import CertificateError
 from cluster.services.clients.authority import Terms, UnusableRequest
-from cluster.state.clients.records import IssuingKey
+from cluster.state.clients.records import SERIAL_BYTES, IssuedCertificate, IssuingKey
 
 T = TypeVar("T")
 
@@ -63,6 +72,22 @@ class IssuingAuthority:
             issued_ms=terms.issued_ms,
             until_ms=terms.valid_until_ms,
         )
+
+    def check_root(self, root: bytes) -> None:
+        if len(roots_in(root)) != 1 or not is_under(root, root):
+            raise UnusableRequest("must be one self-signed certificate in PEM")
+
+    def check_issuing(self, issuing: IssuingKey) -> None:
+        try:
+            check_authority(issuing.certificate, issuing.private_key, issuing.root_certificate)
+        except CertificateError:
+            raise UnusableRequest("must have signed the certificate of the issuing key") from None
+
+    def issued(self, chain: bytes, root: bytes) -> IssuedCertificate:
+        if not is_under(chain, root):
+            raise UnusableRequest("must be certificates under the new root, in PEM")
+        serial = parsed(chain).serial_number % 256**SERIAL_BYTES  # only those of nodes are longer
+        return IssuedCertificate(serial.to_bytes(SERIAL_BYTES), *validity(chain))
 
 
 def _is_supported(key: CertificatePublicKeyTypes) -> bool:

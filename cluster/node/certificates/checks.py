@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Final
 
 from cryptography import x509
@@ -92,3 +93,20 @@ def check_authority(certificate_pem: bytes, key_pem: bytes, root_pem: bytes) -> 
 def fingerprint(certificate_pem: bytes) -> str:
     """SHA-256 of the certificate, hex."""
     return parsed(certificate_pem).fingerprint(SHA256()).hex()
+
+
+def roots_in(pem: bytes) -> frozenset[x509.Certificate]:
+    """The certificates in a file of roots; none if it can't be read."""
+    try:
+        return frozenset(x509.load_pem_x509_certificates(pem))
+    except UNREADABLE:
+        return frozenset()
+
+
+def is_under(chain_pem: bytes, roots_pem: bytes) -> bool:
+    """Whether one of the roots has signed the last certificate of a chain. Unlike `leads_to`, it ignores the time."""
+    for root in roots_in(roots_pem):
+        with suppress(InvalidSignature, *UNREADABLE):
+            x509.load_pem_x509_certificates(chain_pem)[-1].verify_directly_issued_by(root)
+            return True
+    return False

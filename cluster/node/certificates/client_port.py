@@ -29,6 +29,7 @@ class ClientPort:
         self._make_server = make_server
         self.drain_s = drain_s
         self._servers: list[aio.Server] = []  # the last one is listening; the others are shutting down
+        self._distrusted: list[aio.Server] = []
         self._ending: set[asyncio.Task[None]] = set()
 
     async def open(self, tls: TlsFiles) -> None:
@@ -47,16 +48,24 @@ class ClientPort:
     async def change(self, tls: TlsFiles, *, distrusted: bool) -> None:
         """Use another certificate for new connections.
 
-        `distrusted`: the root certificate changed too, so calls on former connections end within `drain_s`.
+        `distrusted`: a root certificate was removed, so calls on all former connections end within `drain_s`.
 
         Raises:
             RuntimeError: gRPC can't listen a second time. The former certificate stays in use.
         """
         await self._listen(tls)
         grace_s = self.drain_s if distrusted else limits.CONNECTION_AGE_GRACE_MS / 1000
-        ending = asyncio.ensure_future(self._end(self._servers[-2], grace_s))
-        self._ending.add(ending)  # the loop itself does not keep tasks
-        ending.add_done_callback(self._ending.discard)
+        if distrusted:
+            self._distrusted = self._servers[:-1]
+        for server in self._distrusted if distrusted else self._servers[-2:-1]:
+            ending = asyncio.ensure_future(self._end(server, grace_s))
+            self._ending.add(ending)  # the loop itself does not keep tasks
+            ending.add_done_callback(self._ending.discard)
+
+    @property
+    def is_distrusting(self) -> bool:
+        """Whether connections that were accepted with a removed root certificate may still be open."""
+        return any(each in self._servers for each in self._distrusted)
 
     async def close(self, grace_s: float) -> None:
         """Stop listening, and give the calls in progress `grace_s` seconds to finish."""

@@ -8,9 +8,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import ssl
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from functools import partial
 from typing import Protocol
 
 from structlog.typing import FilteringBoundLogger
@@ -32,6 +34,7 @@ from watchword.reloading import warn_before_expiry
 # The names of the problems that are reported here.
 REFUSED = "certificate_refused"
 ENDS_SOON = "certificate_ends_soon"
+NOT_INSTALLED = "certificate_not_installed"
 KEY_BEHIND = "node_key_behind"
 DAYS_LOW = 30
 RETRY_MS = 3_600_000
@@ -82,6 +85,7 @@ class NodeCertificate:
         self._log = log
         self.paths = configuration.tls_files
         self._changes = FileChanges()
+        self._turn = asyncio.Lock()
         self._refused = ""  # why the files' contents are not in use
         # The earliest times of the next attempts:
         self._read_at_ms = 0
@@ -99,6 +103,33 @@ class NodeCertificate:
 
     async def check(self) -> None:
         """Read changed files, renew the certificate and encrypt the private key, if any of these is due."""
+        async with self._turn:
+            await self._check()
+
+    async def install(self, root_pem: bytes, chain_pem: bytes) -> None:
+        """Write and use the files of a step in the replacement of the authority. A failure is reported as a problem."""
+        configuration = self._configuration
+        async with self._turn:
+            changes = [
+                (path, contents)
+                for path, contents, present in (
+                    (configuration.ca_file, root_pem, self.tls.root_pem),
+                    (configuration.certificate_file, chain_pem, self.tls.chain_pem),
+                )
+                if contents != present and not self._refused
+            ]
+            for path, contents in changes:
+                try:
+                    await run_in(self._worker, partial(replace_file, path, contents))
+                except OSError as error:
+                    way_out = "make its directory writable for the node, which has to follow the new authority"
+                    self._problems.set(NOT_INSTALLED, f"{path}: can't be written ({error.strerror}); {way_out}")
+                    return
+            if changes:
+                self._problems.clear(NOT_INSTALLED)
+                await self._read_again()
+
+    async def _check(self) -> None:
         changed = self._changes.completed(await run_in(self._worker, lambda: stamp_of(self.paths)))
         now_ms = self._clock.wall_ms()
         # Refused files are read again: the cause may have been a wrong clock or a lack of file descriptors.

@@ -5,8 +5,10 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from cluster.services import limits
-from cluster.services.errors import invalid
-from cluster.state.clients.records import IssuingKey
+from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.state.clients.authority import holder_of, replacement
+from cluster.state.clients.records import IssuedCertificate, IssuingKey, Step
+from cluster.state.core.context import Reads
 
 
 class UnusableRequest(Exception):
@@ -51,6 +53,25 @@ class Authority(Protocol):
     def sign_client(self, issuing: IssuingKey, public_key: bytes, terms: Terms) -> bytes:
         """Issue a client's certificate. Returns it and the CA's, in PEM."""
         ...
+
+    def check_root(self, root: bytes) -> None:
+        """Raises UnusableRequest unless this is one self-signed certificate in PEM."""
+        ...
+
+    def check_issuing(self, issuing: IssuingKey) -> None:
+        """Raises UnusableRequest unless the key belongs to the certificate, and the root has signed that."""
+        ...
+
+    def issued(self, chain: bytes, root: bytes) -> IssuedCertificate:
+        """The record of a certificate that was signed elsewhere. Raises UnusableRequest if it has another root."""
+        ...
+
+
+def check_may_issue(state: Reads, identity: str = "") -> None:
+    """Raises CallError if the authority is about to be retired, or `identity` has moved to the next one."""
+    latest = replacement(state)
+    if latest.is_under_way and max(latest.step, holder_of(state, identity.split("/", 3)[-1]).step) >= Step.SWITCH:
+        raise CallError(ErrorKind.AUTHORITY_REPLACING)
 
 
 def requested_key(authority: Authority, csr: bytes) -> bytes:

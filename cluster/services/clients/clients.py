@@ -6,7 +6,7 @@ from typing import Any, Final, TypeAlias
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.clients.authority import Authority, Terms, requested_key
+from cluster.services.clients.authority import Authority, Terms, check_may_issue, requested_key
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
@@ -52,6 +52,7 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
         name = fields.client_name(request.name)
         roles = client_roles(request)
         key = requested_key(self._authority, request.csr)
+        check_may_issue(self._gateway.state)
         command = AddClient(name, roles, sha256(key).digest(), limits.CLIENT_LIFETIME_MS, self._issuer_until_ms())
         await self._gateway.change(command, request.request_id, context)
         found = client_reads.client_with(self._gateway.state, name, self._serial(request.request_id, key))
@@ -82,6 +83,7 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def RenewClient(self, request: messages.RenewClientRequest, context: Context) -> messages.RenewClientResponse:
         key = requested_key(self._authority, request.csr)
+        check_may_issue(self._gateway.state, current_caller().identity)
         command = RenewClient(sha256(key).digest(), limits.CLIENT_LIFETIME_MS, self._issuer_until_ms())
         await self._gateway.change(command, request.request_id, context)
         client = client_reads.get_client(self._gateway.state, current_caller().identity)

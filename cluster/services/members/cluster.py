@@ -1,4 +1,4 @@
-"""The Cluster service: the status as this node sees it, and the calls for members, leases and keys."""
+"""The Cluster service: the status as this node sees it, and the calls for members, leases, keys and the CA."""
 
 from collections.abc import Callable
 from typing import Any
@@ -7,6 +7,7 @@ from grpc import aio
 
 from cluster.services.clients.failed_servers import StatusWithReports
 from cluster.services.clients.leases import LeaseAdministration
+from cluster.services.clients.replacement import AuthorityAdministration
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.keys import KeyAdministration
@@ -16,7 +17,7 @@ from cluster.state.core.records import Role
 from watchword.v1 import cluster_pb2
 
 
-class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministration):
+class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministration, AuthorityAdministration):
     """Implements Cluster. The status is this node's local view and needs no quorum; other calls go through the log."""
 
     def __init__(
@@ -25,6 +26,8 @@ class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministratio
         super().__init__(gateway, wall_ms)
         self._source = source
         self._hosting = hosting
+        self._authority = hosting.authority
+        self._trust = lambda: (hosting.membership.member_id(), hosting.trusted_roots())
 
     async def GetStatus(  # noqa: N802 - named as in the contract
         self, _request: cluster_pb2.GetStatusRequest, _context: aio.ServicerContext[Any, Any]

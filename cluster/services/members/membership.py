@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.clients.authority import Authority, Terms, requested_key
+from cluster.services.clients.authority import Authority, Terms, check_may_issue, requested_key
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
@@ -53,6 +53,7 @@ class Hosting:
     membership: Membership
     authority: Authority
     random_bytes: Callable[[int], bytes]
+    trusted_roots: Callable[[], bytes] = bytes  # as `GetAuthorityResponse.node_roots`
 
 
 class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
@@ -100,6 +101,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
             raise CallError(ErrorKind.NOT_FILLED)
         authority, node = self._hosting.authority, current_caller().identity
         key, issuing = requested_key(authority, request.csr), client_reads.issuing_key(self._gateway.state)
+        check_may_issue(self._gateway.state)
         command = AddNodeOperator(sha256(key).digest(), limits.CLIENT_LIFETIME_MS, authority.valid_until_ms(issuing))
         await self._gateway.change(command, request.request_id, context)
         state = self._gateway.state
@@ -127,6 +129,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         hosts = (client_host, peer_host, *(fields.host("hosts", each) for each in request.hosts))
         _refuse_other_kek(self._gateway.state, request.kek_id, self._hosting.membership.kek_id())
         key = requested_key(self._hosting.authority, request.csr)
+        check_may_issue(self._gateway.state)
         command = Join(
             sha256(request.secret).digest(),
             sha256(key).digest(),

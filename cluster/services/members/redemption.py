@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.services.clients.authority import requested_key
+from cluster.services.clients.authority import check_may_issue, requested_key
 from cluster.services.core import fields
 from cluster.services.core.refusals import check
 from cluster.services.core.state_gateway import StateGateway
@@ -84,6 +84,7 @@ class Redemption:
             await asyncio.sleep(LAG_S)
         if (code := self._gateway.state.read(JOIN_CODES, digest)) is None:
             raise CallError(ErrorKind.NO_JOIN_CODE)
+        check_may_issue(self._gateway.state)
         command = RedeemJoinCode(digest, fields.node_name(request.name), fields.host("host", request.host))
         if code.with_node:
             return Reply(token=await self._token(command, request.secret, code.expires_ms))

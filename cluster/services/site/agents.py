@@ -9,7 +9,8 @@ from grpc import aio
 from msgspec.structs import asdict
 
 from cluster.services import limits
-from cluster.services.clients.authority import Authority, Terms, requested_key
+from cluster.services.clients.authority import Authority, Terms, check_may_issue, requested_key
+from cluster.services.clients.replacement import authority_stamp
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
@@ -151,6 +152,7 @@ def machine_certificate(
     state: State, authority: Authority, identity: str, key: bytes, request_id: str, now_ms: int
 ) -> messages.MachineCertificate:
     """Sign a certificate for an agent or one of its programs. Raises CallError."""
+    check_may_issue(state, identity)
     issuing = client_reads.issuing_key(state)
     until_ms = min(now_ms + limits.CLIENT_LIFETIME_MS, authority.valid_until_ms(issuing))
     if until_ms <= now_ms:
@@ -167,6 +169,7 @@ def _progress(state: State, name: str) -> messages.SiteProgress:
         changed_ms=revisions.head_of(state).changed_ms,
         held_by=machines.held_by(state, name),
         endpoints=sorted(each.client_address for each in members if each),
+        authority=authority_stamp(state, current_caller().identity.split("/", 3)[3]),
     )
 
 

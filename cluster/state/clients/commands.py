@@ -1,5 +1,6 @@
 """The commands of clients, leases and connectors, with the roles that may propose them."""
 
+from cluster.state.clients.records import IssuedCertificate, Step
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
 
@@ -88,3 +89,39 @@ class ApproveConnector(Command, frozen=True):
     ACCESS = allow(Role.OPERATOR, console=True)
     name: str
     run: str
+
+
+class StepAuthority(Command, frozen=True):
+    """Begins a step of the replacement with the new `root`. Only the last step has the issuing certificate and key."""
+
+    KIND = 440
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    COST = 100
+    step: Step
+    root: bytes
+    certificate: bytes = b""
+    private_key: bytes = b""
+
+
+class ReportHolder(Command, frozen=True):
+    """The calling node, agent or client reports the step that it has reached, and may ask for new `certificates`."""
+
+    KIND = 441
+    SINCE = 7
+    ACCESS = allow(*Role, proposer="node/")
+    root: bytes
+    reached: Step
+    certificates: tuple[bytes, ...]
+
+
+class CertifyHolder(Command, frozen=True):
+    """Stores a holder's new certificates. `first` describes the first one, for a client's record."""
+
+    KIND = 442
+    SINCE = 7
+    ACCESS = allow(Role.OPERATOR)
+    root: bytes
+    holder: str
+    chains: tuple[bytes, ...]
+    first: IssuedCertificate

@@ -1,5 +1,6 @@
 """The records and tables of clients, leases and connectors. The rules in `core.records` apply."""
 
+from enum import IntEnum
 from typing import Final
 
 from cluster.state.core.records import Record, Role
@@ -17,6 +18,9 @@ LEASE_TTL_MS_MIN: Final = 5_000
 LEASE_TTL_MS_MAX: Final = 3600 * 1000
 CONNECTOR_MEMORY_BYTES_MAX: Final = 32 * 1024
 RUN_CHARACTERS_MAX: Final = 64
+CERTIFICATE_BYTES_MAX: Final = 16 * 1024  # a node's may have many host names
+HOLDER_CERTIFICATES_MAX: Final = 32  # of an agent and its programs
+REPLACED_ROOTS_KEPT: Final = 16  # the latest ones
 
 
 class IssuedCertificate(Record, frozen=True):
@@ -75,6 +79,37 @@ class IssuingKey(Record, frozen=True):
     root_certificate: bytes
 
 
+class Step(IntEnum):
+    """How far the replacement of the authority has come, in the cluster or at a holder. See `AuthorityStep`."""
+
+    NONE = 0
+    TRUST = 1
+    SWITCH = 2
+    RETIRE = 3
+    DONE = 4
+
+
+class Replacement(Record, frozen=True):
+    """The latest replacement of the certificate authority (see `authority`). Certificates are in PEM."""
+
+    root: bytes
+    replaced: tuple[bytes, ...]  # earlier and abandoned roots, the latest first
+    step: Step
+    step_ms: int  # when that step began
+
+    @property
+    def is_under_way(self) -> bool:
+        return Step.NONE < self.step < Step.DONE
+
+
+class Holder(Record, frozen=True):
+    """A node's, agent's or client's part in that replacement. The table's key is its identity, stored as in Attempt."""
+
+    step: Step = Step.NONE
+    certificates: tuple[bytes, ...] = ()  # the old ones that it wants replaced, in DER
+    chains: tuple[bytes, ...] = ()  # the new ones, in PEM
+
+
 class Connector(Record, frozen=True):
     """What a connector stores between its runs. The table's key is the name of its lease."""
 
@@ -87,4 +122,6 @@ class Connector(Record, frozen=True):
 CONNECTORS: Final = Table("connectors", Connector)  # by the name of the connector's lease
 ROLES: Final = Table("roles", Roles, unpacked=True)  # the clients, by identity
 LEASES: Final = Table("leases", Lease)  # by the lease's name
+REPLACEMENT: Final = Table("authority_replacement", Replacement)  # at most one, under SINGLE
+HOLDERS: Final = Table("authority_holders", Holder)
 ISSUING_KEY: Final = Table("issuing_key", IssuingKey, single=True)

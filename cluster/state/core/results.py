@@ -231,6 +231,8 @@ EVENT_KINDS: Final = (
     "join_code_created",
     "join_code_redeemed",
     "location_changed",
+    "authority_changed",
+    "holder_certified",
 )
 
 

@@ -41,6 +41,7 @@ from watchword.v1 import (
     app_pb2_grpc,
     authentication_pb2,
     authentication_pb2_grpc,
+    authority_pb2,
     backup_pb2,
     backup_pb2_grpc,
     challenges_pb2,
@@ -88,7 +89,7 @@ _LOOP = asyncio.new_event_loop()
 _MODULES = (
     authentication_pb2, administration_pb2, backup_pb2, cluster_pb2, codes_pb2, events_pb2, keys_pb2, leases_pb2,
     members_pb2, people_pb2, settings_pb2, challenges_pb2, errands_pb2, phones_pb2, self_service_pb2,
-    app_pb2, store_app_pb2, console_pb2, site_pb2, api_keys_pb2, rules_pb2,
+    app_pb2, store_app_pb2, console_pb2, site_pb2, api_keys_pb2, rules_pb2, authority_pb2,
 )  # fmt: skip
 
 

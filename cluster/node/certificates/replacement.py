@@ -1,0 +1,89 @@
+"""What nodes, agents and clients do with their certificate files while the authority is replaced. It is pure.
+
+A holder keeps its keys. It asks for new certificates by handing in its old ones, and the operator confirms the
+fingerprint of these. All decisions follow from the files and the cluster's status, so a holder can be interrupted at
+any point.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable, Sequence
+from hashlib import sha256
+from typing import Final, NamedTuple
+
+from cryptography.hazmat.primitives.serialization import Encoding
+
+from cluster.node.certificates.checks import is_under, leads_to, roots_in
+from cluster.node.certificates.x509 import parsed
+from watchword.v1 import authority_pb2 as messages
+
+TRUST: Final = messages.AUTHORITY_STEP_TRUST
+SWITCH: Final = messages.AUTHORITY_STEP_SWITCH
+RETIRE: Final = messages.AUTHORITY_STEP_RETIRE
+DONE: Final = messages.AUTHORITY_STEP_DONE
+_FINGERPRINT_DIGITS: Final = 24
+
+
+class Held(NamedTuple):
+    """In PEM: the roots that a holder trusts, and its certificate chain, followed by those of an agent's programs."""
+
+    roots: bytes
+    chains: tuple[bytes, ...]
+
+
+def due(status: messages.GetAuthorityResponse, held: Held, now_ms: int) -> Held:
+    """The files that a holder should have now.
+
+    A holder that trusts none of the replaced roots is left alone, so an outdated status never brings a root back.
+    """
+    if not _trusts_replaced(status, held):
+        return held
+    root, is_node = status.root_certificate, status.own.holder.startswith("node/")
+    chains = held.chains
+    if status.step >= SWITCH or not is_node:  # clients need the new root before nodes show new certificates
+        chains = tuple(_new_chain(status, each, now_ms) or each for each in chains)
+    is_certified = is_under(chains[0], root)
+    if status.step >= RETIRE and is_certified:
+        return Held(root, chains)
+    if (is_node or is_certified) and not roots_in(root) <= roots_in(held.roots):
+        return Held(held.roots.rstrip() + b"\n" + root, chains)
+    return Held(held.roots, chains)
+
+
+def report(status: messages.GetAuthorityResponse, in_use: Held, now_ms: int) -> messages.ReportHolderRequest | None:
+    """What a holder has to tell the cluster, if anything."""
+    root, own = status.root_certificate, status.own
+    if not status.step or (status.step == DONE and own.step != SWITCH):
+        return None
+    if own.holder.startswith("node/") and not roots_in(root) <= roots_in(in_use.roots):
+        return None
+    old = [each for each in in_use.chains if not is_under(each, root)]
+    step = TRUST if old else SWITCH if _trusts_replaced(status, in_use) else RETIRE
+    wanted = [leaf_of(each) for each in old] if not all(_new_chain(status, each, now_ms) for each in old) else []
+    if step == own.step and (not wanted or wanted == list(own.certificates)):
+        return None
+    return messages.ReportHolderRequest(root_certificate=root, step=step, certificates=wanted)
+
+
+def leaf_of(chain: bytes) -> bytes:
+    """The first certificate of a chain, in DER."""
+    return parsed(chain).public_bytes(Encoding.DER)
+
+
+def request_fingerprint(certificates: Sequence[bytes]) -> str:
+    """What the operator compares between the holder and the request that has reached the cluster."""
+    digest = sha256(b"".join(sha256(each).digest() for each in certificates)).hexdigest()
+    return "-".join(textwrap.wrap(digest[:_FINGERPRINT_DIGITS], 4))
+
+
+def _trusts_replaced(status: messages.GetAuthorityResponse, held: Held) -> bool:
+    return not roots_in(held.roots).isdisjoint(roots_in(b"".join(status.replaced_roots)))
+
+
+def _new_chain(status: messages.GetAuthorityResponse, chain: bytes, now_ms: int) -> bytes | None:
+    """The new certificate for the key of an old one, if the operator has issued it."""
+    if is_under(chain, status.root_certificate):
+        return None
+    valid: Iterable[bytes] = (each for each in status.own.chains if leads_to(each, status.root_certificate, now_ms))
+    return next((each for each in valid if parsed(each).public_key() == parsed(chain).public_key()), None)

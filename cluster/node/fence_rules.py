@@ -1,0 +1,72 @@
+"""The decisions of failover and fencing. They are pure, so that nodes, commands and the simulation share them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final, NamedTuple
+
+import msgspec
+
+from cluster.raft.fence_notice import Notice, Standing, fences
+from cluster.state.apply import State
+from cluster.state.core.store import SINGLE
+from cluster.state.members import failovers
+from cluster.state.members.membership import members_of
+from cluster.state.members.records import FAILOVER
+
+RIVALS_KEPT: Final = 8
+
+
+class Fence(msgspec.Struct, frozen=True):
+    """`peers`: the peer addresses of this node's other members, to which it passes the notice on.
+
+    A member that the node has only in entries that it has not applied since its start is not among them.
+    """
+
+    notice: Notice
+    peers: tuple[str, ...]
+
+
+class Takeover(NamedTuple):
+    """The least number of a failover's incarnation, and the peer addresses that it fences besides its own members."""
+
+    incarnation: int
+    further_peers: tuple[str, ...]
+
+
+def notice_of(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> tuple[Notice, list[str]] | None:
+    """The notice that a node with this state sends, and the peer addresses that get it.
+
+    `rivals`: the latest notices that have not fenced the node. They are answered, because the other side may have
+    failed over, too, on a machine that this side has never known.
+    """
+    if (failover := failovers.announced(state, now_ms)) is None:
+        return None
+    identity, first = state.identity, failover.first
+    notice = Notice(
+        identity.incarnation_counter,
+        identity.incarnation_id,
+        failover.at_ms,
+        first.name,
+        first.client_address,
+        first.peer_address,
+    )
+    answered = (each.peer_address for each in rivals if each.incarnation_id != identity.incarnation_id)
+    return notice, list(dict.fromkeys((*failovers.replaced(state, failover), *answered)))
+
+
+def fence_for(notice: Notice, state: State, member_id: str, lifted: Collection[str]) -> Fence | None:
+    """The fence that an authenticated notice puts on the member with this state; None if it goes on serving."""
+    failover, identity = state.read(FAILOVER, SINGLE), state.identity
+    own = Standing(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
+    if not fences(notice, own, lifted):
+        return None
+    return Fence(notice, tuple(each.peer_address for key, each in members_of(state).items() if key != member_id))
+
+
+def takeover(
+    fence: Fence | None, lifted: Mapping[str, int], counters: Iterable[int] = (), peers: Iterable[str] = ()
+) -> Takeover:
+    """A failover outranks every incarnation that its node has heard of. `counters`, `peers`: from reachable nodes."""
+    known = [*counters, *lifted.values(), fence.notice.counter if fence else 0]
+    return Takeover(max(known) + 1, (*([fence.notice.peer_address] if fence else []), *peers))

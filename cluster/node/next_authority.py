@@ -1,0 +1,36 @@
+"""Takes a running node through the replacement of the certificate authority."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Final, NoReturn
+
+from structlog.typing import FilteringBoundLogger
+
+from cluster.node.certificates.renewal import NodeCertificate
+from cluster.node.certificates.replacement import Held, due, report, request_fingerprint
+from cluster.node.consensus.consensus import Consensus
+from cluster.services.clients.replacement import authority_message, report_command
+from cluster.state.clients import authority
+
+LOOK_S: Final = 0.5
+
+
+async def follow_authority(
+    consensus: Consensus, certificate: NodeCertificate, is_settled: Callable[[], bool], log: FilteringBoundLogger
+) -> NoReturn:
+    """`is_settled()`: the node's state is current, and it has closed the connections of roots that it has dropped."""
+    logged = ""
+    while True:
+        await asyncio.sleep(LOOK_S)
+        if not authority.replacement(consensus.state).is_under_way or not is_settled():
+            continue
+        status = authority_message(consensus.state, authority.NODE + consensus.opened.member_id)
+        held, now_ms = Held(certificate.tls.root_pem, (certificate.tls.chain_pem,)), consensus.clock.wall_ms()
+        if (wanted := due(status, held, now_ms)) != held:
+            await certificate.install(wanted.roots, wanted.chains[0])
+        elif request := report(status, held, now_ms):
+            if request.certificates and (fingerprint := request_fingerprint(request.certificates)) != logged:
+                log.warning("authority_request", fingerprint=(logged := fingerprint))
+            consensus.own_proposals.submit(report_command(request), "holder", lambda _outcome: None)

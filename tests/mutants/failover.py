@@ -1,0 +1,71 @@
+"""Mutants for failover and fencing. Simulated histories catch them."""
+
+from dataclasses import dataclass
+
+from cluster.node import fence_files, fence_rules
+from cluster.raft import fence_notice
+from cluster.state import restored_state
+from cluster.state.members import failovers
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Simulation
+from tests.raft.remedies import replacing
+
+ONE = "after a failover only one side accepts sign-ins"
+ONLY = "only an authenticated failover fences"
+KEPT = "a fence survives a restart"
+UNDONE = "a second failover undoes the first"
+_NOT_FENCED, _BY_TRIAL = "not fenced after the link is back", "a drill or a plain restore has fenced"
+
+
+@dataclass(frozen=True, slots=True)
+class Failovers(Simulation):
+    @property
+    def where(self) -> str:
+        return f"simulation of failovers, from seed {self.first} on"
+
+    def _run(self, seed: int) -> str | None:
+        from tests.simulation.failover import run_failover
+
+        return run_failover(seed).failure
+
+
+def _row(name, guards, edit, complaint, first=0):
+    return Mutant(name, guards, editing(*edit) if isinstance(edit, tuple) else edit, Failovers(first=first), complaint)
+
+
+_records, _may_announce = restored_state._Work.records, fence_notice.may_announce
+
+MUTANTS = (
+    _row("forget_the_failover", ONE, (_records, "if self._options.failover", "if False"), _NOT_FENCED),
+    _row(
+        "tell_no_former_member",
+        ONE,
+        (failovers.new_failover, "in members), *(earlier.peers", "in ()), *(earlier.peers"),
+        _NOT_FENCED,
+    ),
+    _row(
+        "forget_earlier_failovers", ONE, (failovers.new_failover, "earlier.peers if earlier else ()", "()"), _NOT_FENCED
+    ),
+    _row("keep_the_notice_to_oneself", ONE, (fence_rules.fence_for, "if key != member_id", "if False"), _NOT_FENCED),
+    _row("ignore_an_equal_failover", ONE, (fence_notice.fences, ") > own", ")[0] > own[0]"), _NOT_FENCED),
+    _row(
+        "obey_an_earlier_failover", ONE, (fence_notice.fences, ") > own", ") != own"), "no side not fenced|accepts no"
+    ),
+    _row("leave_a_rival_unanswered", ONE, (fence_rules.notice_of, ", *answered", ","), _NOT_FENCED, first=13),
+    _row("fence_by_a_restore", ONLY, (_records, "if self._options.failover", "if True"), _BY_TRIAL),
+    _row(
+        "fence_by_a_drill_of_a_failover", ONLY, (restored_state._Work.__init__, "FAILOVER.name: _gone,", ""), _BY_TRIAL
+    ),
+    _row("fence_by_a_client", ONLY, (_may_announce, "certified is not None and", "certified is None or"), "a client's"),
+    _row("fence_by_another_cluster", ONLY, (_may_announce, "certified[0] == cluster_id and ", ""), "another cluster"),
+    _row("fence_by_a_removed_node", ONLY, (_may_announce, " and not was_removed(certified[1])", ""), "a removed node"),
+    _row(
+        "forget_a_fence", KEPT, replacing(fence_files, "write_fence", lambda *_: None), "both accept .* after a restart"
+    ),
+    _row(
+        "undo_with_a_low_number",
+        UNDONE,
+        (fence_rules.takeover, "fence.notice.counter if fence else 0", "0"),
+        _NOT_FENCED,
+    ),
+)

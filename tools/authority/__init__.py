@@ -1,0 +1,1 @@
+"""`watchword authority`: replaces the certificate authority, and takes profiles through that."""

@@ -1,0 +1,48 @@
+"""The client's calls that replace the cluster's certificate authority. `watchword authority` uses them."""
+
+from collections.abc import Sequence
+
+from watchword.calls import Calls, newer_call
+from watchword.v1 import authority_pb2 as authority
+
+
+class AuthorityCalls(Calls):
+    """A part of `watchword.client.Client`."""
+
+    async def get_authority(self, *, with_holders: bool = False) -> authority.GetAuthorityResponse:
+        """The latest replacement and the caller's part in it; `with_holders` adds all nodes, machines and clients."""
+        request = authority.GetAuthorityRequest(with_holders=with_holders)
+        with newer_call():
+            whole = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
+            while whole.next_after:
+                request.after = whole.next_after
+                page = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
+                whole.holders.extend(page.holders)
+                whole.next_after = page.next_after
+        return whole
+
+    async def step_authority(
+        self, step: authority.AuthorityStep.ValueType, root: bytes, certificate: bytes = b"", key: bytes = b""
+    ) -> None:
+        """Begin a step of the replacement with this new root. The last step takes the issuing certificate and key."""
+        request = authority.StepAuthorityRequest(
+            request_id=self._request_id(None),
+            step=step,
+            root_certificate=root,
+            issuing_certificate=certificate,
+            issuing_key=key,
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.cluster.StepAuthority, request)
+
+    async def report_holder(self, request: authority.ReportHolderRequest) -> None:
+        """Report the caller's step, and ask for new certificates."""
+        request.request_id = self._request_id(None)
+        await self._call(lambda stubs: stubs.cluster.ReportHolder, request)
+
+    async def certify_holder(self, root: bytes, holder: str, chains: Sequence[bytes]) -> None:
+        """Pass new certificates on to the holder that has asked for them."""
+        request = authority.CertifyHolderRequest(
+            request_id=self._request_id(None), root_certificate=root, holder=holder, chains=chains
+        )
+        await self._call(lambda stubs: stubs.cluster.CertifyHolder, request)
