@@ -13,7 +13,7 @@ from tests.install.machines import Machine
 
 def from_manual(page: str, name: str) -> str:
     """The block of a page that is marked ```sh run=NAME."""
-    (block,) = re.findall(rf"^```sh run={name}\n(.*?)\n```", (ROOT / "docs" / page).read_text(), re.M | re.S)
+    (block,) = re.findall(rf"^ *```sh run={name}\n *(.*?)\n *```", (ROOT / "docs" / page).read_text(), re.M | re.S)
     return block
 
 

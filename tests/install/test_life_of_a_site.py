@@ -73,6 +73,7 @@ class Site:
         began = time.monotonic()
         screen = typed(machine, line, answers)
         self.seconds += time.monotonic() - began
+        (self.lab.folder / f"{machine.name}.screen").write_text(screen)  # to see what the last command has shown
         return screen
 
     def install_new_machines(self, release: int) -> None:
