@@ -22,6 +22,7 @@ from contextlib import AsyncExitStack, ExitStack, asynccontextmanager
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
+from itertools import cycle, islice
 from pathlib import Path
 from typing import Any
 
@@ -30,7 +31,7 @@ import httpx
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
-from bench.population import Person, display_name, user_id
+from bench.population import Person, display_name, token_id, user_id
 from bench.ports import LOOPBACK, free_ports
 from bench.priority import FIRST, LAST, WEB, weigh, weighing
 from bench.stream import profile_of
@@ -74,16 +75,19 @@ issuer = "{microsoft.issuer}"
 redirect_uri = "{microsoft.redirect_uri}"
 keys_file = "microsoft.json"
 """
+DRY_RUN = "/rules, dry run"  # a preview needs a passkey, so only the call behind it is measured
 # The console's pages, with a person where one is named.
 CONSOLE = (
     *("", "/people", "/people?text=user0123", "/people?text=mueller", "/people?state=locked", "/person?user={user}"),
     *("/sign-ins", "/mail", "/person/lost?user={user}", "/person/verify?user={user}", "/tokens", "/applications"),
-    *("/rules", "/rules/explain?user={user}&application=vpn", "/servers"),
+    *("/rules", "/rules/explain?user={user}&application=vpn", "/servers", "/reports", "/reports?kind=without-factor"),
+    DRY_RUN,
 )
 NAMED = 2_000  # people with a display name; bench.console_reads searches 100,000 of them
 ROOMS = ("portal", "console", "entra")  # the portal's paths are the others
 
 Figures = dict[str, list[float]]
+DryRun = Callable[[], Awaitable[object]]
 Visit = Callable[[Figures], Awaitable[None]]
 
 
@@ -106,9 +110,11 @@ async def measure_new(directory: Path) -> dict[str, Any]:
             await operator.set_settings(Settings(console_code_alone=True))
             for number in AT_PAGES[:READERS]:
                 await operator.set_user_role(user_id(number), ROLE_OPERATOR)
+                await operator.approve_devices(user_id(number), [token_id(number)])
             await _fill_pages(operator)
             pids = {"nodes": cluster.pids(), "web": [web], "browsers": [os.getpid()]}
-            return await _measure(base, microsoft, load, pids)
+            dry_run = partial(operator.replace_rules, (await operator.get_rules()).file, dry_run=True)
+            return await _measure(base, microsoft, load, dry_run, pids)
     finally:
         await asyncio.to_thread(cluster.stop)
 
@@ -179,14 +185,17 @@ async def _answers(browser: httpx.AsyncClient) -> bool:
         return False
 
 
-async def _measure(base: str, microsoft: StandIn, load: Load, pids: dict[str, list[int]]) -> dict[str, Any]:
+async def _measure(
+    base: str, microsoft: StandIn, load: Load, dry_run: DryRun, pids: dict[str, list[int]]
+) -> dict[str, Any]:
     """`pids`: of the programs whose processor time is a figure."""
     await load.open(A_SECOND, WARM_UP_S, 0)
     took_s, used_s = defaultdict[str, list[float]](list), Counter[str]()
     pages: dict[str, Figures] = defaultdict(lambda: defaultdict(list))
     people = map(Person, AT_PAGES[READERS:])
     staff = [Person(number) for number in AT_PAGES[:READERS]]
-    console = [partial(_at_the_console, base, helpdesk) for helpdesk in staff]
+    turns = cycle(CONSOLE)
+    console = [partial(_at_the_console, base, helpdesk, turns, dry_run) for helpdesk in staff]
     others = [partial(_at_the_portal, base, people), partial(_at_microsoft, base, microsoft, people)] * READERS
 
     async def sign_ins(kind: str, seed: int, visits: Sequence[Visit], priority: int = LAST) -> None:
@@ -267,11 +276,17 @@ async def _at_microsoft(base: str, microsoft: StandIn, people: Iterator[Person],
         await asyncio.sleep(BETWEEN_S)
 
 
-async def _at_the_console(base: str, person: Person, pages: Figures) -> None:
+async def _at_the_console(base: str, person: Person, turns: Iterator[str], dry_run: DryRun, pages: Figures) -> None:
+    """A period is too short for all pages, so each visit continues where the others have stopped."""
     async with _browser(base) as browser:
         await _open(browser, "/console/sign-in", pages)
         await _post(browser, "/console/sign-in", pages, user=person.user_id, code=person.next_code())
-        for page in CONSOLE:
+        for page in islice(turns, len(CONSOLE)):
+            if page == DRY_RUN:
+                began = time.perf_counter()
+                await dry_run()
+                pages[f"/console{page}"].append(time.perf_counter() - began)
+                continue
             shown = await _open(browser, f"/console{page.format(user=user_id(4711))}", pages, name=f"/console{page}")
             assert re.search("<nav", shown), f"{page} is shown"
 
