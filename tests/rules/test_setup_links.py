@@ -71,7 +71,8 @@ async def test_all_devices_that_rest_on_a_password_need_approval_for_the_console
     _, second = await org.add_passkey(opened.session)
     await org.operator.set_user_role("gina", administration.ROLE_HELPDESK)
     waiting = [each for user in await org.operator.list_approvals("gina") for each in user.token_ids]
-    assert waiting == [first, second], "a device opens the console"
+    origins = {org.node.state.read(TOKENS, each.encode()).added_by for each in (first, second)}
+    assert (waiting, origins) == ([first, second], {AddedBy.SELF_ENROLLED}), "a device opens the console"
 
 
 async def test_a_link_from_staff_ends_what_the_password_began(org: Organization) -> None:
