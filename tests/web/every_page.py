@@ -47,9 +47,10 @@ class Seen:
 
         def watched(pages: Pages, template: str, *args: Any, **values: Any) -> HTMLResponse:
             made = answer(pages, template, *args, **values)
+            heading = re.findall("<h1>(.*)</h1>", bytes(made.body).decode())
             # The substitute for the cluster changes its messages later.
             kept = {name: deepcopy(each) if isinstance(each, Message) else each for name, each in values.items()}
-            self.made.setdefault(f"{template} {elements(made)}", (pages, template, kept))
+            self.made.setdefault(f"{template} {heading} {elements(made)}", (pages, template, kept))
             return made
 
         with pytest.MonkeyPatch.context() as patch:

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from playwright.sync_api import sync_playwright
 
 from frontends.portal import phone_sign_in
 from frontends.web.pages import TEMPLATES
 from tests.console.fake import FakeConsoleCluster
+from tests.debian_packages import program
 from tests.oidc.flow import Flow
 from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_person, settled_person
 from tests.portal.test_portal import Visitor
+from tests.web.accessibility import LOOKS, keyboard_problems, problems_of
 from tests.web.every_page import Seen
 from tests.web.in_process import FakeCluster, web
 from tests.web.test_entra import entra, form_in
@@ -129,6 +133,20 @@ def give_the_console_a_password(directory: Path) -> None:
     site = web(directory, f"[console]\n{LDAP.replace('portal', 'console')}", cluster)
     answer = site.post("/console/sign-in", {"user": "boss", "code": CODE, "attempt": "1"})
     site.client.get("/console/password", headers=cookies_of(answer))
+
+
+@pytest.mark.long
+def test_the_checks_find_barriers() -> None:
+    with sync_playwright() as playwright:
+        path = program("chromium-headless-shell", "chromium-headless-shell")
+        page = playwright.chromium.launch(executable_path=path).new_page()
+        page.set_content(
+            '<input id="fine" style="width: 500px"><button id="skipped" tabindex="-1">A</button>'
+            '<a id="unmarked" href="#" style="outline: none">B</a>'
+        )
+        found = " ".join(problems_of(page, "barriers", LOOKS[:1]))
+        assert ("label: <input" in found, "wider than 390" in found) == (True, True)
+        assert re.findall(r'id="(\w+)"', " ".join(keyboard_problems(page, "barriers"))) == ["skipped", "unmarked"]
 
 
 @pytest.mark.timeout(300)
