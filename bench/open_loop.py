@@ -26,7 +26,7 @@ class Call:
 
     @property
     def took_s(self) -> float:
-        assert self.answered_s is not None, "only an answered call has a duration"
+        assert self.answered_s is not None, f"a call has failed with {self.error}; is the machine idle?"
         return self.answered_s - self.due_s
 
 
