@@ -2,7 +2,9 @@
 
 import pytest
 
+from cluster.node.configuration.options import load_configuration, parse_configuration
 from cluster.node.consensus.versions import location_due
+from cluster.node.errors import ConfigurationError
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import ClusterIdentity, Role
@@ -15,6 +17,7 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.site.commands import RemoveMachine
 from tests.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state, reloaded
 from tests.state.site import PREFIX, Site
+from tools.main import run
 
 
 def member(number: int) -> str:
@@ -99,3 +102,12 @@ def test_the_locations_of_removed_machines_do_not_pile_up():
         site.run(RemoveMachine(f"m{number}"))
     assert site.state.count(LOCATIONS) < LOCATIONS_KEPT
     assert locations.of_voters(site.state) == {member(1): "a"}
+
+
+def test_init_writes_the_location_and_a_wrong_one_is_refused(tmp_path):
+    words = ["init", "--dir", str(tmp_path / "node"), "--address", "127.0.0.1:7400", "--location"]
+    assert (run([*words, 'East"']), run([*words, "east"])) == (2, 0)
+    path = tmp_path / "node" / "watchword.toml"
+    assert load_configuration(path).options.location == "east"
+    with pytest.raises(ConfigurationError, match="lowercase"):
+        parse_configuration(path.read_text().replace('"east"', '"East"'), path)

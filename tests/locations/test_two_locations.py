@@ -102,12 +102,10 @@ async def test_after_any_election_sign_ins_at_the_preferred_location_are_local_a
         else:
             pytest.fail("the west has won no election")
 
-        await fleet.kill(*EAST)
-        assert await fleet.sign_in(1, "alice", "000000", 3) != ACCEPT
-        for number in EAST:
-            fleet.start(number)
-        await fleet.serving()
-        await until(is_local, 30, "after both nodes have restarted")
+        with fleet.without_clients_in_the_east():
+            await fleet.sign_in(1, "alice", code(next(counter)), 30)  # it may time out while it tries both
+            assert (await round_trips())[2] > 0
+        record_property("return_s", await until(is_local, 30, "the RADIUS server returns to the east"))
 
         for _ in range(3):
             stopped = await fleet.leader()

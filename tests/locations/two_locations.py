@@ -12,13 +12,14 @@ import asyncio
 import json
 import socket
 import subprocess
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Self
 
 from tests.end_to_end.running import COMMAND, WAIT_S, Process
 from tests.faults import network
-from tests.faults.fleet import Fleet
+from tests.faults.fleet import PORT, Fleet
 from tests.radius.asking import SECRET, access_request, proven
 from tests.radius.in_process import written
 from watchword.client import Client
@@ -73,6 +74,18 @@ class TwoLocations(Fleet):
     def restore_link(self) -> None:
         for number in self.numbers:
             self.network.ignore(number, ())
+
+    @contextmanager
+    def without_clients_in_the_east(self) -> Iterator[None]:
+        """The nodes in the east work on, but don't answer the clients there."""
+        senders = ",".join(map(self.network.address, EAST))
+        for number in EAST:
+            rule = ("INPUT", "-s", senders, "-p", "tcp", "--dport", str(PORT), "-j", "DROP")
+            network.run(*self.network.inside(number), "iptables", "-w", "-A", *rule)
+        try:
+            yield
+        finally:
+            self.restore_link()
 
     def client(self, *numbers: int) -> Client:
         """An operator's client of these nodes, or of all."""

@@ -111,6 +111,10 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
     assert third.run("join", server, again, "--json").document["nodes"] == 3
     assert is_accepted(third, made["gateway"]["secret"], CODES[1])
 
+    outside = first.run("machine", "code", "--without-node", "--services", "mail", "--json").document["code"]
+    assert fourth.run("join", server, outside, "--location", "dmz").code == 0
+    wait_for(lambda: "dmz" in first.run("machine", "list").stdout, "the location of a machine without a node")
+
 
 @pytest.mark.long
 @pytest.mark.timeout(400)
