@@ -5,6 +5,7 @@ import re
 import shutil
 import time
 from dataclasses import dataclass, field
+from datetime import datetime
 from pathlib import Path
 
 import pyotp
@@ -245,11 +246,16 @@ def test_the_kit_and_the_backups_bring_everything_back_on_new_machines(site: Sit
     site.seconds = 0
     site.install_new_machines(13)
     restore = from_manual("disaster-recovery.md", "kit").replace(KIT, f"/share/{KIT}")
-    site.join(site.follow(site.machines[0], restore, {"": site.passphrase}))
+    screen = site.follow(site.machines[0], restore, {"": site.passphrase})
+    site.join(screen)
     print(f"the six commands took {site.seconds:.0f} s")  # noqa: T201
     assert site.gateway.sign_in("anna", lambda: used) == REJECTED
+    # Codes that the lost machines may have accepted stay closed.
+    opens = datetime.fromisoformat(re.search(r"accept codes again from (.+) on", screen)[1])
+    wait_for(lambda: time.time() >= opens.timestamp(), "the time that the restore has named")
     for server in site.gateway.servers:
-        assert site.gateway.sign_in("bob", site.bob.code, [server]) == ACCEPTED
+        answer = site.gateway.sign_in("bob", site.bob.code, [server])
+        assert answer == ACCEPTED, site.machines[0].run(f"watchword user show bob@{DOMAIN}")
     assert site.has_pages_everywhere()
 
 
