@@ -104,6 +104,7 @@ nav:
       - Operation:
           - locations.md
           - backups.md
+          - offsite.md
           - restore.md
           - disaster-recovery.md
           - recovery-by-hand.md

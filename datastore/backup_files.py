@@ -11,9 +11,9 @@ from contextlib import suppress
 from typing import TypeVar
 
 from datastore.errors import Damaged, InsecurePermissions, NotFound, StorageFailed
-from datastore.files import RealFile, RealFiles
+from datastore.files import FILE_MODE, RealFile, RealFiles
 
-__all__ = ["BackupFiles", "retry_if_removed"]
+__all__ = ["BackupFiles", "GroupReadableFiles", "retry_if_removed"]
 
 T = TypeVar("T")
 READS_MAX = 3
@@ -52,6 +52,16 @@ class BackupFiles(RealFiles):
             os.close(descriptor)
             raise Damaged(path, 0, "it is not a regular file")
         return RealFile(path, descriptor)
+
+
+class GroupReadableFiles(BackupFiles):
+    """Creates files that the owner's group may read. The service that copies them off site has a user of its own."""
+
+    def create(self, path: str) -> RealFile:
+        file = super().create(path)
+        with suppress(OSError):  # the mount may not support modes
+            os.chmod(path, FILE_MODE | stat.S_IRGRP)
+        return file
 
 
 def retry_if_removed(read: Callable[[], T]) -> T:

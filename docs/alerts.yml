@@ -192,6 +192,13 @@ groups:
         annotations:
           summary: If all nodes were lost now, too much acknowledged data would be lost.
           action: "`watchword status` names the problem of archive or backups."
+      - alert: WatchwordOffsiteCopyOld
+        expr: min by (job) (watchword_offsite_age_seconds) > 60
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: Recent changes have not been copied off site.
+          action: "`watchword status` names the problem, and `watchword site check` tries the storage."
       - alert: WatchwordArchiveFailing
         expr: watchword_archive_failing == 1
         for: 1m

@@ -38,6 +38,7 @@ tests:
       - { series: 'watchword_certificate_days_left{job="watchword",instance="a"}', values: "2x60" }
       - { series: 'watchword_events_failing{job="watchword",instance="a"}', values: "1x60" }
       - { series: 'watchword_recovery_point_seconds{job="watchword",instance="a"}', values: "60x60" }
+      - { series: 'watchword_offsite_age_seconds{job="watchword",instance="a"}', values: "90x60" }
       - { series: 'watchword_archive_failing{job="watchword",instance="a"}', values: "1x60" }
       - { series: 'watchword_backup_failing{job="watchword",instance="a"}', values: "1x60" }
       - { series: 'watchword_key_rotation_waits{job="watchword",instance="a"}', values: "1x60" }
@@ -68,6 +69,7 @@ tests:
           - { labels: '{alertname="WatchwordInternalErrors"}', value: 1 }
           - { labels: '{alertname="WatchwordKeyRotationWaits"}', value: 1 }
           - { labels: '{alertname="WatchwordMemory"}', value: 1 }
+          - { labels: '{alertname="WatchwordOffsiteCopyOld"}', value: 1 }
           - { labels: '{alertname="WatchwordNoLineFree"}', value: 1 }
           - { labels: '{alertname="WatchwordNoPhoneConnector"}', value: 1 }
           - { labels: '{alertname="WatchwordNoQuorum"}', value: 1 }
@@ -122,6 +124,7 @@ tests:
       - { series: 'watchword_events_failing{job="watchword",instance="a"}', values: "0x60" }
       - { series: 'watchword_events_waiting{job="watchword",instance="a"}', values: "30x60" }
       - { series: 'watchword_recovery_point_seconds{job="watchword",instance="a"}', values: "2x60" }
+      - { series: 'watchword_offsite_age_seconds{job="watchword",instance="a"}', values: "25x60" }
       - { series: 'watchword_archive_failing{job="watchword",instance="a"}', values: "0x60" }
       - { series: 'watchword_backup_failing{job="watchword",instance="a"}', values: "0x60" }
       - { series: 'watchword_backup_age_seconds{job="watchword",instance="a"}', values: "3000x60" }

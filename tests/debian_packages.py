@@ -27,7 +27,7 @@ OFTEN_NEEDED = (
     ),
     *("fuse3", "haproxy", "kamailio", "kamailio-tls-modules", "ldap-utils", "libapache2-mod-auth-openidc"),
     *("libpam-radius-auth", "nodejs", "openvpn", "pamtester", "postfix", "prometheus", "rsyslog", "rsyslog-openssl"),
-    "radsecproxy",
+    *("openssh-server", "radsecproxy", "rclone"),
     *("samba", "samba-ad-dc", "samba-ad-provision", "samba-dsdb-modules", "samba-vfs-modules", "sasl2-bin", "slapd"),
     *("strongswan-charon", "strongswan-swanctl", "libcharon-extauth-plugins", "libcharon-extra-plugins"),
     *("kannel", "kannel-extras"),

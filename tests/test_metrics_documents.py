@@ -18,6 +18,7 @@ from tests.services.certificates import Authority
 from tests.services.direct_node import START_MS, first_state
 from watchword.v1 import cluster_pb2
 from watchword.v1.leases_pb2 import Lease
+from watchword.v1.site_pb2 import OffsiteCopy
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCUMENT = (ROOT / "docs/metrics.md").read_text()
@@ -53,7 +54,7 @@ def page() -> bytes:
         9, 1.5, 8, 60.0, 1.5, 2, archive_failing=False, backup_failing=False
     )
     chain = Authority().server_identity().chain_pem
-    return Exposition(Sources(consensus, views, MagicMock(), lambda: chain)).page()
+    return Exposition(Sources(consensus, views, MagicMock(), lambda: chain, lambda: OffsiteCopy(age_ms=1))).page()
 
 
 def exported() -> set[str]:

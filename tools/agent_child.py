@@ -58,6 +58,18 @@ def start_haproxy(file: Path, *, only_check: bool) -> int:
     return 0
 
 
+def start_offsite(file: Path, *, only_check: bool) -> int:
+    from tools.offsite import copying
+    from tools.output import Output
+    from watchword.errors import WatchwordError
+
+    try:
+        access = copying.load_access(file)
+        return 0 if only_check else copying.serve(access, file.parent)
+    except WatchwordError as error:
+        return Output().error(error)
+
+
 class _TellingCause:
     """Standard error, which also writes the line with a program's last error to standard output, for the agent."""
 
@@ -93,6 +105,8 @@ def main() -> None:
     mode, *command, file = sys.argv[1:] or _arguments_of_unit()
     if command == ["haproxy"]:
         sys.exit(0 if mode == "probe" else start_haproxy(Path(file), only_check=mode == "check"))
+    if command == ["offsite"] and mode != "probe":
+        sys.exit(start_offsite(Path(file), only_check=mode == "check"))
     if mode == "check":
         sys.exit(check(command, Path(file)))
     if mode == "probe":

@@ -130,7 +130,7 @@ class SiteCalls(Calls):
 
     # For agents
 
-    async def follow_site(self) -> site.SiteProgress:
+    async def follow_site(self, offsite: site.OffsiteCopy | None = None) -> site.SiteProgress:
         """Tell all nodes that this agent runs, and return the most recent of their answers.
 
         Raises:
@@ -138,7 +138,7 @@ class SiteCalls(Calls):
         """
 
         async def ask(endpoint: str, stubs: Stubs) -> site.SiteProgress | errors.WatchwordError:
-            call = stubs.site.Follow(site.FollowRequest(), timeout=FOLLOW_S)
+            call = stubs.site.Follow(site.FollowRequest(offsite=offsite), timeout=FOLLOW_S)
             try:
                 answer = await call
                 self._incarnations.check(await call.trailing_metadata(), endpoint)

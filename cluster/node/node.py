@@ -238,7 +238,13 @@ class Node:
         )
         self._scrub = Scrub(self._consensus, RealFiles(), log)
         self._metrics = metrics_responder(
-            Sources(self._consensus, self._views, self._gate, chain_pem=lambda: self._files.certificate.tls.chain_pem)
+            Sources(
+                self._consensus,
+                self._views,
+                self._gate,
+                chain_pem=lambda: self._files.certificate.tls.chain_pem,
+                offsite=self._site.offsite_copy,
+            )
         )
         self._health = Health(HEALTH_NAMES)
         self._tasks: list[asyncio.Task[None]] = []

@@ -73,4 +73,5 @@ class ServerPages:
             services=services_of(site),
             states=STATES,
             backups=backups_of(status),
+            offsite_ms=status.wall_ms - site.offsite.age_ms,
         )

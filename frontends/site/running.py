@@ -24,7 +24,7 @@ def services_of(found: ListMachinesResponse) -> list[dict[str, Any]]:
         for service in machine.services:
             programs = [each for each in machine.report.programs if service in each.services]
             problem = next((each.problem for each in programs if each.problem), "")
-            if service == "backups" and not programs:  # only an agent with a node reports it
+            if service in {"backups", "offsite"} and not programs:  # only an agent with a node reports them
                 continue
             if programs:
                 state = "failed" if problem else "running"

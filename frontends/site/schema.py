@@ -31,6 +31,7 @@ from frontends.password.options import LdapOptions
 from frontends.plugins.options import PluginClientOptions, PluginsOptions
 from frontends.portal.options import PortalOptions
 from frontends.radius import options as radius
+from frontends.site.offsite import OffsiteOptions
 from frontends.web_server.options import Text, WebOptions
 
 DIRECTORIES_MAX: Final = 16
@@ -124,7 +125,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "calls": _table("calls", *_of(calls.Options, but={"address"})),
     "push": _table("push", *_of(push.Options)),
     "syslog": _table("syslog", *_of(syslog.Options, but={"checkpoint", "host_name"})),
-    "backups": _table("backups", *_of(BackupOptions)),
+    "backups": _table("backups", *_of(BackupOptions), ("offsite", OffsiteOptions | None, None)),
 }
 
 # `[applications.NAME]`, by its option `kind`.

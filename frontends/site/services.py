@@ -23,7 +23,7 @@ from frontends.errors import ConfigurationError
 from frontends.ldap_proxy import options as ldap
 from frontends.password.access import GLOBAL_CATALOG_PORTS
 from frontends.radius import options as radius
-from frontends.site import schema
+from frontends.site import offsite, schema
 from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, entrances_of, haproxy_options
 from frontends.site.haproxy import ROUTES, HaproxyOptions, socket_of
 from frontends.site.machine_options import MachineOptions
@@ -35,6 +35,7 @@ PROFILE: Final = "client.toml"
 SERVICE_OF: Final = {"radius": "radius", "ldap": "ldap", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}
 PAGES: Final = tuple(sorted(ROUTES))  # they share the address of [web]
 HAPROXY: Final = "haproxy"  # a program's name and command; it is no client of the cluster
+NO_CLIENTS: Final = (HAPROXY, offsite.SERVICE)  # the commands that get no certificate
 RADIUS_STATE: Final = f"{GENERATED}radius-state"
 LDAP_STATE: Final = f"{GENERATED}ldap-state"
 WEB_STATE: Final = f"{GENERATED}web-state"
@@ -47,6 +48,7 @@ OPTIONS: Final[dict[str, type[Struct]]] = {
     "ldap": ldap.Options,
     "web": WebOptions,
     HAPROXY: HaproxyOptions,
+    offsite.SERVICE: offsite.OffsiteOptions,
     "connector directory": directory.Options,
     "connector mail": mail.Options,
     "connector texts": texts.Options,
@@ -76,6 +78,7 @@ def validated(data: bytes) -> Tables:
     _check_directories(tables)
     _check_networks(tables)
     _check_look(tables)
+    _check_offsite(tables.get("backups", {}))
     for program in programs_of(tables, SERVICE_ROLES, MachineOptions(), PurePath()):
         check_as(program.options, OPTIONS[program.command], program.name)
         if len(msgspec.json.encode(plain(program.options))) > CONTENT_BYTES_MAX - 4096:
@@ -90,6 +93,12 @@ def _check_look(tables: Tables) -> None:
     except ConfigurationError as error:
         problem, advice = error.problem_and_advice()
         raise SiteError(f"organization.{problem}", advice=advice) from error
+
+
+def _check_offsite(backups: Tables) -> None:
+    for option, most in offsite.BACKUP_OPTIONS_MAX.items():
+        if offsite.SERVICE in backups and backups.get(option, 0) > most:
+            raise SiteError(f"backups.{option}: too long for off-site copies", advice=f"write at most {most}")
 
 
 def _check_networks(tables: Tables) -> None:
@@ -178,6 +187,7 @@ def services_in(tables: Tables) -> list[str]:
     needed |= tables.keys() - {*SERVICE_OF.values(), "directory"}
     if any(each.get("items") for each in _directories(tables).values()):
         needed.add("directory")
+    needed |= tables.get("backups", {}).keys() & {offsite.SERVICE}
     return [each for each in SERVICE_ROLES if each in needed]
 
 
@@ -231,9 +241,11 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
             programs.append(
                 Program(service, f"connector {command}", (service,), tables[service] | own.get(service, {}))
             )
+    if (name := offsite.SERVICE) in services:
+        programs.append(Program(name, name, (name,), tables["backups"][name]))
     programs += _web_programs(tables, services, machine)
     return [
-        each if each.command == HAPROXY else replace(each, options=each.options | {"profile": PROFILE})
+        each if each.command in NO_CLIENTS else replace(each, options=each.options | {"profile": PROFILE})
         for each in programs
     ]
 

@@ -9,6 +9,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from cluster.services.site.offsite import OffsiteCopies
 from frontends.console.notices import DONE, WRONG
 from frontends.console.user_import import FILE_BYTES_MAX
 from frontends.site.reading import parsed
@@ -20,7 +21,7 @@ from tests.web.in_process import BASE, OWN, web
 from tools.site import changes
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import settings_pb2
-from watchword.v1.site_pb2 import Drill
+from watchword.v1.site_pb2 import Drill, OffsiteCopy
 
 SITE = """[web]
 address = "https://mfa.example.org"
@@ -251,6 +252,14 @@ async def test_the_servers_page_has_the_services_and_the_last_drill(desk: Desk) 
     said = text_of(await desk.get("/servers"))
     for each in ("vpn-1 radius Starting", "Last backup never", "failed at the step “restore”"):
         assert each in said
+
+
+async def test_the_servers_page_has_the_age_of_the_off_site_copy(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "off-site" not in text_of(await desk.get("/servers"))
+    monkeypatch.setattr(OffsiteCopies, "newest", lambda *_: OffsiteCopy(age_ms=12_000, confirmed=True))
+    assert "Newest off-site copy 12 s ago" in text_of(await desk.get("/servers"))
+    monkeypatch.setattr(OffsiteCopies, "newest", lambda *_: OffsiteCopy(age_ms=90_000, confirmed=True, overdue=True))
+    assert re.search(r'off-site copy</dt><dd class="bad">.*\d', (await desk.get("/servers")).text)
 
 
 async def test_the_servers_page_says_which_location_can_be_lost(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -23,7 +23,7 @@ SERVICES = (
     "watchword-web@.service",
     "watchword-connector@.service",
 )
-OF_THE_AGENT = tuple(f"watchword-{each}.service" for each in ("service@", "lowport@", "job@", "haproxy"))
+OF_THE_AGENT = tuple(f"watchword-{each}.service" for each in ("service@", "lowport@", "job@", "haproxy", "offsite"))
 
 RATINGS = {"OK", "SAFE", "PERFECT"}
 

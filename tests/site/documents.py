@@ -14,6 +14,7 @@ import tomli_w
 from msgspec import inspect
 
 from cluster.state.site.records import SERVICE_ROLES
+from connectors.configuration import load_options
 from frontends.site import schema, services
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError, parsed
@@ -60,7 +61,10 @@ ldap = {}
 oidc = {}
 plugins = {}
 push = {contact = "mailto:it@example.org", ca_file = "secret:ca.pem"}
-backups = {keep_daily = 3}
+
+[backups]
+keep_daily = 3
+offsite = {url = "https://s3.example/bucket", account = "id", secret = "secret:offsite", ca_file = "secret:ca.pem"}
 
 [directory]
 kind = "active-directory"
@@ -207,6 +211,8 @@ def loaded(plan, folder: Path):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(contents)
         path.chmod(0o600)
+    if plan.command == "offsite":
+        return load_options(folder / plan.name / OPTIONS_FILE, services.OPTIONS["offsite"], "")
     package = _PACKAGES.get(plan.command, plan.command.replace("connector ", "connectors."))
     return import_module(f"{package}.configuration").load_configuration(folder / plan.name / OPTIONS_FILE)
 

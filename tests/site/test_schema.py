@@ -169,6 +169,7 @@ SECRETS = {
     "push": {"ca.pem"},
     "syslog": {"syslog.pem", "syslog-key.pem", "ca.pem"},
     "backups": set(),
+    "offsite": {"offsite", "ca.pem"},
 }
 
 

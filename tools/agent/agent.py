@@ -17,6 +17,7 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from cluster.state.site.records import TURN
+from frontends.site import offsite
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError
 from tools.agent import certificates
@@ -25,6 +26,7 @@ from tools.agent.backups import NodeBackups
 from tools.agent.checks import Checks
 from tools.agent.directory import Kept, load_kept, save_kept
 from tools.agent.leases import holding
+from tools.agent.offsite import OffsiteWatch
 from tools.agent.plans import Plan, fallback, plans_of
 from tools.agent.processes import Launcher, Supervised, short
 from tools.agent.renewal import Renewal
@@ -59,6 +61,7 @@ class Agent:
         self._following = asyncio.Lock()  # held while `_follow` uses the client
         self._running: dict[str, Supervised] = {}
         self._backups = NodeBackups(options)
+        self._offsite = OffsiteWatch(options, self._backups, lambda: self._running.get(offsite.SERVICE))
         self._checks = Checks(lambda: [*self._running.values()], self._backups)
         self._renewal = Renewal(lambda: self._client, launcher, options, log)
         self._authority = AuthorityFollower(profile, log)
@@ -100,7 +103,7 @@ class Agent:
         while True:
             try:
                 async with self._following:
-                    self._progress = self._checks.noted(await self._client.follow_site())
+                    self._progress = self._checks.noted(await self._client.follow_site(self._offsite.copy()))
             except WatchwordError as error:
                 self._progress = None
                 self._note_trouble(error)
@@ -137,6 +140,7 @@ class Agent:
                 self._keep(Delivery())
                 await self._renewal.take(self._good, 0)
                 self._dealt_with = progress
+        await self._offsite.review(self._client)
         await self._report()
         await self._authority.report(self._client, [each.plan for each in self._running.values()])
         self._trouble = ""
@@ -199,6 +203,7 @@ class Agent:
         """Raises SiteError, and with a client WatchwordError."""
         plans = await asyncio.to_thread(plans_of, delivery, self._options, self._launcher.state)
         found = [await certificates.certified(each, self._kept, self._profile, client) for each in plans]
+        found = [await self._offsite.completed(each, delivery) for each in found if each is not None]
         return [each for each in found if each is not None]
 
     def _changed(self, plans: Sequence[Plan]) -> list[Plan]:
@@ -254,6 +259,8 @@ class Agent:
         for name, each in sorted(self._running.items()):
             addresses = [self._reached_at(address) for address in each.plan.listen]
             report.programs.add(name=name, services=each.plan.services, addresses=addresses, problem=each.problem)
+            if name == offsite.SERVICE:
+                self._offsite.add_to(report.programs[-1])
         report.programs.extend(await self._backups.reports(self._client))
         report.certificates.extend(self._renewal.reports())
         self._checks.add_to(report)

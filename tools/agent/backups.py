@@ -55,7 +55,7 @@ def table_for(delivery: Delivery, allowed: Sequence[str]) -> Tables | None:
             parse_recipient("it", recipient)
         except UnusableKey as error:
             raise SiteError(f"backups.recipients: {error}") from error
-    return {**table, "directory": str(directory)}
+    return {**{option: each for option, each in table.items() if option != "offsite"}, "directory": str(directory)}
 
 
 def allowed_folder(given: str, allowed: Sequence[str]) -> Path:
@@ -190,9 +190,13 @@ class NodeBackups:
         return [row]
 
     async def _node_status(self, client: Client) -> NodeStatus | None:
+        return status.node if (status := await self.status(client)) else None
+
+    async def status(self, client: Client) -> GetStatusResponse | None:
+        """The answer of this machine's node, if it gives one."""
         with suppress(NodeError):
             name = (await asyncio.to_thread(load_configuration, Path(self._options.node))).options.name
             for answer in (await client.get_statuses(timeout_s=ASK_S)).values():
                 if isinstance(answer, GetStatusResponse) and answer.node.id == name:
-                    return answer.node
+                    return answer
         return None

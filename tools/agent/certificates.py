@@ -12,7 +12,7 @@ from cluster.node.certificates.tls_files import load_tls_files
 from cluster.node.configuration.options import load_configuration
 from cluster.node.key_ring import load_keks
 from datastore.files import RealFiles
-from frontends.site.services import HAPROXY, PROFILE
+from frontends.site.services import NO_CLIENTS, PROFILE
 from tools.agent.directory import Kept
 from tools.agent.plans import Plan
 from tools.cluster.client_files import CA, key_pem, profile_text, replace_certificate, request_of, signed_request
@@ -61,7 +61,7 @@ async def renew_own(client: Client, profile: Profile) -> None:
 
 async def certified(plan: Plan, kept: Kept, profile: Profile, client: Client | None) -> Plan | None:
     """The plan with its profile; None if it has no certificate and there is no `client`. `kept` gains a new one."""
-    if plan.command == HAPROXY:
+    if plan.command in NO_CLIENTS:
         return plan
     name = "+".join(plan.services)
     key, chain = kept.certificates.get(name, (b"", b""))

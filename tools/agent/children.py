@@ -37,7 +37,7 @@ class Child:
     """A `Launch`. Its log becomes part of the agent's, with the service's name."""
 
     def __init__(self, plan: Plan, runtime: Path) -> None:
-        self._plan = plan
+        self._plan, self._status = plan, ""
         self.directory = Path(tempfile.mkdtemp(prefix=f"{plan.name[:24]}-", dir=runtime))
         try:
             (runtime / SOCKETS / plan.name).mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -53,7 +53,9 @@ class Child:
             notifications.bind(str(path))
             process = await self._spawn("run", NOTIFY_SOCKET=str(path))
             ended = asyncio.create_task(self._follow(process))
-            ready = asyncio.create_task(asyncio.get_running_loop().sock_recv(notifications, 256))
+            has_spoken = asyncio.Event()
+            listening = asyncio.create_task(self._listen(notifications, has_spoken))
+            ready = asyncio.create_task(has_spoken.wait())
             try:
                 await asyncio.wait({ended, ready}, timeout=START_S, return_when=asyncio.FIRST_COMPLETED)
                 if not (ended.done() or ready.done()):
@@ -63,13 +65,26 @@ class Child:
                 return await asyncio.shield(ended)
             finally:
                 ready.cancel()
+                listening.cancel()
                 with suppress(ProcessLookupError):
                     process.terminate()
                 await asyncio.wait({ended}, timeout=STOP_S)
                 with suppress(ProcessLookupError):
                     process.kill()
-                await asyncio.wait({ready})
+                await asyncio.wait({ready, listening})
                 ended.cancel()
+
+    async def _listen(self, notifications: socket.socket, has_spoken: asyncio.Event) -> None:
+        self._status = ""
+        while True:
+            said = await asyncio.get_running_loop().sock_recv(notifications, 4096)
+            has_spoken.set()
+            for line in said.decode(errors="replace").split("\n"):
+                if line.startswith("STATUS="):
+                    self._status = line.removeprefix("STATUS=")
+
+    async def status(self) -> str:
+        return self._status
 
     async def run_job(self, mode: str, timeout_s: float) -> tuple[list[bytes], str]:
         lines: list[bytes] = []

@@ -90,6 +90,8 @@ def probes_of(program: str, file: Path) -> Iterator[Probe]:
         yield from _texts(file)
     elif program == "syslog":
         yield _syslog(file)
+    elif program == "offsite":
+        yield Probe("sftp" if options["url"].startswith("sftp:") else "s3", options["url"], partial(_offsite, file))
     elif program == "voice":
         for trunk in options["trunk"]:
             yield Probe("sip", trunk["server"], partial(_skip, "SIP trunks are not probed; make a test call"))
@@ -186,6 +188,18 @@ async def _reach(origin: str, access: HttpAccess) -> str:
     async with http_client(access) as client:
         await client.head(origin)
     return "the host answers; only a message can test the account"
+
+
+async def _offsite(file: Path) -> str:
+    from tools.offsite.copying import load_access
+    from tools.offsite.store import Store, StoreFailed
+
+    with Store(load_access(file), file.parent) as store:
+        try:
+            weakness = await asyncio.to_thread(store.weakness)
+        except StoreFailed as error:
+            raise ServerFailed(error.explained()) from error
+    return f"warning: {weakness}" if weakness else "the account can add files, and can't delete them"
 
 
 def _syslog(file: Path) -> Probe:

@@ -29,6 +29,9 @@ class Launch(Protocol):
     async def run_job(self, mode: str, timeout_s: float) -> tuple[list[bytes], str]:
         """Run another mode of `tools.agent_child`. Returns its lines, and why it has failed or else ""."""
 
+    async def status(self) -> str:
+        """What the running program has last said about itself: STATUS in sd_notify(3)."""
+
     async def close(self) -> None:
         """End what is left of the program, and remove its files."""
 
@@ -88,6 +91,12 @@ class Supervised:
             return await self._launch.run_job(mode, timeout_s)
         except OSError as error:
             return [], _not_started(error)
+
+    async def status(self) -> str:
+        try:
+            return "" if self.problem else await self._launch.status()
+        except OSError:
+            return ""
 
     async def start(self) -> str:
         """Returns when the program listens, or else with the cause. It is restarted until `stop` in either case."""

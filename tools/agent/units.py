@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 
 from datastore.private_files import replace_file
+from frontends.site import offsite
 from frontends.site.services import HAPROXY
 from tools.agent.plans import Plan
 from tools.agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in, short
@@ -39,6 +40,8 @@ def unit_of(plan: Plan) -> str:
     """Only a program that needs a port below 1024 may open one."""
     if plan.command == HAPROXY:
         return "watchword-haproxy.service"
+    if plan.command == offsite.SERVICE:
+        return "watchword-offsite.service"
     ports = [each.rpartition(":")[2] for each in plan.listen]
     is_low = any(each.isdecimal() and int(each[:6]) < LOW_PORTS for each in ports)
     return f"watchword-{'lowport' if is_low else 'service'}@{instance_of(plan.name)}.service"
@@ -89,6 +92,9 @@ class Unit:
         finally:
             await _remove(unit, instance)
 
+    async def status(self) -> str:
+        return (await _properties(self._unit)).get("StatusText", "")
+
     async def close(self) -> None:
         if self._is_started:  # otherwise the unit may belong to another version
             await _remove(self._unit, self._instance)
@@ -137,7 +143,7 @@ async def _ended(pid: int) -> None:
 
 
 async def _properties(unit: str) -> dict[str, str]:
-    _, text = await _ask("show", "--property=MainPID,Result,ExecMainCode,ExecMainStatus", unit)
+    _, text = await _ask("show", "--property=MainPID,Result,ExecMainCode,ExecMainStatus,StatusText", unit)
     return dict(line.split("=", 1) for line in text.splitlines() if "=" in line)
 
 

@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from frontends.site.running import SILENT_MS, is_pending, is_silent, services_of
+from tools.times import duration
 from watchword.v1.site_pb2 import ListMachinesResponse, Machine
 
 __all__ = ["SILENT_MS", "is_pending", "is_silent", "services_of"]  # the console uses these, too
@@ -23,7 +24,12 @@ def problems_of(found: ListMachinesResponse) -> Iterator[str]:
             yield f"{machine.name} could not take the latest change of the site: {machine.report.problem}"
         for each in machine.report.programs:
             if each.problem and each.problem not in machine.report.problem:
-                yield f"{each.name} is not running on {machine.name}: {each.problem}"
+                state = "is failing" if each.name == "offsite" else "is not running"
+                yield f"{each.name} {state} on {machine.name}: {each.problem}"
+    if found.offsite.overdue:
+        age = duration(found.offsite.age_ms)
+        what = f"the newest off-site copy is {age} old" if found.offsite.confirmed else f"no off-site copy for {age}"
+        yield f"{what}: run `watchword site check`"
     yield from _certificate_problems(found)
     for service in found.services:
         if not any(service in each.services for each in found.machines):
@@ -50,7 +56,30 @@ def _certificate_problems(found: ListMachinesResponse) -> Iterator[str]:
             yield f"the certificate for {each['host']} is valid only until {day}: {advice}"
 
 
+def offsite_of(found: ListMachinesResponse) -> dict[str, Any] | None:
+    """The newest off-site copy, as --json has it; None if the site has no such copies."""
+    if not found.HasField("offsite"):
+        return None
+    copy, programs = found.offsite, (each for machine in found.machines for each in machine.report.programs)
+    return {
+        "url": next((url for each in programs if each.name == "offsite" for url in each.addresses), None),
+        "age_ms": copy.age_ms if copy.confirmed else None,
+        "overdue": copy.overdue,
+        "weakness": copy.weakness or None,
+    }
+
+
+def offsite_lines(found: ListMachinesResponse) -> Iterator[str]:
+    if copy := offsite_of(found):
+        yield "newest off-site copy: " + ("none yet" if copy["age_ms"] is None else f"{duration(copy['age_ms'])} old")
+
+
 def warnings_of(found: ListMachinesResponse) -> Iterator[str]:
+    if found.offsite.weakness:
+        yield f"an intruder on a machine may be able to destroy the off-site copies: {found.offsite.weakness}"
+    if (url := (offsite_of(found) or {}).get("url")) and found.HasField("kit") and found.kit.offsite_url != url:
+        advice = "run: watchword kit create --from KIT --offsite-account NAME"
+        yield f"the recovery kit can't read the off-site copies; {advice}"
     for each in certificates_of(found):
         if each["temporary"]:
             is_ordered = each["source"] == "acme"

@@ -98,12 +98,15 @@ async def status(
     problems += await ask_about_rules(session, answers)
     if session.output.as_json:
         certificates = services_view.certificates_of(site)
-        session.output.answer(view.document() | {"certificates": certificates, "services": services})
+        of_site = {"certificates": certificates, "services": services, "offsite": services_view.offsite_of(site)}
+        session.output.answer(view.document() | of_site)
     else:
         is_healthy = view.quorum and not needs_repair(view, problems) and all(each["serving"] for each in view.nodes)
         healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
         session.output.answer({}, healthy + view.headline())
         print_tables(session, view, services)
+        for line in services_view.offsite_lines(site):
+            session.output.answer({}, line)
     for line in problems:
         session.output.note(line)
     for unsafe in view.unsafe_settings:

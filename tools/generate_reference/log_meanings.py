@@ -111,6 +111,7 @@ OF_CONNECTORS: Final = {
     "last_good_not_saved": "Agent: the working revision could not be saved for a start without the cluster.",
     "last_good_unreadable": "Agent: the saved revision cannot be read, so services start when the cluster responds.",
     "no_operator_profile": "A container has no operator's profile yet; it tries again until the cluster serves.",
+    "offsite_failed": "Backups could not be copied off site. `detail` has rclone's message. It is tried again.",
     "peer_admitted": "This container has added another one's node to the cluster.",
     "root_key_on_volume": "The root CA's key is still on a container's volume: move it to offline storage.",
     "service_ended": "Agent: a service has ended or could not be started. It will be started again.",

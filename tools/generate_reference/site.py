@@ -62,6 +62,8 @@ def site_reference() -> str:
 
 
 def _see(name: str) -> str:
+    if name == "backups":
+        return "See [backups.md](backups.md), and [offsite.md](offsite.md) for the table `[backups.offsite]`."
     page = PAGES.get(name, f"{name}.md")
     return f"See [{page.partition('#')[0]}]({page})."
 

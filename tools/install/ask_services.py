@@ -232,6 +232,7 @@ async def prepare_folder(host: Host, given: str) -> None:
         if folder.stat().st_uid == 0 and {each.name for each in folder.iterdir()} <= {"lost+found"}:
             with contextlib.suppress(PermissionError):  # a share may decide this itself
                 os.chown(folder, *host.owner())
+                folder.chmod(0o750)  # the service for off-site copies reads it as a member of the group
         return folder
 
     try:

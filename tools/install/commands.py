@@ -197,22 +197,44 @@ async def create(
             show_default=False,
         ),
     ] = None,
+    offsite_account: Annotated[
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="An access key ID or SFTP user that may only read the off-site copies.",
+            show_default=False,
+        ),
+    ] = "",
+    offsite_secret: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE", help="That account's secret key or SSH key. Default: it is asked for.", show_default=False
+        ),
+    ] = None,
 ) -> ExitCode:
     """Write a new recovery kit, and print its passphrase.
 
     Run it on a machine with a node, when `watchword status` says that it is due. Without --from, the kit gets a new
-    recovery key; keep the former kit for as long as you keep its backups.
+    recovery key; keep the former kit for as long as you keep its backups. With --from, it keeps the account for
+    off-site copies.
 
-    With --json: {"file", "passphrase", "has_root_key"}
+    With --json: {"file", "passphrase", "has_root_key", "offsite": {"url", "can_write"}}
     """
-    from tools.install import kits
+    from tools.install import kit_offsite, kits
 
+    if offsite_secret and not offsite_account:
+        return session.output.wrong_use("--offsite-secret needs an account", "add --offsite-account NAME")
+    given = kit_offsite.Given(offsite_account, offsite_secret)
     with _changing() as host:
         opened = kits.read(former, session.output) if former else None
         async with session.client() as client:
-            made = await kits.create(client, host, opened)
+            reader = await kit_offsite.new_reader(client, host, opened, given)
+            made = await kits.create(client, host, opened, reader)
     document = {"file": str(made.file), "passphrase": made.passphrase, "has_root_key": made.has_root_key}
-    session.output.answer(document, *made.lines())
+    offsite = {"url": reader.access.options.url, "can_write": reader.can_write} if reader else None
+    session.output.answer(document | {"offsite": offsite}, *made.lines())
+    if reader and reader.can_write:
+        session.output.note("warning: the kit's account can write to the off-site storage; allow it only to read")
     if not made.has_root_key:
         session.output.note("This kit has no root key. A restore doesn't need it, but keep any file that has it.")
     return ExitCode.OK

@@ -26,6 +26,7 @@ _BEGIN, _END = "-----BEGIN WATCHWORD RECOVERY KIT 1-----", "-----END WATCHWORD R
 _NOTE: Final = """This is the recovery kit of a Watchword cluster. It is encrypted with the
 passphrase that was printed with it. Keep both, and keep them apart.
 After the loss of all machines: watchword restore --kit THIS_FILE BACKUPS
+Leave out BACKUPS to fetch the off-site copies.
 """
 _ALPHABET: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford's, without letters that look like digits
 _LOOKALIKES: Final = str.maketrans("OIL", "011")

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+import msgspec
 from cryptography import x509
 
 from datastore.errors import DatastoreError
@@ -17,7 +18,7 @@ from frontends.site import reading, texts
 from tools import sealing
 from tools.cluster.client_files import making_files
 from tools.host import Host
-from tools.install import kit_file
+from tools.install import kit_file, kit_offsite
 from tools.install.kit_file import KEK, RECOVERY_KEY, ROOT_KEY, Kit
 from tools.output import Output
 from tools.prompt import is_interactive, read_secret
@@ -63,7 +64,7 @@ def read(path: Path, output: Output) -> Kit:
             output.note(str(error))
 
 
-async def create(client: Client, host: Host, former: Kit | None) -> Made:
+async def create(client: Client, host: Host, former: Kit | None, reader: kit_offsite.Reader | None = None) -> Made:
     """Write a new kit, and let backups open with its recovery key. `former` has the keys that no machine has."""
     kek_id, files = (await client.get_keys()).kek_id, {KEK: _present_key(host)}
     if parse_kek(KEK, files[KEK]).id != kek_id:
@@ -78,6 +79,8 @@ async def create(client: Client, host: Host, former: Kit | None) -> Made:
         files[ROOT_KEY] = former.files[ROOT_KEY]
     elif not replaced and (host.node / ROOT_KEY).exists():
         files[ROOT_KEY] = (host.node / ROOT_KEY).read_bytes()
+    if reader is not None:
+        files[kit_offsite.FILE] = msgspec.json.encode(reader)
     name = f"{CLIENT_PREFIX}{time.strftime('%Y%m%d', time.gmtime())}-{os.urandom(2).hex()}"
     files |= await _new_operator(client, host, name)
     passphrase = kit_file.new_passphrase(os.urandom)
@@ -85,9 +88,9 @@ async def create(client: Client, host: Host, former: Kit | None) -> Made:
     recipient = recipient_text(parse_recovery_key(RECOVERY_KEY, files[RECOVERY_KEY]).recipient)
     until = x509.load_pem_x509_certificates(files[f"{name}.pem"])[0].not_valid_after_utc
     await _use_for_backups(client, recipient, (await client.list_machines()).kit.recipient)
-    await client.record_kit(
-        RecoveryKit(client=name, kek_id=kek_id, recipient=recipient, until_ms=int(until.timestamp() * 1000))
-    )
+    known = RecoveryKit(client=name, kek_id=kek_id, recipient=recipient, until_ms=int(until.timestamp() * 1000))
+    known.offsite_url = reader.access.options.url if reader else ""
+    await client.record_kit(known)
     return Made(host.kit, passphrase, recipient, ROOT_KEY in files)
 
 

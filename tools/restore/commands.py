@@ -1,5 +1,6 @@
 """`watchword restore`: makes the first node of a restored cluster."""
 
+from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
 
@@ -41,10 +42,11 @@ KitOption = Annotated[
     ),
 ]
 SourceArgument = Annotated[
-    Path,
+    Path | None,
     typer.Argument(
-        metavar="SOURCE",
-        help="A backup, a copy of mfa.data, a stopped node's directory, or a directory of backups and archives.",
+        metavar="[SOURCE]",
+        help="A backup, a copy of mfa.data, a stopped node's directory, or a directory of backups and archives. With"
+        " --kit, the default is the off-site storage.",
         show_default=False,
     ),
 ]
@@ -140,13 +142,35 @@ IncarnationOption = Annotated[
 ]
 
 
+class RecoveryKeyFiles(StrEnum):
+    USE = "use"
+    SKIP = "skip"
+
+
+StoredBeforeOption = Annotated[
+    str | None,
+    typer.Option(
+        help="Use only off-site copies that were stored before this time.", metavar="TIME", show_default=False
+    ),
+]
+FromIncarnationOption = Annotated[
+    str, typer.Option(help="Use the off-site copies of this incarnation, if asked.", metavar="ID", show_default=False)
+]
+RecoveryKeyFilesOption = Annotated[
+    RecoveryKeyFiles | None,
+    typer.Option(
+        help="What to do with off-site copies that only the recovery key opens, if asked.", show_default=False
+    ),
+]
+
+
 def register(app: typer.Typer) -> None:
     command(app, "restore")(restore)
 
 
 def restore(
     session: Session,
-    source: SourceArgument,
+    source: SourceArgument = None,
     directory: DirectoryOption = None,
     kit: KitOption = None,
     at: AtOption = None,
@@ -165,6 +189,9 @@ def restore(
     location: LocationOption = None,
     operator: OperatorOption = None,
     incarnation: IncarnationOption = None,
+    stored_before: StoredBeforeOption = None,
+    from_incarnation: FromIncarnationOption = "",
+    recovery_key_files: RecoveryKeyFilesOption = None,
 ) -> int:
     """Restore the cluster from a backup, as its first node.
 
@@ -190,6 +217,10 @@ def restore(
 
     if kit is None and directory is None:
         return session.output.wrong_use("--dir is missing", "add --dir NODE_DIR, or --kit FILE")
+    if kit is None and source is None:
+        return session.output.wrong_use("SOURCE is missing", "name a backup, or a directory of backups")
+    if source is not None and (stored_before or from_incarnation or recovery_key_files):
+        return session.output.wrong_use("an option for off-site copies is given with SOURCE", "leave out one of them")
     if kit is not None and (directory or kek or recovery_key or write_kek or operator):
         advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
         return session.output.wrong_use("--kit has the keys, and uses the package's directories", advice)
@@ -212,5 +243,8 @@ def restore(
         operator=operator,
         incarnation=incarnation or 0,
         location=location or "",
+        stored_before_ms=None if stored_before is None else moment_ms("stored-before", stored_before, zone=True),
+        from_incarnation=from_incarnation,
+        recovery_key_files=recovery_key_files or "",
     )
     return restore_command(session, asked, kit)

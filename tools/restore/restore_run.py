@@ -57,7 +57,7 @@ class RestoreExit(IntEnum):
 class Asked:
     """The command's arguments."""
 
-    source: Path
+    source: Path | None  # None: the off-site copies
     directory: Path
     at_ms: int | None
     index: int | None
@@ -75,6 +75,9 @@ class Asked:
     operator: str | None
     incarnation: int
     location: str = ""
+    stored_before_ms: int | None = None
+    from_incarnation: str = ""
+    recovery_key_files: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,6 +117,7 @@ def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> 
 
 
 def _restore(session: Session, asked: Asked) -> int:
+    assert asked.source is not None, "only a kit can fetch the off-site copies"
     directory = Path(os.path.abspath(asked.directory))
     check_free(RealFiles(), directory)
     layout = development_files.layout_of(directory.parent)

@@ -12,6 +12,7 @@ from cluster.node.errors import DataRefusedError
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.restored_node import restore
 from cluster.node.restore.source import recover_source
+from cluster.node.restore.state_copy import Recovered
 from cluster.node.storage.replay import Until
 from cluster.state.clients import reads as client_reads
 from cluster.state.members import reads as member_reads
@@ -26,10 +27,12 @@ from tools.host import DRILL_TIMER, Host
 from tools.install import kits, nodes, starting
 from tools.install.kit_file import CA, KEK, RECOVERY_KEY, Kit
 from tools.nodes.joining import options_of
+from tools.offsite.fetching import Wanted, trusted_keys
 from tools.output import Output
 from tools.ownership import hand_over
 from tools.progress import Progress
-from tools.restore.report import NOT_FENCED, VALID_AGAIN, document_of, summary_of
+from tools.restore import from_offsite
+from tools.restore.report import LISTED_MAX, NOT_FENCED, VALID_AGAIN, document_of, summary_of
 from tools.restore.restore_run import Asked, RestoreExit
 from tools.session import Session
 
@@ -60,9 +63,7 @@ def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, An
     node = replace(node, location=asked.location)
     kek = parse_kek(KEK, kit.files[KEK])
     keys = OpeningKeys((kek, parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])))
-    with Progress("reading") as progress:
-        until = Until(index=asked.index, stamp_ms=asked.at_ms)
-        recovered = recover_source(BackupFiles(), asked.source, keys, until, progress.count)
+    recovered = _recover(host, asked, kit, keys, output)
     # Anyone who knows the public recovery key can make a file that it opens, but not an issuing CA below this root.
     if client_reads.issuing_key(recovered.state).root_certificate.strip() != kit.files[CA].strip():
         raise DataRefusedError(
@@ -81,6 +82,25 @@ def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, An
     if not output.as_json:
         output.answer({}, *summary_of(document, recovered), VALID_AGAIN, NOT_FENCED, "")
     return document
+
+
+def _recover(host: Host, asked: Asked, kit: Kit, keys: OpeningKeys, output: Output) -> Recovered:
+    until = Until(index=asked.index, stamp_ms=asked.at_ms)
+    if asked.source is not None:
+        with Progress("reading") as progress:
+            return recover_source(BackupFiles(), asked.source, keys, until, progress.count)
+    wanted = Wanted(until, asked.stored_before_ms, asked.from_incarnation, asked.recovery_key_files)
+    with from_offsite.fetched(host, kit, keys, wanted, output) as (folder, found), Progress("reading") as progress:
+        recovered = recover_source(BackupFiles(), folder, trusted_keys(keys, wanted), until, progress.count)
+    skipped = [f"{each} is incomplete, or was not sealed with this kit's key" for each in found.skipped[:LISTED_MAX]]
+    if more := len(found.skipped[LISTED_MAX:]):
+        skipped.append(f"{more:,} more such files")
+    return replace(
+        recovered,
+        file=Path(recovered.file).name,
+        highest_incarnation=max(recovered.highest_incarnation, found.highest),
+        passed_over=(*recovered.passed_over, *skipped),
+    )
 
 
 async def _start(host: Host, output: Output) -> tuple[list[str], str]:

@@ -198,8 +198,8 @@ async def check(session: Session) -> ExitCode:
     """Try each outside connection from each machine that needs it.
 
     The agents bind to directories and SMPP servers, log in to the mail server, connect to SMS providers and the syslog
-    server, and write to the backup folder. They send no email or text message. SIP trunks, push services and upstream
-    RADIUS servers are shown as "not checked".
+    server, and write to the backup folder and the off-site storage. They send no email or text message. SIP trunks,
+    push services and upstream RADIUS servers are shown as "not checked".
 
     Exit codes: 1 if a connection fails, or a machine does not answer.
 

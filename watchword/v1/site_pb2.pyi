@@ -729,7 +729,7 @@ class ProgramReport(_message.Message):
     def services(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
     @_builtins.property
     def addresses(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Where it is reached, as HOST:PORT."""
+        """Where it is reached, as HOST:PORT. For off-site copies, the URL of the storage."""
 
     def __init__(
         self,
@@ -961,6 +961,7 @@ class ListMachinesResponse(_message.Message):
     SERVICES_FIELD_NUMBER: _builtins.int
     KIT_FIELD_NUMBER: _builtins.int
     LAST_DRILL_FIELD_NUMBER: _builtins.int
+    OFFSITE_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     changed_ms: _builtins.int
     @_builtins.property
@@ -977,6 +978,10 @@ class ListMachinesResponse(_message.Message):
     def last_drill(self) -> Global___Drill:
         """Absent if no drill was recorded."""
 
+    @_builtins.property
+    def offsite(self) -> Global___OffsiteCopy:
+        """Absent if the site has no off-site copies."""
+
     def __init__(
         self,
         *,
@@ -986,14 +991,49 @@ class ListMachinesResponse(_message.Message):
         services: _abc.Iterable[_builtins.str] | None = ...,
         kit: Global___RecoveryKit | None = ...,
         last_drill: Global___Drill | None = ...,
+        offsite: Global___OffsiteCopy | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "last_drill", b"last_drill"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "last_drill", b"last_drill", "offsite", b"offsite"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "kit", b"kit", "last_drill", b"last_drill", "machines", b"machines", "revision", b"revision", "services", b"services"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "kit", b"kit", "last_drill", b"last_drill", "machines", b"machines", "offsite", b"offsite", "revision", b"revision", "services", b"services"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ListMachinesResponse: _TypeAlias = ListMachinesResponse  # noqa: Y015
+
+@_typing.final
+class OffsiteCopy(_message.Message):
+    """The newest off-site copy. An agent sets only `age_ms` and `weakness`."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    AGE_MS_FIELD_NUMBER: _builtins.int
+    WEAKNESS_FIELD_NUMBER: _builtins.int
+    CONFIRMED_FIELD_NUMBER: _builtins.int
+    OVERDUE_FIELD_NUMBER: _builtins.int
+    age_ms: _builtins.int
+    """The changes of this period are not off site yet. Unless `confirmed`, it is how long this node has waited for a copy."""
+    weakness: _builtins.str
+    """How the machines' account could destroy the copies; empty if it can't."""
+    confirmed: _builtins.bool
+    """Whether an agent has reported a complete copy to this node."""
+    overdue: _builtins.bool
+    """Whether `age_ms` is more than a minute."""
+    def __init__(
+        self,
+        *,
+        age_ms: _builtins.int = ...,
+        weakness: _builtins.str = ...,
+        confirmed: _builtins.bool = ...,
+        overdue: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["age_ms", b"age_ms", "confirmed", b"confirmed", "overdue", b"overdue", "weakness", b"weakness"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___OffsiteCopy: _TypeAlias = OffsiteCopy  # noqa: Y015
 
 @_typing.final
 class RecoveryKit(_message.Message):
@@ -1004,6 +1044,7 @@ class RecoveryKit(_message.Message):
     RECIPIENT_FIELD_NUMBER: _builtins.int
     UNTIL_MS_FIELD_NUMBER: _builtins.int
     VERIFIED_FIELD_NUMBER: _builtins.int
+    OFFSITE_URL_FIELD_NUMBER: _builtins.int
     client: _builtins.str
     """The name of the operator's certificate in the kit. It also identifies the kit."""
     kek_id: _builtins.str
@@ -1014,6 +1055,8 @@ class RecoveryKit(_message.Message):
     """When the operator's certificate expires."""
     verified: _builtins.bool
     """Whether an administrator has opened the stored copy."""
+    offsite_url: _builtins.str
+    """The off-site storage that the kit can read; empty if none."""
     def __init__(
         self,
         *,
@@ -1022,10 +1065,11 @@ class RecoveryKit(_message.Message):
         recipient: _builtins.str = ...,
         until_ms: _builtins.int = ...,
         verified: _builtins.bool = ...,
+        offsite_url: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "kek_id", b"kek_id", "recipient", b"recipient", "until_ms", b"until_ms", "verified", b"verified"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "kek_id", b"kek_id", "offsite_url", b"offsite_url", "recipient", b"recipient", "until_ms", b"until_ms", "verified", b"verified"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1073,12 +1117,19 @@ Global___RecordKitResponse: _TypeAlias = RecordKitResponse  # noqa: Y015
 class FollowRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    OFFSITE_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def offsite(self) -> Global___OffsiteCopy:
+        """Absent unless the machine has made a complete off-site copy."""
+
     def __init__(
         self,
+        *,
+        offsite: Global___OffsiteCopy | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["offsite", b"offsite"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["offsite", b"offsite"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

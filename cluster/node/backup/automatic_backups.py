@@ -23,7 +23,7 @@ from cluster.raft.entries import stamp_of
 from cluster.state.apply import Snapshot
 from cluster.state.clients.commands import HoldNodeLease
 from cluster.state.core.results import Code, Result
-from datastore.backup_files import BackupFiles
+from datastore.backup_files import GroupReadableFiles
 from datastore.recipients import parse_recipient
 from datastore.retention import KeepNumbers
 from datastore.segment import JournalEntry
@@ -128,7 +128,7 @@ class AutomaticBackups:
         self._workers = WorkerThread("archive"), WorkerThread("backups")
         self._archive_work, self._backup_work = (SingleTaskWorker(each, self._monotonic) for each in self._workers)
         directory = BackupDirectory(
-            BackupFiles(),
+            GroupReadableFiles(),
             path,
             consensus.opened.identity,
             consensus.opened.member_id,

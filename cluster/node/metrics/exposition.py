@@ -30,6 +30,7 @@ from cluster.state.sign_in import failure_budget
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS, Method
 from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.site_pb2 import OffsiteCopy
 
 CONTENT_TYPE: Final = CONTENT_TYPE_PLAIN_0_0_4
 KINDS: Final = ("data_file", "generation", "journal")
@@ -45,6 +46,7 @@ class Sources:
     views: ClusterViews
     gate: Gate
     chain_pem: Callable[[], bytes]
+    offsite: Callable[[], OffsiteCopy | None] = lambda: None
 
 
 def gauge(name: str, value: float, about: str) -> Metric:
@@ -177,6 +179,8 @@ def current(sources: Sources) -> Iterator[Metric]:
     yield from _events(consensus)
     if sources.views.archiving is not None:
         yield from _archive(sources.views.archiving.status())
+    if (copy := sources.offsite()) is not None:
+        yield gauge("offsite_age_seconds", copy.age_ms / 1000, "Seconds of changes that are not copied off site yet.")
 
 
 def _phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:

@@ -15,6 +15,8 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.site.offsite import SERVICE as OFFSITE
+from cluster.services.site.offsite import OffsiteCopies
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import serial_of
@@ -74,6 +76,10 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         self._authority = authority
         self._wall_ms = wall_ms
         self._presence = Presence()
+        self._offsite = OffsiteCopies(wall_ms)
+
+    def offsite_copy(self) -> messages.OffsiteCopy | None:
+        return self._offsite.newest(self._gateway.state)
 
     async def AddMachine(self, request: messages.AddMachineRequest, context: Context) -> messages.MachineCertificate:
         key = requested_key(self._authority, request.csr)
@@ -97,6 +103,8 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
     async def Follow(self, request: messages.FollowRequest, context: Context) -> messages.SiteProgress:
         name = self._machine()
         self._presence.note(name)
+        if request.HasField("offsite") and OFFSITE in machines.services_of(self._gateway.state, name):
+            self._offsite.note(request.offsite)
         progress, check_ms = _progress(self._gateway.state, name), revisions.head_of(self._gateway.state).check_ms
         if self._wall_ms() < check_ms + CHECK_MS:
             progress.check_ms = check_ms

@@ -54,7 +54,7 @@ from watchword.v1 import site_pb2 as messages
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 _DIGEST_BYTES: Final = 32
-_KIT_BYTES_MAX: Final = 512
+_KIT_BYTES_MAX: Final = 768
 _STEP_BYTES_MAX: Final = 32
 _VERSION_MAX: Final = 1 << 53
 
@@ -177,9 +177,10 @@ class SiteService(AgentCalls):
 
     async def RecordKit(self, request: messages.RecordKitRequest, context: Context) -> messages.RecordKitResponse:
         given = request.kit
-        if given.ByteSize() > _KIT_BYTES_MAX or not f"{given.client}{given.kek_id}{given.recipient}".isprintable():
+        texts = f"{given.client}{given.kek_id}{given.recipient}{given.offsite_url}"
+        if given.ByteSize() > _KIT_BYTES_MAX or not texts.isprintable():
             raise invalid("kit", f"must be printable, and have at most {_KIT_BYTES_MAX} bytes")
-        kit = Kit(given.client, given.kek_id, given.recipient, given.until_ms, given.verified)
+        kit = Kit(given.client, given.kek_id, given.recipient, given.until_ms, given.verified, given.offsite_url)
         await self._gateway.change(RecordKit(kit), request.request_id, context)
         return messages.RecordKitResponse()
 
@@ -191,6 +192,7 @@ class SiteService(AgentCalls):
         return messages.ListMachinesResponse(
             last_drill=messages.Drill(**asdict(drill)) if (drill := state.read(LAST_DRILL, SINGLE)) else None,
             kit=messages.RecoveryKit(**asdict(kit)) if kit else None,
+            offsite=self.offsite_copy(),
             revision=head.revision,
             changed_ms=head.changed_ms,
             services=[key.decode() for key in state.keys(NEEDS)],

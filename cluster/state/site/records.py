@@ -51,6 +51,7 @@ SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
     "push": frozenset({Role.CALLER}),
     "syslog": frozenset({Role.AUDITOR}),
     "backups": frozenset(),
+    "offsite": frozenset(),
 }
 
 # The kinds of applications that the console may edit: the service of each, and the option that lists its peers.
@@ -222,6 +223,7 @@ class Kit(Record, frozen=True):
     recipient: str
     until_ms: int
     verified: bool
+    offsite_url: str = ""
 
 
 KIT: Final = Table("recovery_kit", Kit)  # at most one record, under the key SINGLE

@@ -1,0 +1,18 @@
+import pytest
+
+from tests.offsite.servers import s3_server, sftp_server
+from tests.setup.conftest import new_host
+
+__all__ = ["new_host"]
+
+
+@pytest.fixture(scope="module")
+def sftp():
+    with sftp_server() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def s3():
+    with s3_server() as server:
+        yield server

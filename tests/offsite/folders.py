@@ -1,0 +1,87 @@
+"""Folders of real sealed files, as a node writes them, and a storage in a local folder for the tests of the logic."""
+
+import os
+import shutil
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+
+from datastore.archive import archive_name, write_archive
+from datastore.backup_files import BackupFiles
+from datastore.datafile import Position, write_data_file
+from datastore.header import Identity
+from datastore.keys import KeyRing, new_kek
+from datastore.recipients import OpeningKeys, new_recovery_key
+from datastore.retention import backup_name
+from datastore.segment import JournalEntry
+from tools.offsite.copying import Copier
+from tools.offsite.fetching import Fetching, Wanted
+from tools.offsite.store import Stored
+
+IDENTITY = Identity("c1" * 16, 1, "a1" * 16)
+START_MS = 1_700_000_000_000
+RECOVERY = new_recovery_key(os.urandom)
+RING = replace(KeyRing.generate(new_kek(os.urandom), os.urandom), recipients=(RECOVERY.recipient,))
+KIT_KEYS = OpeningKeys((RING.kek, RECOVERY))
+STRANGE = KeyRing.generate(new_kek(os.urandom), os.urandom)
+PUBLIC = replace(STRANGE, recipients=(RECOVERY.recipient,))  # anyone who has seen the site file can seal with this
+
+
+class Folder:
+    """A node's folder with its copier. Entry N is stamped N seconds after START_MS."""
+
+    def __init__(self, parent, store, keys=RING, identity=IDENTITY):
+        self.path, self.keys, self.identity = Path(tempfile.mkdtemp(dir=parent)), keys, identity
+        self.copier = Copier(self.path, store.put)
+
+    def backup(self, index, later_s=0):
+        at_ms = START_MS + 1000 * index
+        path = self.path / backup_name(self.identity, index, at_ms + 1000 * later_s)
+        place = Position(index, 1, at_ms, bytes(32))
+        write_data_file(
+            BackupFiles(), str(path), self.identity, self.keys, os.urandom, 1, place, at_ms + 1000 * later_s, []
+        )
+        return self
+
+    def archive(self, first, last):
+        path = str(self.path / archive_name(self.identity, first, last))
+        entries = [JournalEntry(b"entry", index, 1) for index in range(first, last + 1)]
+        write_archive(BackupFiles(), path, self.identity, self.keys, os.urandom, START_MS, entries, bytes(32))
+        return self
+
+    def copy(self):
+        self.copier.copy_backup()
+        self.copier.copy_archive()
+        return self
+
+    def contents(self):
+        return contents_of(self.path)
+
+
+def contents_of(folder):
+    return {each.name: each.read_bytes() for each in folder.iterdir() if each.suffix != ".tmp"}
+
+
+class LocalStore:
+    """Has the methods of `Store` that copying and fetching use. `now_s` is the server's clock."""
+
+    def __init__(self, path):
+        self.path, self.now_s = path, 1000
+        path.mkdir()
+
+    def put(self, file, name, _timeout_s=0):
+        os.utime(shutil.copyfile(file, self.path / name), (self.now_s, self.now_s))
+
+    def versions(self):
+        return [Stored(it.name, it.stat().st_size, int(it.stat().st_mtime)) for it in sorted(self.path.iterdir())]
+
+    def get(self, names, folder):
+        for each in names:
+            shutil.copy2(self.path / each, folder)
+
+
+def fetch(store, parent, **wanted):
+    """The files that a restore would get, by name, and the result."""
+    incoming, target = (Path(tempfile.mkdtemp(dir=parent)) for _ in range(2))
+    result = Fetching(store, KIT_KEYS, Wanted(**wanted), incoming, target).fetch(IDENTITY.cluster_id)
+    return contents_of(target), result

@@ -1,0 +1,150 @@
+"""From the site file to a restore, with real nodes, agents and servers."""
+
+import asyncio
+import os
+import re
+import shutil
+import signal
+import time
+
+import httpx
+import pytest
+import tomli_w
+
+from tests.end_to_end.running import wait_for
+from tests.offsite.servers import USER
+from tests.setup.test_setup_commands import CODES, add_bob, is_accepted
+from tools.host import AGENT, NODE
+from tools.install.starting import client_of
+
+
+def set_up(host, tmp_path):
+    return host.set_up(f'[gateway]\naddress = "127.0.0.1"\n[backups]\nfolder = "{tmp_path}/backups"').document
+
+
+def add_offsite(host, secret, **table):
+    file = host.root / "site.toml"
+    file.write_text(secret)
+    assert host.run("secret", "set", "offsite", "--file", file).code == 0
+    added = tomli_w.dumps({"backups": {"offsite": table | {"secret": "secret:offsite"}}})
+    file.write_text(f"{host.run('site', 'show').stdout}\n{added}")
+    done = host.run("site", "apply", file)
+    assert done.code == 0, done.stderr
+
+
+def status_of(host):
+    return host.run("status", "--json").document
+
+
+def until_copied(host):
+    """Wait until everything that the cluster has now is off site."""
+    began_s = time.monotonic()
+
+    def is_copied():
+        asked_s, age_ms = time.monotonic(), status_of(host)["offsite"]["age_ms"]
+        return age_ms is not None and asked_s - age_ms / 1000 > began_s
+
+    wait_for(is_copied, "an off-site copy", 120)
+
+
+def destroy(*hosts):
+    """No process gets to finish its work, and no file is left."""
+    for host in hosts:
+        for unit in (NODE, AGENT):
+            host.processes[unit].process.send_signal(signal.SIGKILL)
+    for host in hosts:
+        host.stop()
+        shutil.rmtree(host.root)
+
+
+def new_kit(host, made, tmp_path, *words, secret=""):
+    former = shutil.copy(host.kit, tmp_path / "former")
+    done = host.run("kit", "create", "--from", former, *words, "--json", stdin=f"{made['passphrase']}\n{secret}")
+    return done, shutil.copy(host.kit, tmp_path / "kit")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_copies_by_sftp_are_watched_and_restore_the_cluster(new_host, sftp, tmp_path):
+    host, folder = new_host(), sftp.new_folder()
+    made, url = set_up(host, tmp_path), sftp.access(folder, "writer").options.url
+    assert status_of(host)["offsite"] is None
+    refused = new_host("early").run("restore", "--kit", host.kit, stdin=made["passphrase"])
+    assert (refused.code, "no account for off-site copies" in refused.stderr) == (2, True)
+
+    add_offsite(host, sftp.private["writer"], url=url, account=USER, host_keys=[sftp.host_key], interval_s=1)
+    until_copied(host)
+    shared = [tmp_path / "backups", *(tmp_path / "backups").glob("*.backup")]
+    assert {each.stat().st_mode & 0o777 for each in shared} == {0o750, 0o640}, "the packaged unit can't read them"
+    said = host.run("status")
+    assert re.search(r"newest off-site copy: \d+ s old", said.stdout)
+    assert ("kit can't read the off-site" in said.stderr, "destroy" in said.stderr) == (True, False)
+    assert "watchword_offsite_age_seconds " in httpx.get(f"http://127.0.0.1:{host.port + 2}/metrics").text
+    assert re.search(r"offsite\s+sftp\s.*\sok\s.*can't delete", host.run("site", "check").stdout)
+
+    for who, code in (("writer", 1), ("reader", 0)):
+        (tmp_path / "key").write_text(sftp.private[who])
+        done, kit = new_kit(host, made, tmp_path, "--offsite-account", USER, "--offsite-secret", tmp_path / "key")
+        assert done.code == code, done.stderr
+    done, kit = new_kit(host, done.document, tmp_path)
+    assert done.document["offsite"] == {"url": url, "can_write": False}, "a renewed kit keeps the account"
+    assert "off-site" not in host.run("status").stderr
+
+    folder.chmod(0o555)
+    add_bob(host)
+    wait_for(lambda: "offsite is failing on vpn-1" in host.run("status").stderr, "the problem")
+    assert host.run("site", "check").code == 1
+    folder.chmod(0o777)
+    until_copied(host)
+    assert sftp.private["writer"].splitlines()[2] not in host.processes[AGENT].output
+    destroy(host)
+    shutil.rmtree(tmp_path / "backups")
+
+    new = new_host("vpn-9")
+    assert new.run("restore", "--kit", kit, "--json", stdin=done.document["passphrase"]).document["users"] == 1
+    assert is_accepted(new, made["gateway"]["secret"], CODES[22])
+    until_copied(new)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_after_the_loss_of_both_locations_the_bucket_and_the_kit_bring_back_all_but_a_minute(new_host, s3, tmp_path):
+    """All intervals are the defaults. The first leader is lost earlier, so the last copies come from the others."""
+    hosts, bucket = [new_host(name) for name in ("east-1", "east-2", "west-1")], s3.new_bucket()
+    made = set_up(hosts[0], tmp_path)
+    for each in hosts[1:]:
+        assert each.run(*made["join"].split()[1:]).code == 0
+    add_offsite(hosts[0], "the-writing-secret", url=f"{s3.url}/{bucket}", account="writer", allow_plain=True)
+    done, kit = new_kit(hosts[0], made, tmp_path, "--offsite-account", "reader", secret="the-reading-secret")
+    assert done.document["offsite"]["can_write"], "moto permits everything"
+    add_bob(hosts[0])
+    assert is_accepted(hosts[0], made["gateway"]["secret"], CODES[0])
+    leader = next(each for each in hosts if each.name() == status_of(hosts[0])["leader"])
+    hosts.remove(leader)
+    destroy(leader)
+
+    async def keep_changing():
+        times, end = [], time.time() + 70
+        async with client_of(hosts[0]) as client:
+            while time.time() < end:
+                await client.add_user(f"user-{len(times)}")
+                times.append(time.time())
+                await asyncio.sleep(0.5)
+        return times
+
+    times = asyncio.run(keep_changing())
+    assert not status_of(hosts[0])["offsite"]["overdue"]
+    lost_s = time.time()
+    destroy(*hosts)
+    shutil.rmtree(tmp_path / "backups")
+    for name in s3.names(bucket):
+        s3.request("DELETE", f"{bucket}/{name}")
+        s3.request("PUT", f"{bucket}/{re.sub('[0-9a-f]{16}', os.urandom(8).hex(), name)}", content=b"added")
+
+    new = new_host("third-1")
+    restored = new.run("restore", "--kit", kit, "--json", stdin=done.document["passphrase"]).document
+
+    assert lost_s - restored["recovery_point"] / 1000 <= 60
+    assert restored["users"] - 1 >= sum(each < lost_s - 60 for each in times) > 0
+    assert restored["source"]["passed_over"]
+    assert [is_accepted(new, made["gateway"]["secret"], CODES[each]) for each in (0, 22)] == [False, True]

@@ -1,0 +1,99 @@
+"""The part of a recovery kit that reads the off-site copies. Its account is stored nowhere else."""
+
+import asyncio
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from frontends.site import reading, services
+from frontends.site.offsite import SERVICE, OffsiteOptions
+from tools.agent.directory import load_kept
+from tools.host import Host
+from tools.install.kit_file import Kit
+from tools.offsite.store import Access, Store, StoreFailed, secret_in
+from tools.prompt import read_secret
+from tools.site.files import read_file
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.v1.site_pb2 import Delivery
+
+FILE: Final = "offsite.json"
+ADD: Final = "watchword kit create --from KIT --offsite-account NAME"
+
+
+class Reader(msgspec.Struct, frozen=True):
+    cluster_id: str
+    access: Access
+    can_write: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Given:
+    """The command's options. Without a file, the secret is asked for."""
+
+    account: str = ""
+    secret_file: Path | None = None
+
+
+def reader_in(kit: Kit | None) -> Reader | None:
+    return msgspec.json.decode(kit.files[FILE], type=Reader) if kit and FILE in kit.files else None
+
+
+@contextmanager
+def store_of(reader: Reader, host: Host) -> Iterator[Store]:
+    """The storage, for root's commands. rclone runs as the node's user."""
+    with Store(reader.access, host.memory.parent, host.owner() if os.geteuid() == 0 else None) as store:
+        yield store
+
+
+async def new_reader(client: Client, host: Host, former: Kit | None, given: Given) -> Reader | None:
+    """The tested reader for a new kit, with the given account or the former kit's. Raises WatchwordError."""
+    table = services.validated((await client.get_site()).file).get("backups", {}).get(SERVICE)
+    if table is None:
+        if given.account:
+            raise FailedPrecondition("the site has no off-site copies", advice="add the table [backups.offsite] first")
+        return None
+    options, before = msgspec.convert(reading.plain(table), OffsiteOptions), reader_in(former)
+    if given.account:
+        data = read_file(given.secret_file) if given.secret_file else read_secret("off-site secret").encode()
+        account, secret = given.account, secret_in(data, options)
+    elif before is not None and before.access.options.url == options.url:
+        account, secret = before.access.options.account, before.access.secret
+    else:
+        return None
+    try:
+        options = msgspec.convert(msgspec.to_builtins(options) | {"account": account}, OffsiteOptions)
+    except msgspec.ValidationError:
+        raise InvalidArgument("--offsite-account is not valid", advice="give an access key ID or a user name") from None
+    ca = _delivered(host, table["ca_file"].name) if options.ca_file else b""
+    reader = Reader((await client.get_status()).cluster_id, Access(options, secret, ca))
+    return msgspec.structs.replace(reader, can_write=await asyncio.to_thread(_can_write, reader, host))
+
+
+def _delivered(host: Host, name: str) -> bytes:
+    """The value of a secret that this machine's agent has. No call gives it to a command."""
+    kept = load_kept(host.agent)
+    for each in Delivery.FromString(kept.delivery if kept else b"").secrets:
+        if each.name == name:
+            return each.value
+    raise FailedPrecondition(f"this machine lacks the file {name}", advice="run this where the service offsite runs")
+
+
+def _can_write(reader: Reader, host: Host) -> bool:
+    """Raises FailedPrecondition unless the account can list the storage, and download from it."""
+    with store_of(reader, host) as store:
+        try:
+            store.try_reading()
+        except StoreFailed as error:
+            what = f"the kit's account can't read {reader.access.options.url}: {error.explained()}"
+            raise FailedPrecondition(what, advice=f"fix this, or name another account: {ADD}") from error
+        try:
+            store.try_writing()
+        except StoreFailed:
+            return False
+        return True

@@ -1,0 +1,1 @@
+"""Off-site copies of the backups and the archive: docs/offsite.md."""

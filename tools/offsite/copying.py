@@ -1,0 +1,212 @@
+"""The service `offsite`: uploads the newest backup, and the archive files that follow it.
+
+Every machine copies its node's folder by itself, so the copies go on when any machine is lost, whether the folder is
+shared or not. It remembers in memory how far it is, and starts over with the newest backup after a restart. Backups and
+archive files have a thread each, since the upload of a large backup takes longer than the archive may lag.
+"""
+
+import os
+import signal
+import sys
+import tarfile
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Final
+
+from structlog.typing import FilteringBoundLogger
+
+from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.logs import make_logger
+from cluster.node.service_manager import ServiceManager
+from connectors.configuration import load_options, read_private
+from datastore.archive_directory import ArchiveFile, list_archives, reach
+from datastore.backup_files import BackupFiles, retry_if_removed
+from datastore.errors import DatastoreError, NotFound
+from datastore.generations import data_file_place
+from datastore.header import Identity
+from datastore.retention import parse_backup_name
+from frontends.site.offsite import OffsiteOptions
+from tools.offsite import names
+from tools.offsite.progress import Progress
+from tools.offsite.store import LONG_S, SECRET_BYTES_MAX, Access, Store, StoreFailed, rclone_path, secret_in
+
+FOLDER_FILE: Final = "folder"  # beside the options; the agent writes the path of the node's backups there
+BUNDLE_BYTES: Final = 8 << 20  # a bundle ends with the archive file that exceeds this
+BUNDLE_S: Final = 600.0
+CHECK_S: Final = 86_400.0  # between two attempts to delete a file
+CHECK_AGAIN_S: Final = 600.0  # after one that had no result
+FAILURES_REPORTED: Final = 2  # a single failure is only logged
+
+
+@dataclass(slots=True)
+class _Sent:
+    """What was uploaded of one incarnation. `archives` are ranges of entries, and the archive continues at `after`."""
+
+    identity: Identity
+    after: int
+    backup: names.Described | None = None
+    archives: list[ArchiveFile] = field(default_factory=list)
+
+
+def load_access(file: Path) -> Access:
+    """Read the files that the agent has written. Raises WatchwordError."""
+    options = load_options(file, OffsiteOptions, "docs/offsite.md")
+    secret = secret_in(read_private(options.secret, file.parent, "secret", SECRET_BYTES_MAX + 1), options)
+    rclone_path()
+    return Access(options, secret, (file.parent / options.ca_file).read_bytes() if options.ca_file else b"")
+
+
+def following(archives: Sequence[ArchiveFile], after: int) -> list[ArchiveFile]:
+    """The sorted files that continue after this entry, up to the first gap."""
+    found = []
+    for each in archives:
+        if each.first_index <= after + 1 <= each.last_index:
+            found.append(each)
+            after = each.last_index
+    return found
+
+
+class Copier:
+    """One thread may call `copy_backup` while another calls `copy_archive`. They raise what `problem_in` takes."""
+
+    def __init__(self, folder: Path, put: Callable[[Path, str, float], None]) -> None:
+        self._folder, self._put, self._files = folder, put, BackupFiles()
+        self._sent: _Sent | None = None
+        self._lock = threading.Lock()
+
+    def progress(self) -> Progress:
+        if (sent := self._sent) is None or (backup := sent.backup) is None:
+            return Progress()
+        return Progress(backup.incarnation, reach(sent.archives, backup.last))
+
+    def copy_backup(self) -> None:
+        if (newest := self._newest()) is not None and newest[2].backup != newest[1]:
+            path, backup, sent = newest
+            self._put(path, backup.name(os.urandom(8)), LONG_S)
+            sent.backup = backup
+
+    def copy_archive(self) -> None:
+        while retry_if_removed(self._copy_bundle):
+            pass
+
+    def _copy_bundle(self) -> bool:
+        """Upload the next archive files as one. Returns whether more are waiting."""
+        if (newest := self._newest()) is None:
+            return False
+        _, backup, sent = newest
+        archives = list_archives(self._files, str(self._folder), sent.identity)
+        # The node bridges a gap in its archive with a backup.
+        waiting = following(archives, sent.after) or following(archives, max(sent.after, backup.last))
+        if not waiting:
+            return False
+        with tempfile.NamedTemporaryFile(suffix=".tar") as file:
+            packed = _pack(waiting, Path(file.name))
+            first, last = packed[0].first_index, packed[-1].last_index
+            bundle = replace(backup, first=first, last=last, created_s=int(time.time()), is_backup=False)
+            self._put(Path(file.name), bundle.name(os.urandom(8)), BUNDLE_S)
+        before = sent.archives
+        if before and first <= before[-1].last_index + 1:
+            before, first = before[:-1], min(first, before[-1].first_index)
+        sent.archives, sent.after = [*before, ArchiveFile(first, last, "")], last
+        return len(packed) < len(waiting)
+
+    def _newest(self) -> tuple[Path, names.Described, _Sent] | None:
+        """The newest backup of the newest incarnation. One that a wrong clock has dated ahead does not count."""
+        until_ms = time.time() * 1000 + CLOCK_DIFFERENCE_MS_MAX
+        named = ((parse_backup_name(each), each) for each in os.listdir(self._folder))
+        dated = [
+            (it.incarnation_counter, it.created_ms, each) for it, each in named if it and it.created_ms <= until_ms
+        ]
+        if not dated:
+            return None
+        _, created_ms, name = max(dated)
+        (self._folder / name).open("rb").close()  # a refusal has its own advice
+        identity, index = data_file_place(self._files, str(self._folder / name))
+        with self._lock:
+            if self._sent is None or self._sent.identity != identity:
+                self._sent = _Sent(identity, index)
+            return self._folder / name, names.of_backup(identity, index, created_ms), self._sent
+
+
+def _pack(archives: Sequence[ArchiveFile], path: Path) -> Sequence[ArchiveFile]:
+    """Write the first of the files to a tar file, and return them."""
+    size = 0
+    with tarfile.open(path, "w", format=tarfile.USTAR_FORMAT) as bundle:
+        for count, each in enumerate(archives, 1):
+            try:
+                with open(each.path, "rb") as file:
+                    member = tarfile.TarInfo(os.path.basename(each.path))
+                    member.size = os.fstat(file.fileno()).st_size
+                    bundle.addfile(member, file)
+            except FileNotFoundError:
+                raise NotFound(each.path) from None
+            if (size := size + tarfile.BLOCKSIZE + member.size) > BUNDLE_BYTES:
+                return archives[:count]
+    return archives
+
+
+def problem_in(error: StoreFailed | DatastoreError | OSError, folder: Path) -> str:
+    if isinstance(error, PermissionError):
+        return f"it may not read the backups; run: chgrp -R watchword {folder}; chmod -R g+rX {folder}"
+    if isinstance(error, OSError):
+        return f"the backups can't be read or packed ({error.strerror})"
+    return f"the upload fails: {error}" if isinstance(error, StoreFailed) else str(error)
+
+
+class Service:
+    def __init__(self, store: Store, folder: Path, interval_s: float, log: FilteringBoundLogger) -> None:
+        self._store, self._folder, self._interval_s, self._log = store, folder, interval_s, log
+        self._copier = Copier(folder, store.put)
+        self._problems = {"archive": "", "backups": ""}
+        self._weakness, self._check_at_s = "", float("-inf")
+
+    def run(self, manager: ServiceManager) -> int:
+        """Returns only if a thread has ended by a defect."""
+        threads = [
+            threading.Thread(target=self._repeat, args=each, daemon=True)
+            for each in (("archive", self._copier.copy_archive), ("backups", self._copy_backup))
+        ]
+        manager.tell("READY=1")
+        for each in threads:
+            each.start()
+        while all(each.is_alive() for each in threads):
+            problem = self._problems["archive"] or self._problems["backups"]
+            progress = replace(self._copier.progress(), weakness=self._weakness, problem=problem)
+            manager.tell(f"STATUS={progress.line()}", "WATCHDOG=1")
+            time.sleep(1)
+        return 1
+
+    def _copy_backup(self) -> None:
+        self._copier.copy_backup()
+        if time.monotonic() > self._check_at_s:
+            self._check_at_s = time.monotonic() + CHECK_AGAIN_S
+            with suppress(StoreFailed):  # the uploads show whether the storage works
+                self._weakness, self._check_at_s = self._store.weakness(), time.monotonic() + CHECK_S
+
+    def _repeat(self, what: str, work: Callable[[], None]) -> None:
+        failures = 0
+        while True:
+            began_s = time.monotonic()
+            try:
+                work()
+                failures, self._problems[what] = 0, ""
+            except (StoreFailed, DatastoreError, OSError) as error:
+                failures, problem = failures + 1, problem_in(error, self._folder)
+                if problem != self._problems[what]:
+                    self._log.error("offsite_failed", why=problem, detail=getattr(error, "detail", ""))
+                self._problems[what] = problem if failures >= FAILURES_REPORTED else ""
+            time.sleep(max(0.0, began_s + self._interval_s - time.monotonic()))
+
+
+def serve(access: Access, directory: Path) -> int:
+    """Copy until SIGTERM. `directory` has the files that the agent has written."""
+    folder = Path(os.fsdecode((directory / FOLDER_FILE).read_bytes()))
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    with Store(access, directory) as store:
+        service = Service(store, folder, access.options.interval_s, make_logger(sys.stderr, "info"))
+        return service.run(ServiceManager.of(os.environ, os.getpid()))

@@ -1,0 +1,266 @@
+"""The off-site storage, reached with rclone.
+
+rclone gets its configuration as environment variables, whose values it takes literally. So a secret never appears in a
+command line, and no text can add an option. It inherits no other configuration, and looks for no other credentials.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Final, Self
+from urllib.parse import urlsplit
+
+from msgspec import Struct
+
+from connectors.outgoing import NO_PROXY, ServerFailed
+from frontends.site.offsite import OffsiteOptions
+from tools.offsite.names import VERSION
+from watchword.errors import FailedPrecondition, InvalidArgument
+
+SECRET_BYTES_MAX: Final = 16 * 1024
+SHORT_S: Final = 60.0  # for a command that moves little data
+LONG_S: Final = 6 * 3600.0
+DETAIL_CHARACTERS_MAX: Final = 400
+REFUSED: Final = "the server does not permit this; check the account's permissions"
+_PATH: Final = "/usr/local/bin:/usr/bin"
+_INHERITED: Final = ("https_proxy", "no_proxy", "ssl_cert_file", "ssl_cert_dir")
+_FLAGS: Final = (
+    *("--config=/dev/null", "--retries=1", "--low-level-retries=2", "--contimeout=10s", "--timeout=20s"),
+    *("--use-server-modtime", "--log-level=ERROR", "--stats=0"),
+)
+# rclone's messages have times and request IDs. A problem that is reported to the cluster must not change each time.
+_CAUSES: Final = (
+    ("knownhosts", "its host key is not in host_keys; list all of the server's host keys there"),
+    ("private key", "the secret is not an SSH private key without a passphrase"),
+    ("unable to authenticate|InvalidAccessKeyId|SignatureDoesNotMatch", "it refuses the account; check its secret"),
+    ("RequestTimeTooSkewed", "its clock differs too much from this machine's"),
+    ("AuthorizationHeaderMalformed|Redirect|BucketRegionError", "the bucket is in another region; check region"),
+    ("AccessDenied|Forbidden|permission denied", REFUSED),
+    ("NoSuchBucket|directory not found", "the bucket or folder does not exist"),
+    ("x509", "its certificate is not trusted; check ca_file"),
+    ("no such host", "its name can't be resolved"),
+    ("connection refused", "connection refused"),
+    ("timeout|deadline exceeded", "no answer within the timeout"),
+)
+
+
+class StoreFailed(ServerFailed):
+    """rclone has failed. `detail` is the end of its own message."""
+
+    def __init__(self, detail: str) -> None:
+        causes = (cause for pattern, cause in _CAUSES if re.search(pattern, detail))
+        super().__init__(next(causes, "rclone has failed; `watchword site check` shows its message"))
+        self.detail = "".join(each if each.isprintable() else " " for each in detail[-DETAIL_CHARACTERS_MAX:]).strip()
+
+    def explained(self) -> str:
+        """The cause, or else rclone's own words."""
+        return self.detail if str(self).startswith("rclone") else str(self)
+
+
+class Access(Struct, frozen=True):
+    """Everything that is needed to reach the storage. `secret` and `ca` are the values that the options name."""
+
+    options: OffsiteOptions
+    secret: str
+    ca: bytes = b""
+
+    def __repr__(self) -> str:
+        return f"Access({self.options.url})"
+
+
+@dataclass(frozen=True, slots=True)
+class Stored:
+    """One version of a file. `stored_s` is when the server received it, by the server's clock."""
+
+    name: str
+    size: int
+    stored_s: int
+
+
+def secret_in(data: bytes, options: OffsiteOptions) -> str:
+    """The secret as rclone needs it. Raises InvalidArgument."""
+    text = data.decode(errors="replace").lstrip("\ufeff").replace("\r\n", "\n").strip()
+    if options.is_sftp and ("PRIVATE KEY-----" not in text or len(data) > SECRET_BYTES_MAX):
+        raise InvalidArgument("the off-site secret is not an SSH private key", advice="use the file from ssh-keygen")
+    if not options.is_sftp and not re.fullmatch(r"[ -~]{1,256}", text):
+        raise InvalidArgument("the off-site secret is not a secret access key", advice="give only the key, in one line")
+    return text
+
+
+def rclone_path() -> str:
+    """Raises FailedPrecondition."""
+    if (found := shutil.which("rclone", path=_PATH)) is None:
+        raise FailedPrecondition(
+            "off-site copies need rclone, which is not installed", advice="run: apt install rclone"
+        )
+    return found
+
+
+class Store:
+    """A context manager. Its methods block, raise StoreFailed or OSError, and may be used by several threads.
+
+    `memory` is a folder for the private key. With an `owner`, rclone runs as that user and group instead of root.
+    """
+
+    def __init__(self, access: Access, memory: Path, owner: tuple[int, int] | None = None) -> None:
+        self._access, self._options, self._owner = access, access.options, owner
+        self._program = rclone_path()
+        self._home = self.new_folder(memory)
+        self._running: set[subprocess.Popen[bytes]] = set()
+        path = self._options.path
+        self._remote = f"offsite:{path if self._options.is_sftp else path.relative_to('/')}"
+        self._versions = () if self._options.is_sftp else ("--s3-versions",)
+        self._environment = self._configuration()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for each in [*self._running]:
+            each.kill()
+        shutil.rmtree(self._home, ignore_errors=True)
+
+    def new_folder(self, parent: Path | None = None) -> Path:
+        """A new private folder that rclone may use. The caller removes it."""
+        folder = Path(tempfile.mkdtemp(prefix="watchword-offsite-", dir=parent))
+        if self._owner:
+            os.chown(folder, *self._owner)
+        return folder
+
+    def put(self, file: Path, name: str, timeout_s: float = LONG_S) -> None:
+        """Upload a file. Nothing is listed or read, so the cost doesn't depend on what the storage holds."""
+        self._run("copyto", "--no-check-dest", str(file), f"{self._remote}/{name}", timeout_s=timeout_s)
+
+    def versions(self) -> Iterator[Stored]:
+        """All files. With S3 that includes every version that was overwritten, or hidden by a delete marker."""
+        with self._output("lsf", "--files-only", "--format=tsp", *self._versions, self._remote) as lines:
+            for line in lines:
+                with suppress(ValueError):  # a name with a line break
+                    time, size, name = line.decode().rstrip("\n").split(";", 2)
+                    yield Stored(name, int(size), int(datetime.fromisoformat(time).replace(tzinfo=UTC).timestamp()))
+
+    def get(self, names: Sequence[str], folder: Path) -> None:
+        """Download files that `versions` has named. Each gets the time at which it was stored."""
+        flags = ["--files-from-raw=-", "--multi-thread-streams=0", "--low-level-retries=5", "--transfers=8"]
+        # rclone 1.60 finds an earlier version only by listing everything.
+        is_earlier = self._versions and any(re.search(VERSION, each) for each in names)
+        flags += self._versions if is_earlier else ["--no-traverse"]
+        self._run("copy", *flags, self._remote, str(folder), given="\n".join(names))
+
+    def try_reading(self) -> None:
+        """List the storage, and download its smallest file."""
+        if (smallest := min(self.versions(), key=lambda each: each.size, default=None)) is not None:
+            self.get([smallest.name], self.new_folder(self._home))
+
+    def try_writing(self) -> str:
+        """Store a small file, and return its name."""
+        name = f"watchword-check-{os.urandom(8).hex()}.txt"
+        self._put_note(name)
+        return name
+
+    def weakness(self) -> str:
+        """Store a small file, and try to destroy it. Returns how this account could destroy the copies, or ""."""
+        name = self.try_writing()
+        with _unless_refused():
+            if self._options.is_sftp:
+                self._put_note(name)
+                return "the account can overwrite files"
+        with _unless_refused():
+            only = ("--files-from-raw=-", "--no-traverse", "--s3-no-head-object")
+            self._run("delete", *only, self._remote, given=name, timeout_s=SHORT_S)
+            return "the account can delete files"
+        if self._options.is_sftp:
+            return ""
+        with suppress(StoreFailed):
+            bucket = f"offsite:{self._options.path.parts[1]}"
+            is_versioned = b"Enabled" in self._run("backend", "versioning", bucket, timeout_s=SHORT_S)
+            return "" if is_versioned else "the bucket keeps no versions, so the account can overwrite files"
+        return "the server does not tell the account whether the bucket keeps versions"
+
+    def _put_note(self, name: str) -> None:
+        self.put(Path(self._file(name, b"Watchword has checked its access with this file.\n")), name, SHORT_S)
+        (self._home / name).unlink()
+
+    def _file(self, name: str, contents: bytes) -> str:
+        path = self._home / name
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW, 0o600), "wb") as file:
+            file.write(contents)
+            if self._owner:
+                os.fchown(file.fileno(), *self._owner)
+        return str(path)
+
+    def _configuration(self) -> dict[str, str]:
+        options, url = self._options, urlsplit(self._options.url)
+        if options.is_sftp:
+            keys = "".join(
+                f"*{'' if url.port in {None, 22} else f':{url.port}'} {each}\n" for each in options.host_keys
+            )
+            host = url.hostname or ""
+            remote = {"type": "sftp", "host": f"[{host}]" if ":" in host else host, "port": str(url.port or 22)}
+            remote |= {"user": options.account, "key_file": self._file("key", f"{self._access.secret}\n".encode())}
+            remote |= {"known_hosts_file": self._file("known_hosts", keys.encode())}
+            remote |= {"shell_type": "none", "disable_hashcheck": "true", "set_modtime": "false"}
+        else:
+            remote = {"type": "s3", "provider": "Other", "endpoint": f"{url.scheme}://{url.netloc}"}
+            remote |= {"access_key_id": options.account, "secret_access_key": self._access.secret}
+            remote |= {"region": options.region, "env_auth": "false", "no_check_bucket": "true", "no_head": "true"}
+        inherited = {name: value for name, value in os.environ.items() if name.lower() in _INHERITED}
+        if options.proxy:
+            inherited = {name: value for name, value in inherited.items() if not name.lower().endswith("_proxy")}
+            inherited |= {} if options.proxy == NO_PROXY else {"HTTPS_PROXY": options.proxy}
+        if self._access.ca:
+            inherited["RCLONE_CA_CERT"] = self._file("ca.pem", self._access.ca)
+        # Newer releases would upload under a temporary name, which an account that can't rename must not need.
+        fixed = {"HOME": str(self._home), "TZ": "UTC", "AWS_EC2_METADATA_DISABLED": "true", "RCLONE_INPLACE": "true"}
+        return inherited | fixed | {f"RCLONE_CONFIG_OFFSITE_{name.upper()}": value for name, value in remote.items()}
+
+    def _run(self, *words: str, given: str = "", timeout_s: float = LONG_S) -> bytes:
+        with self._output(*words, given=given, timeout_s=timeout_s) as lines:
+            return next(lines, b"")
+
+    @contextmanager
+    def _output(self, verb: str, *words: str, given: str = "", timeout_s: float = LONG_S) -> Iterator[Iterator[bytes]]:
+        """Run rclone to its end, and yield the lines that it wrote."""
+        account: dict[str, Any] = {}
+        if self._owner and self._owner[0] != os.geteuid():
+            account = {"user": self._owner[0], "group": self._owner[1], "extra_groups": []}
+        with tempfile.TemporaryFile() as output:
+            process = subprocess.Popen(  # noqa: S603 - the arguments are fixed words and checked paths
+                [self._program, verb, *_FLAGS, *words],
+                stdin=subprocess.PIPE,
+                stdout=output,
+                stderr=subprocess.PIPE,
+                cwd=self._home,
+                env=self._environment,
+                **account,
+            )
+            self._running.add(process)
+            with process:
+                try:
+                    _, said = process.communicate(given.encode(), timeout_s)
+                except subprocess.TimeoutExpired:
+                    raise StoreFailed("timeout") from None
+                finally:
+                    process.kill()
+                    self._running.discard(process)
+            if process.returncode:
+                raise StoreFailed(said.decode(errors="replace").replace(self._access.secret, "(secret)"))
+            output.seek(0)
+            yield iter(output)
+
+
+@contextmanager
+def _unless_refused() -> Iterator[None]:
+    """Leave the block if the server refuses. Any other failure says nothing about permissions, and is passed on."""
+    try:
+        yield
+    except StoreFailed as error:
+        if str(error) != REFUSED:
+            raise

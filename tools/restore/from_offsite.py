@@ -1,0 +1,39 @@
+"""Gives `restore --kit` a folder with the off-site copies that it needs."""
+
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from cluster.node.errors import DataRefusedError
+from datastore.recipients import OpeningKeys
+from tools.host import Host
+from tools.install import kit_offsite
+from tools.install.kit_file import Kit
+from tools.offsite.fetching import Fetched, Fetching, Wanted
+from tools.offsite.store import StoreFailed
+from tools.output import Output
+from watchword.errors import InvalidArgument
+
+
+@contextmanager
+def fetched(host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Output) -> Iterator[tuple[Path, Fetched]]:
+    """A temporary folder of authentic backups and archive files. Raises NodeError, DatastoreError, WatchwordError."""
+    if (reader := kit_offsite.reader_in(kit)) is None:
+        raise InvalidArgument("this kit has no account for off-site copies", advice="name the backups as SOURCE")
+    url = reader.access.options.url
+    output.note(f"Fetching the copies from {url}.")
+    with tempfile.TemporaryDirectory(prefix="watchword-restore-") as target:
+        with kit_offsite.store_of(reader, host) as store:
+            incoming = store.new_folder()
+            try:
+                result = Fetching(store, keys, wanted, incoming, Path(target)).fetch(reader.cluster_id)
+            except StoreFailed as error:
+                advice = "try again; --stored-before TIME leaves out unreadable files that an intruder has added"
+                raise DataRefusedError(f"{url} can't be read ({error.explained()}); {advice}") from error
+            except OSError as error:
+                raise DataRefusedError(f"the copies can't be saved ({error.strerror}); set TMPDIR") from error
+            finally:
+                shutil.rmtree(incoming, ignore_errors=True)
+        yield Path(target), result
