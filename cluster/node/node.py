@@ -237,15 +237,7 @@ class Node:
             log=log,
         )
         self._scrub = Scrub(self._consensus, RealFiles(), log)
-        self._metrics = metrics_responder(
-            Sources(
-                self._consensus,
-                self._views,
-                self._gate,
-                chain_pem=lambda: self._files.certificate.tls.chain_pem,
-                offsite=self._site.offsite_copy,
-            )
-        )
+        self._metrics = metrics_responder(self._metric_sources())
         self._health = Health(HEALTH_NAMES)
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -354,6 +346,15 @@ class Node:
         )
         if days < DAYS_LOW:
             self._log.warning("certificate_ends_soon", days_left=days, file=str(self._configuration.certificate_file))
+
+    def _metric_sources(self) -> Sources:
+        return Sources(
+            self._consensus,
+            self._views,
+            self._gate,
+            chain_pem=lambda: self._files.certificate.tls.chain_pem,
+            offsite=self._site.offsite_copy,
+        )
 
     def _hosting(self) -> Hosting:
         return Hosting(Leadership(self._consensus), IssuingAuthority(), os.urandom, self._trusted_roots)

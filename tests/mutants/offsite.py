@@ -35,7 +35,7 @@ _ROWS = (
         ("copies", "a_file_that_is_replaced_during_the_restore_stops_it", _RAISES),
     ),
     (
-        ("offsite_prefer_a_trial_restore", TRUST, Fetching._in_use, "if rivals", "if False"),
+        ("offsite_prefer_a_trial_restore", TRUST, Fetching._in_use, "in rivals if each", "in ()"),
         ("copies", "a_trial_restore_does_not_replace_the_cluster_that_went_on", _RAISES),
     ),
     (

@@ -203,8 +203,7 @@ def restore(
     recovery codes and bypasses become invalid. The command lists what was affected and how much data was lost. It does
     not change the source.
 
-    If clients use a load balancer, give its name again with --host. Clients refuse a node whose certificate lacks that
-    name.
+    If clients use a load balancer, give its name again with --host. Otherwise they refuse the node's certificate.
 
     Exit codes: 1 if the source is incomplete or damaged; 2 for a usage error; 3 for a wrong key; 4 if the source is
     from a newer release. In these cases, no node is created.
@@ -215,18 +214,9 @@ def restore(
     """
     from tools.restore.restore_run import Asked, restore_command
 
-    if kit is None and directory is None:
-        return session.output.wrong_use("--dir is missing", "add --dir NODE_DIR, or --kit FILE")
-    if kit is None and source is None:
-        return session.output.wrong_use("SOURCE is missing", "name a backup, or a directory of backups")
-    if source is not None and (stored_before or from_incarnation or recovery_key_files):
-        return session.output.wrong_use("an option for off-site copies is given with SOURCE", "leave out one of them")
-    if kit is not None and (directory or kek or recovery_key or write_kek or operator):
-        advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
-        return session.output.wrong_use("--kit has the keys, and uses the package's directories", advice)
     asked = Asked(
         source=source,
-        directory=directory or Path(),
+        directory=directory,
         at_ms=None if at is None else moment_ms("at", at, zone=True),
         index=index,
         counter_jump=counter_jump,

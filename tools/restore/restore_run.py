@@ -58,7 +58,7 @@ class Asked:
     """The command's arguments."""
 
     source: Path | None  # None: the off-site copies
-    directory: Path
+    directory: Path | None  # None with a kit
     at_ms: int | None
     index: int | None
     counter_jump: int
@@ -104,6 +104,8 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
 
 def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> int:
     """Restore, and return the exit code."""
+    if conflict := _conflict_in(asked, has_kit=kit is not None):
+        return session.output.wrong_use(*conflict)
     checked_location(asked.location)
     try:
         if kit is not None:
@@ -116,8 +118,23 @@ def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> 
         return print_node_error(error, session.output, restore_exit_code_of(error))
 
 
+def _conflict_in(asked: Asked, *, has_kit: bool) -> tuple[str, str] | None:
+    """What is wrong with the combination of arguments, and what to do."""
+    if not has_kit and asked.directory is None:
+        return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
+    if not has_kit and asked.source is None:
+        return "SOURCE is missing", "name a backup, or a directory of backups"
+    if asked.source and (asked.stored_before_ms is not None or asked.from_incarnation or asked.recovery_key_files):
+        return "an option for off-site copies is given with SOURCE", "leave out one of them"
+    if has_kit and (asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator):
+        advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
+        return "--kit has the keys, and uses the package's directories", advice
+    return None
+
+
 def _restore(session: Session, asked: Asked) -> int:
     assert asked.source is not None, "only a kit can fetch the off-site copies"
+    assert asked.directory is not None, "only a kit has a default"
     directory = Path(os.path.abspath(asked.directory))
     check_free(RealFiles(), directory)
     layout = development_files.layout_of(directory.parent)
