@@ -137,24 +137,24 @@ def closed_lines(document: dict[str, Any]) -> Iterable[str]:
     still_valid = "are STILL VALID, including those that were used since"
     tokens = [(row["user"], row["token"]) for row in document["hotp_tokens"]]
     yield from _listed(
-        f"counter-based tokens skip {document['counter_jump']} codes; if a token is rejected, press its button"
-        " five times and try again, until it works, or run: watchword token resync",
+        f"These counter-based tokens skip {document['counter_jump']} codes. If one is rejected, press its button five"
+        " times and try again, or run `watchword token resync`",
         tokens,
     )
     tokens = [(row["user"], row["token"]) for row in document["closed_tokens"]]
     yield from _listed(
-        "time-based tokens were last used in what is the future for this clock; add new tokens for these users", tokens
+        "These time-based tokens were last used at a time that this clock has not reached. Replace them", tokens
     )
     codes = [(row["user"], f"{row['codes']} codes") for row in document["recovery_codes"]]
-    closed = "are invalid; print new ones with `watchword token recovery`"
-    yield from _listed(f"lists of recovery codes {still_valid if kept else closed}", codes)
+    closed = "are invalid. Print new ones with `watchword token recovery`"
+    yield from _listed(f"These users' recovery codes {still_valid if kept else closed}", codes)
     bypasses = [(row["user"], f"until {moment(row['until'])}") for row in document["bypasses"]]
-    yield from _listed(f"bypasses {still_valid if kept else 'are invalid'}", bypasses)
+    yield from _listed(f"These bypasses {still_valid if kept else 'are invalid'}", bypasses)
 
 
 def _listed(what: str, rows: Sequence[tuple[str, str]]) -> Iterable[str]:
     if rows:
-        yield f"{len(rows)} {what}:"
+        yield f"{what} ({len(rows)}):"
         yield from (f"    {one_line(user)}\t{detail}" for user, detail in rows[:LISTED_MAX])
     if len(rows) > LISTED_MAX:
         yield f"    and {len(rows) - LISTED_MAX} more; --json has all"
