@@ -138,7 +138,7 @@ _ROWS: tuple[tuple[str, str, Patch, str, str], ...] = (
         "a user can't choose the IP address that rules see",
         replacing(Connection, "on_header", HttpToolsProtocol.on_header),
         "tests/web/test_connections.py::test_a_trailer_is_not_a_header",
-        "x-forwarded-for",
+        "<host transfer-encoding: 2>",
     ),
     (
         "buffer_any_amount_of_headers",
