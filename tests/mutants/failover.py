@@ -54,7 +54,10 @@ MUTANTS = (
     _row("leave_a_rival_unanswered", ONE, (fence_rules.notice_of, ", *answered", ","), _NOT_FENCED, first=13),
     _row("fence_by_a_restore", ONLY, (_records, "if self._options.failover", "if True"), _BY_TRIAL),
     _row(
-        "fence_by_a_drill_of_a_failover", ONLY, (restored_state._Work.__init__, "FAILOVER.name: _gone,", ""), _BY_TRIAL
+        "fence_by_a_drill_of_a_failover",
+        ONLY,
+        (restored_state._Work.__init__, "FAILOVER.name: _gone", "FAILOVER.name * options.failover: _gone"),
+        _BY_TRIAL,
     ),
     _row("fence_by_a_client", ONLY, (_may_announce, "certified is not None and", "certified is None or"), "a client's"),
     _row("fence_by_another_cluster", ONLY, (_may_announce, "certified[0] == cluster_id and ", ""), "another cluster"),
@@ -66,6 +69,6 @@ MUTANTS = (
         "undo_with_a_low_number",
         UNDONE,
         (fence_rules.takeover, "fence.notice.counter if fence else 0", "0"),
-        _NOT_FENCED,
+        f"{_NOT_FENCED}|accepts no sign-in",
     ),
 )

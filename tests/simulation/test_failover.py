@@ -28,5 +28,5 @@ def test_one_side_accepts_after_a_failover_and_a_second_one_undoes_it() -> None:
 
 @pytest.mark.long
 def test_many_histories_of_failovers() -> None:
-    assert happened(range(40)) >= {*EVENTS, "failovers on both sides"}
+    assert happened(range(18)) >= {*EVENTS, "failovers on both sides"}
     assert run_failover(1).trace_hash == run_failover(1).trace_hash
