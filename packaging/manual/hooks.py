@@ -119,11 +119,6 @@ def on_post_build(config: MkDocsConfig) -> None:
     shutil.rmtree(site / "assets/javascripts/lunr")
     for file in (*site.glob("assets/**/*.map"), *site.glob("sitemap.xml*"), site / "404.html"):
         file.unlink(missing_ok=True)
-    # A page from file:// may not start a worker from a file, but it may start one from a string. The theme would load a
-    # replacement from a CDN unless a script has this name.
     (worker,) = site.glob("assets/javascripts/workers/search.*.js")
-    (site / "assets/iframe-worker.js").write_text(
-        'if (location.protocol === "file:") window.Worker = class extends Worker {\n'
-        f"  constructor() {{ super(URL.createObjectURL(new Blob([{json.dumps(worker.read_text())}]))); }}\n"
-        "};\n"
-    )
+    script = f"const SEARCH_WORKER = {json.dumps(worker.read_text())};\n{(HERE / 'search.js').read_text()}"
+    (site / "assets/iframe-worker.js").write_text(script)  # without this name, the theme loads a script from a CDN

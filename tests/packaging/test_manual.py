@@ -8,6 +8,9 @@ from importlib.metadata import distribution
 from pathlib import Path
 
 import pytest
+from playwright.sync_api import sync_playwright
+
+from tests.debian_packages import program
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -17,7 +20,7 @@ def build(site: Path, configuration: Path = ROOT / "mkdocs.yml") -> subprocess.C
     return subprocess.run(command, capture_output=True, text=True, check=False, env={"NO_MKDOCS_2_WARNING": "1"})
 
 
-def test_the_site_builds_and_loads_only_its_own_files(tmp_path: Path) -> None:
+def test_the_site_builds_and_works_without_a_network(tmp_path: Path) -> None:
     result = build(tmp_path)
     assert result.returncode == 0, result.stderr
     loaded = {
@@ -28,6 +31,19 @@ def test_the_site_builds_and_loads_only_its_own_files(tmp_path: Path) -> None:
     assert tmp_path / "assets/iframe-worker.js" in loaded
     assert [file for file in loaded if not file.is_file()] == []
     assert "<p>```" not in "".join(page.read_text() for page in tmp_path.rglob("*.html"))
+    assert first_search_result(tmp_path, "add a VPN") == "radius.html"
+
+
+def first_search_result(site: Path, query: str) -> str:
+    """Search in Chromium, from file:// and without a network."""
+    with sync_playwright() as playwright:
+        chromium = program("chromium-headless-shell", "chromium-headless-shell")
+        page = playwright.chromium.launch(executable_path=chromium).new_page(offline=True)
+        page.goto((site / "index.html").as_uri())
+        page.get_by_role("textbox", name="Search").fill(query)
+        page.keyboard.press("End")
+        link = page.locator(".md-search-result__link").first.get_attribute("href", timeout=120_000)
+    return str(link).removeprefix(f"{site.as_uri()}/")
 
 
 def test_a_broken_link_or_anchor_fails_the_build(tmp_path: Path) -> None:
