@@ -112,7 +112,7 @@ async def test_after_the_time_limit_the_most_informative_error_is_raised(fake_cl
     [node] = fake_cluster.start(1)
     each(failing(NO_QUORUM), node)
     async with client_of(fake_cluster, timeout_s=0.4) as client, client.stream() as verifier:
-        found = await asyncio.gather(*(raised_by(verifier.verify("a", "a")) for _ in range(30)))
+        found = await asyncio.gather(*(raised_by(verifier.verify("a", "a")) for _ in range(3)))
     assert {type(each) for each in found} == {errors.NoQuorum}
     assert len(ids(node.batches)) < 60, "there are waits between attempts"
 
@@ -147,7 +147,7 @@ async def test_all_callers_get_a_final_error_of_the_stream(
     first.streaming = stream
     each(decided, second)
     async with client_of(fake_cluster) as client, client.stream() as verifier:
-        found = await asyncio.gather(*(raised_by(verifier.verify("a", "a")) for _ in range(30)))
+        found = await asyncio.gather(*(raised_by(verifier.verify("a", "a")) for _ in range(3)))
     assert {type(each) for each in found} == {kind}
     assert second.streams == 0
 

@@ -41,6 +41,7 @@ def test_the_server_runs_beside_an_application_with_packages_of_the_same_names(
         if path.is_file() and (path.is_relative_to(ROOT / "languages") or path.suffix not in NOT_INSTALLED | {".pyc"})
     }
     expected |= set((ROOT / "connectors/imports/vocabulary").glob("*.toml"))
+    expected.add(ROOT / "tools/generate_reference/site_options.toml")
     assert names == {f"watchword_server/{path.relative_to(ROOT)}" for path in expected}
 
     for package in ("cluster", "tools"):

@@ -209,6 +209,7 @@ async def test_an_agent_can_call_only_the_methods_of_agents(site: Site) -> None:
     assert await site.open_to(leaf) == {
         *(f"Site/{name}" for name in ("Follow", "Deliver", "IssueCertificate", "StoreCertificate", "ReportMachine")),
         *(f"Cluster/{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "GetStatus")),
+        "Site/SetLocation",  # only its own
         "Cluster/ReportFailedServers",
         "Administration/RenewClient",
         "Cluster/GetAuthority",
