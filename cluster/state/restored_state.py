@@ -291,7 +291,7 @@ class _Work:
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
         last_step = max(token.last_step, used)
         if token.status is not TokenStatus.DISABLED and last_step < COUNTER_MAX:
-            from_ms = (last_step + 1 - token.drift_steps) * token.period_s * 1000
+            from_ms = (last_step + 1 - min(token.drift_steps, 0)) * token.period_s * 1000
             self.closed.totp_from_ms = max(self.closed.totp_from_ms, from_ms)
         return replace(token, last_step=last_step, closed=token.closed + last_step - token.last_step)
 

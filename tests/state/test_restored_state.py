@@ -132,6 +132,18 @@ def test_no_step_that_could_have_been_used_is_accepted(driver: Driver) -> None:
     assert restored.closed.totp_from_ms - driver.now_ms <= 3 * 30_000
 
 
+@pytest.mark.parametrize(("before", "after"), [(1, 0), (1, 1), (-1, -1), (-1, 0)])
+def test_the_named_time_holds_for_a_token_that_has_drifted_or_was_set_right(
+    driver: Driver, before: int, after: int
+) -> None:
+    driver.add_totp("anna")
+    assert driver.verify("anna", driver.totp(before)).decision is Decision.ACCEPT
+    restored = restore(driver.state, driver.now_ms)
+    again = restored.driver
+    again.now_ms = restored.closed.totp_from_ms
+    assert again.verify("anna", again.totp(after)).decision is Decision.ACCEPT
+
+
 def test_a_later_last_stamp_counts_and_not_a_clock_a_little_behind(driver: Driver) -> None:
     driver.add_totp("anna")
     state, _ = reincarnate(driver.state, successor(driver.now_ms - 2_000), Options())
