@@ -11,7 +11,7 @@ from starlette.responses import PlainTextResponse
 
 from tests.debian_packages import program
 from tests.end_to_end.running import Cluster, wait_for
-from tests.web.accessibility import look
+from tests.web.accessibility import examine
 from tests.web.browsing import press, sees
 from tools.development.demo.server import guarded
 from tools.telephones.handset import Handset
@@ -83,7 +83,7 @@ def enroll(demo: Page) -> None:
     press(demo, "Send the enrollment email")
     with demo.context.expect_page() as opened:
         demo.frame_locator("iframe").get_by_role("link").first.click()
-    look(demo, "demo-invited")
+    examine(demo, "demo-invited")
     page = opened.value
     press(page, "Get started")
     press(page, "Add phone number")
@@ -109,7 +109,7 @@ def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_pat
             demo = context.new_page()
             demo.goto(url)
             enroll(demo)
-            look(sign_in(demo), "demo-signed-in")
+            examine(sign_in(demo), "demo-signed-in")
 
             leader = demo.locator("#nodes li").filter(has_text="Leader")
             name = leader.locator("strong").inner_text()
@@ -119,7 +119,7 @@ def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_pat
             leader.filter(has_not_text=name).wait_for()
             assert f"while {name} was offline" in sign_in(demo).inner_text("main")
             demo.locator("#steps").get_by_text("You signed in while a server was down").wait_for()
-            look(demo, "demo-done")
+            examine(demo, "demo-done")
 
             for other in {"node-1", "node-2", "node-3"} - {name}:  # the demo outlives all nodes
                 press(demo, f"Kill {other}")
@@ -127,7 +127,7 @@ def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_pat
                 press(demo, f"Start {each}")
             expect(demo.locator("#nodes .tag").filter(has_text="Follower")).to_have_count(2, timeout=WAIT_MS)
             demo.goto(f"{url}application")
-            look(demo, "demo-application")
+            examine(demo, "demo-application")
         started = [Path("/proc", each.read_text().strip()) for each in cluster.directory.glob("node-*/pid")]
         assert (cluster.stop(), any(map(Path.exists, started))) == (0, False)
     finally:
