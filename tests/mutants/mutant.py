@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import faulthandler
 import os
 import re
-import subprocess
 import sys
+import tempfile
 import traceback
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from multiprocessing import current_process
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-MUTANT = "WATCHWORD_MUTANT"  # the environment variable that names the mutant to a pytest process
 TEST_S_MAX = 240.0
 
 Patch = Callable[[pytest.MonkeyPatch], None]
@@ -150,25 +151,39 @@ class Test:
         return self.node_id.removeprefix("tests/")
 
     def run_mutant(self, mutant: Mutant) -> RunOutcome:
-        return self._run({**os.environ, MUTANT: mutant.name}, "-p", "tests.mutants.plugin")
+        return self._run(mutant.patch)
 
     def run_control(self, found: RunOutcome) -> RunOutcome:
-        return self._run(dict(os.environ))
+        return self._run(lambda _: None)
 
-    def _run(self, environment: dict[str, str], *options: str) -> RunOutcome:
-        command = [sys.executable, "-m", "pytest", "-q", "-x", "-p", "no:cacheprovider", "--tb=short", "-m", ""]
-        environment.pop("PYTEST_CURRENT_TEST", None)
-        done = subprocess.run(
-            [*command, *options, self.node_id],
-            env=environment,
-            cwd=ROOT,
-            capture_output=True,
-            text=True,
-            check=False,
-            timeout=TEST_S_MAX,
-        )
-        if done.returncode == 0:
+    def _run(self, patch: Patch) -> RunOutcome:
+        """Forks, because a new interpreter would take longer to import the product than most tests take."""
+        with tempfile.TemporaryFile("w+", errors="replace") as output:
+            if (child := os.fork()) == 0:
+                try:
+                    os._exit(self._in_child(patch, output.fileno()))
+                finally:
+                    traceback.print_exc()
+                    os._exit(pytest.ExitCode.INTERNAL_ERROR)
+            code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+            output.seek(0)
+            said = output.read()
+        if code == 0:
             return RunOutcome(None)
-        if done.returncode != pytest.ExitCode.TESTS_FAILED:
-            return RunOutcome(f"pytest could not run the test: {done.stdout}{done.stderr}")
-        return RunOutcome(done.stdout)
+        return RunOutcome(said if code == pytest.ExitCode.TESTS_FAILED else f"pytest could not run the test: {said}")
+
+    def _in_child(self, patch: Patch, output: int) -> int:
+        class Plugin:
+            def pytest_configure(self) -> None:
+                patch(pytest.MonkeyPatch())
+
+        for descriptor in (1, 2):
+            os.dup2(output, descriptor)
+        os.chdir(ROOT)
+        current_process().daemon = False  # the test may start processes of its own
+        faulthandler.dump_traceback_later(TEST_S_MAX, exit=True)
+        options = ["-q", "-x", "-p", "no:cacheprovider", "-p", "no:faulthandler", "--tb=short", "-m", ""]
+        options += ["-W", "ignore::pytest.PytestAssertRewriteWarning"]  # plugins that the product has imported
+        code = pytest.main([*options, self.node_id], plugins=[Plugin()])
+        sys.stdout.flush()
+        return code
