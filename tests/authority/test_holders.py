@@ -55,10 +55,10 @@ def test_a_holder_switches_in_its_step_and_then_drops_the_old_root(path, switche
     chain = old_chain(path)
     held, status = Held(OLD.root_certificate, (chain,)), status_of(TRUST, request_of(path, chain))
     for status.step in (TRUST, SWITCH, RETIRE):
-        held = due(status, held, NOW_MS)
+        held = due(status, held, now_ms())
         assert (held.chains == (chain,)) == (status.step < switches_at), "it switches in the wrong step"
         assert held.roots == (BOTH if status.step < RETIRE else NEW.root_certificate), "it trusts the wrong roots"
-        if told := report(status, held, NOW_MS):
+        if told := report(status, held, now_ms()):
             status.own.step = told.step
         assert status.own.step == (max(status.step, SWITCH) if status.step >= switches_at else TRUST)
 
@@ -66,7 +66,7 @@ def test_a_holder_switches_in_its_step_and_then_drops_the_old_root(path, switche
 def test_an_outdated_status_brings_no_root_back():
     chain = old_chain(NODE)
     held = Held(LATER.root_certificate, (chain,))
-    assert due(status_of(TRUST, request_of(NODE, chain)), held, NOW_MS) == held, "a replaced root is trusted again"
+    assert due(status_of(TRUST, request_of(NODE, chain)), held, now_ms()) == held, "a replaced root is trusted again"
 
 
 def test_a_certificate_for_another_key_or_of_another_root_is_not_installed():
@@ -76,7 +76,7 @@ def test_a_certificate_for_another_key_or_of_another_root_is_not_installed():
         status_of(TRUST, request_of("client/vpn", old_chain("client/vpn"))),
         status_of(TRUST, request_of("client/vpn", chain), LATER),
     ):
-        assert due(status, held, NOW_MS) == held, "an unusable certificate was installed"
+        assert due(status, held, now_ms()) == held, "an unusable certificate was installed"
 
 
 def test_a_request_gets_only_certificates_of_its_own_identity():
