@@ -1,6 +1,7 @@
 """The agent under systemd, on a single machine of each Debian release. The tests of a machine build on each other."""
 
 import json
+import re
 import shutil
 import sys
 from collections.abc import Iterator
@@ -31,6 +32,22 @@ server = {host = "127.0.0.1"}
 """
 UNITS = {name: f"watchword-service@{name}" for name in ("radius", "portal", "console", "directory", "mail")}
 UNITS["haproxy"] = "watchword-haproxy"
+SFTP = """
+useradd -m watchword-writer
+ssh-keygen -q -t ed25519 -N '' -f /srv/writer
+install -D -m 0644 /srv/writer.pub /home/watchword-writer/.ssh/authorized_keys
+install -d -o watchword-writer -m 2750 /srv/watchword
+cat >>/etc/ssh/sshd_config
+systemctl restart ssh
+watchword secret set offsite --file /srv/writer
+"""
+OFFSITE = """
+[backups.offsite]
+url = "sftp://127.0.0.1/srv/watchword"
+account = "watchword-writer"
+secret = "secret:offsite"
+host_keys = {host_keys}
+"""
 GET = """
 import http.client, ssl, sys
 host, path, root = sys.argv[1:]
@@ -44,7 +61,8 @@ print(answer.status, answer.read().decode())
 
 @pytest.fixture(scope="module", params=bases.SUITES)
 def machine(lab: Lab, request: pytest.FixtureRequest) -> Iterator[Machine]:
-    machine = lab.new(f"debian{request.param}", request.param, bases.server(request.param))
+    base = bases.layer(f"offsite{request.param}", bases.server(request.param), "packages rclone openssh-server")
+    machine = lab.new(f"debian{request.param}", request.param, base)
     machine.start()
     machine.install(packages.built(request.param))
     machine.write("/srv/answers.toml", ANSWERS.format(host=machine.host))
@@ -127,6 +145,16 @@ def test_backups_go_to_a_folder_that_was_made_after_the_nodes_start(machine: Mac
 def test_the_drill_needs_no_profile_of_its_own(machine: Machine) -> None:
     machine.run("systemctl is-enabled watchword-drill.timer; systemctl start watchword-drill")
     wait_for(lambda: '"digest_equal": true' in machine.run("journalctl -o cat -u watchword-drill"), "the result")
+
+
+def test_backups_are_copied_to_an_sftp_server_as_the_manual_sets_it_up(machine: Machine) -> None:
+    machine.run(SFTP, re.search(r"^Match User.*?(?=```)", (bases.ROOT / "docs/offsite.md").read_text(), re.M | re.S)[0])
+    apply(machine, OFFSITE.format(host_keys=json.dumps(machine.run("cat /etc/ssh/ssh_host_*_key.pub").splitlines())))
+    wait_for(lambda: ".backup" in machine.run("ls /srv/watchword"), "an off-site copy")
+    wait_for(lambda: "newest off-site copy" in machine.attempt("watchword status").stdout, "its age")
+    assert re.search(r"offsite\s+sftp\s.*\sok\s.*can't delete", machine.attempt("watchword site check").stdout)
+    as_offsite = f"nsenter -m -t {pid_of(machine, 'watchword-offsite')} ls /var/lib/watchword /etc/watchword"
+    assert ".key" not in machine.attempt(as_offsite).stdout
 
 
 def test_the_certificate_comes_from_acme(machine: Machine) -> None:

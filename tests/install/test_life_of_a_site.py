@@ -6,6 +6,7 @@ import shutil
 import time
 from dataclasses import dataclass, field
 from datetime import datetime
+from functools import cached_property
 from pathlib import Path
 
 import pyotp
@@ -23,6 +24,7 @@ from watchword.version import __version__
 
 COMMANDS_S = 300
 DNS_LATE_S = 120
+LINK = r"https://\S+\?t=\S+"
 NEWER = "99.0.0"
 KIT = "watchword-recovery-kit.txt"
 ANSWERS = {
@@ -67,7 +69,11 @@ class Site:
     gateway: Gateway = field(init=False)
     passphrase: str = field(init=False)
     bob: App = field(init=False)
-    anna: Token = field(init=False)
+    link: str = field(init=False)  # the administrator's
+
+    @cached_property
+    def anna(self) -> Token:
+        return Token(self.machines[0], "anna")
 
     def follow(self, machine: Machine, line: str, answers: dict[str, str] | None = None) -> str:
         assert "\n" not in line
@@ -134,7 +140,7 @@ def site(lab: Lab) -> Site:
     secret = re.search(r"Shared secret: +(\S+)", screen)[1]
     site.gateway = Gateway(site.dc, secret, [each.address for each in site.machines])
     site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
-    site.anna = Token(site.machines[0], "anna")
+    site.link = re.search(LINK, screen)[0]
     return site
 
 
@@ -168,7 +174,7 @@ def test_six_commands_lead_to_a_sign_in_at_each_machine(site: Site, tmp_path: Pa
     print(f"the six commands took {site.seconds:.0f} s")  # noqa: T201
     assert all(f"{each.host}:7400" in site.status() for each in site.machines)
     wait_for(lambda: domain.emails(site.dc, "bob"), "bob's email")
-    link = re.search(r"https://\S+\?t=\S+", domain.emails(site.dc, "bob")[0].get_body(("plain",)).get_content())[0]
+    link = re.search(LINK, domain.emails(site.dc, "bob")[0].get_body(("plain",)).get_content())[0]
     assert site.has_pages_everywhere()
     site.bob = enrolled(site, link, tmp_path)
     for server in site.gateway.servers:
@@ -176,6 +182,10 @@ def test_six_commands_lead_to_a_sign_in_at_each_machine(site: Site, tmp_path: Pa
     assert site.gateway.sign_in("bob", lambda: "000000") == REJECTED
     assert site.gateway.sign_in("carol", lambda: "000000") == REJECTED
     assert domain.emails(site.dc, "carol") == []
+
+
+def test_the_link_that_setup_prints_enrolls_the_administrator(site: Site, tmp_path: Path) -> None:
+    assert site.gateway.sign_in("anna", enrolled(site, site.link, tmp_path).code) == ACCEPTED
 
 
 def test_the_commands_take_less_than_five_minutes(site: Site) -> None:
