@@ -17,8 +17,23 @@ from tests.end_to_end.fake_time import faketime
 from tests.end_to_end.running import COMMAND, WAIT_S, Process
 
 HERE = Path(__file__).parent
-COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6}  # by release, oldest first
+COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6, "0.3.0": 7}  # by release, oldest first
 PIN = "735219"
+TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
+# Commands whose answers are kept beside a stored cluster, by the file's name. Earlier releases lack some of them.
+PRINTED = {
+    "users": "user list",
+    "anna": "user show anna",
+    "carla": "user show carla",
+    "settings": "settings show",
+    "mail": "mail status",
+    "stock": "token list --unassigned",
+    "staff": "report staff",
+    "rules": "rules show",
+    "site": "site show",
+    "secrets": "secret list",
+    "api-keys": "api-key list",
+}
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
 
 

@@ -10,9 +10,7 @@ import pyotp
 import pytest
 
 from tests.end_to_end.running import Process, code
-from tests.released.releases import PIN, PORT, StoredCluster, missing
-
-TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
+from tests.released.releases import PIN, PORT, PRINTED, TOTP_SECRET, StoredCluster, missing
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
 
@@ -22,15 +20,13 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         stored.serve(number)
     stored.until_serving()
 
-    assert missing(stored.stored("users"), stored.answer("user", "list")) == []
-    assert missing(stored.stored("anna"), stored.answer("user", "show", "anna")) == []
-    assert missing(stored.stored("settings"), stored.answer("settings", "show")) == []
-    assert missing(stored.stored("mail"), stored.answer("mail", "status")) == []
-    if version != "0.1.0":
-        assert missing(stored.stored("carla"), stored.answer("user", "show", "carla")) == []
-        assert missing(stored.stored("stock"), stored.answer("token", "list", "--unassigned")) == []
-        staff = stored.answer("report", "staff")["rows"]
-        assert missing(stored.stored("staff")["rows"], [row for row in staff if row["who"] != "vpn"]) == []
+    kept = [name for name in PRINTED if (stored.directory / f"{name}.json").exists()]
+    assert len(kept) >= 4
+    for name in kept:
+        old, new = stored.stored(name), stored.answer(*PRINTED[name].split())
+        if name == "staff":  # the stored cluster of 0.2.0 got this client afterward
+            new["rows"] = [row for row in new["rows"] if row["who"] != "vpn"]
+        assert missing(old, new, name) == []
 
     added = stored.answer("events", "search", "--user", "anna", "--kind", "user_added")["events"]
     assert [event["at_ms"] for event in added][-1:] == [stored.stored("anna")["created_ms"]]

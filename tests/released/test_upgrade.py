@@ -19,6 +19,7 @@ from tests.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 from tests.released.releases import COMMAND_VERSIONS, PIN, StoredCluster, old_program
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
+EARLIER = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION]
 
 
 class ReleasedClient:
@@ -98,7 +99,7 @@ def command_version(stored: StoredCluster) -> int:
     return int(stored.answer("status")["command_version"])
 
 
-@pytest.mark.parametrize("version", list(COMMAND_VERSIONS)[-1:], scope="module")
+@pytest.mark.parametrize("version", EARLIER[-1:], scope="module")
 def test_the_version_rises_when_the_last_node_is_upgraded(
     stored: StoredCluster, release: list[str], version: str
 ) -> None:

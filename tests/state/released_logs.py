@@ -2,7 +2,7 @@
 
 This is also a plugin for pytest that records them. Run it once for each release, from the commit that is released:
 
-    python -m pytest -p tests.state.released_logs tests/state tests/services
+    python -m pytest -p tests.state.released_logs tests/state tests/services tests/rules tests/locations tests/authority
 
 Of the logs that the tests apply, it keeps one for each outcome of each kind of command, also by the kind of the command
 before it. The logs of 0.2.0 named `weak/…` were recorded with that release, too, and do what version 7 refuses.
@@ -23,6 +23,7 @@ from watchword.version import __version__
 
 DIRECTORY: Final = Path(__file__).with_name("logs")
 STEPS_MAX: Final = 80
+BYTES_MAX: Final = 64 * 1024
 
 
 class Log(NamedTuple):
@@ -72,7 +73,11 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
     applied = list(_applied.values())
     _applied.clear()
     for state, log in applied:
-        if state.vocabulary is not CURRENT or len(log.steps) > STEPS_MAX:
+        if (
+            state.vocabulary is not CURRENT
+            or len(log.steps) > STEPS_MAX
+            or len(msgspec.msgpack.encode(log)) > BYTES_MAX
+        ):
             continue
         try:
             digest, outcomes = log.replay()

@@ -1,0 +1,109 @@
+"""Makes this release's folder: `python -m tests.released.record`. README.md says what the stored cluster contains."""
+
+import asyncio
+import os
+import subprocess
+import tarfile
+import tempfile
+import zipfile
+from pathlib import Path
+
+from tests.end_to_end.running import COMMAND, SECRET, WAIT_S, Process, code
+from tests.packaging.environments import repository, wheel
+from tests.released.releases import HERE, PIN, PORT, PRINTED, TOTP_SECRET
+from watchword.client import Client
+from watchword.profile import load_profile
+from watchword.version import __version__
+
+FILES = {
+    "people.csv": "user,phone,mail\nfred,+442079460125,fred@example.org\ngina,,gina@example.org\n",
+    "stock.csv": f"serial,secret,type,interval\nSTOCK1,{SECRET},totp,60\n",
+    "rules.toml": '[[rules]]\nname = "Contractors"\ngroups = ["contractors"]\naction = "deny"\n',
+}
+ANNA = "--phone +442079460123 --mail anna@example.org --language de --group vpn --display-name Anna"
+CARLA = "--phone +493023125005 --backup-phone +493023125001 --group vpn --method phone-call --allow text-message"
+
+
+def pack_program(to: Path, scratch: Path) -> None:
+    with zipfile.ZipFile(wheel(repository(scratch / "checkout"), scratch / "wheel")) as packed:
+        packed.extractall(scratch / "program")
+    with tarfile.open(to, "w:xz") as archive:
+        for package in sorted((scratch / "program" / "watchword_server").iterdir()):
+            archive.add(package, package.name, filter=lambda it: None if it.name.endswith(".wav") else it)
+
+
+def pack_cluster(to: Path, directory: Path) -> None:
+    up = Process("up", "--dir", str(directory / "cluster"), "--port", str(PORT), "--web", "--phones")
+    try:
+        up.says("Ready.")
+        fill(directory)
+    finally:
+        up.end()
+        up.close()
+    for path in (*directory.rglob("*.toml"), *directory.rglob("*.json")):
+        path.write_text(path.read_text().replace(str(directory), "@DIR@"))
+    with tarfile.open(to, "w:gz") as archive:
+        archive.add(directory, ".", filter=lambda it: None if Path(it.name).name in {"log", "pid"} else it)
+
+
+def fill(directory: Path) -> None:
+    profile = directory / "cluster" / "client.toml"
+
+    def run(line: str, given: str = "", keep: str = "") -> None:
+        done = subprocess.run(
+            [*COMMAND, *line.split(), "--json"],
+            input=given,
+            capture_output=True,
+            check=False,
+            text=True,
+            timeout=WAIT_S,
+            cwd=directory,
+            env={**os.environ, "WATCHWORD_PROFILE": str(profile)},
+        )
+        assert done.returncode == 0, f"{line}: {done.stdout}{done.stderr}"
+        if keep:
+            (directory / f"{keep}.json").write_text(done.stdout)
+
+    async def sign_in(user: str, passcode: str) -> None:
+        async with Client(load_profile(profile), timeout_s=30) as client:
+            assert (await client.verify(user, passcode)).accepted
+
+    for name, text in FILES.items():
+        (directory / name).write_text(text)
+    for user in ("dora", "gina"):  # the demo has users with these names
+        run(f"user delete {user} --yes")
+    for user in (f"anna {ANNA}", f"carla {CARLA}", "dora", "erin", "bjørn", "blocked", "former"):
+        run(f"user add {user}")
+    for user in ("anna", "dora", "bjørn"):
+        run(f"token add {user} --type hotp --secret {SECRET}")
+        asyncio.run(sign_in(user, code(0)))
+    run(f"token add anna --type totp --algorithm sha256 --digits 8 --secret {TOTP_SECRET}")
+    run("token recovery anna", keep="recovery")
+    run("token import stock.csv --yes")
+    run("user import people.csv --yes")
+    run("user block blocked --reason test --for 3650d")
+    run("user delete former --yes")
+    run("rules apply rules.toml --yes")
+    run("api-key add script --role auditor")
+    for user in ("anna", "dora"):
+        run(f"pin set {user}", f"{PIN}\n")
+    run("settings set oath_pin required")
+    for counter in (1, 2):
+        asyncio.run(sign_in("anna", PIN + code(counter)))
+    run("backup create one.qbk")
+    asyncio.run(sign_in("anna", PIN + code(3)))
+    run("bypass erin --reason test --for 1d", keep="bypass")
+    for name, line in PRINTED.items():
+        run(line, keep=name)
+
+
+def main() -> None:
+    folder = HERE / __version__
+    folder.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory() as scratch, tempfile.TemporaryDirectory() as stored:
+        pack_program(folder / "program.tar.xz", Path(scratch))
+        pack_cluster(folder / "cluster.tar.gz", Path(stored))
+
+
+if __name__ == "__main__":
+    main()
