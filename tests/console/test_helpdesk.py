@@ -41,6 +41,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
     cluster.close()
 
 
+@pytest.mark.long
 def test_a_morning_at_the_helpdesk(cluster: Cluster) -> None:
     web = cluster.directory / "web"
     apps = {name: pyotp.TOTP(secret) for name, secret in json.loads((web / "apps.json").read_text()).items()}

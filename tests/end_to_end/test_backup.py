@@ -140,6 +140,7 @@ async def test_a_recovery_key_opens_a_backup_after_cluster_and_key_are_lost(star
     assert (exit_code, document["ok"], document["users"], document["tokens"]) == (0, True, 1, 1)
 
 
+@pytest.mark.long
 async def test_a_copy_of_the_data_file_at_any_moment_is_a_valid_backup(start: Start, tmp_path: Path) -> None:
     cluster = start("--nodes", "1")
     async with cluster.client() as client:

@@ -34,6 +34,7 @@ OF_THREE = (
 OF_FIVE = (nemeses.no_majority, nemeses.all_killed)
 
 
+@pytest.mark.long
 async def test_three_nodes(tmp_path: Path) -> None:
     programs()
     summary = await history(tmp_path, 3, OF_THREE, Random(3))

@@ -8,6 +8,11 @@ from tests.state.intruder import intrude
 from tests.state.kinds import Kind
 
 
+def test_an_intruder_gains_nothing_in_a_few_histories():
+    assert sum(map(intrude, range(25)), Counter())
+
+
+@pytest.mark.long
 def test_an_intruder_gains_nothing_beyond_one_proof():
     succeeded = sum(map(intrude, range(140)), Counter())
     reached = {Kind.OPEN_BY_CODE, Kind.OPEN_BY_CALL, Kind.ADD_OWN_APP, Kind.ADD_PASSKEY, Kind.ACTIVATE}

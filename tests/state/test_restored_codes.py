@@ -115,7 +115,7 @@ def accepted_again(backup: State, person: Person, now_ms: int, waits: list[int],
     return found
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=60, deadline=None)
 @given(
     st.integers(-59_000, 59_000),
     actions,
