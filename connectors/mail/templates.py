@@ -62,7 +62,7 @@ DEFAULTS: Final[Mapping[str, Any]] = {
 _SAMPLE_TIME: Final = datetime(2030, 1, 31, 9, 30, tzinfo=UTC)
 # The values for each kind of template, besides those of the user and the organization. These examples are for previews.
 SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
-    "new-user": {"pin": SHOWN_PIN, "codes_alone": False, "url": ""},
+    "new-user": {"pin": SHOWN_PIN, "codes_alone": False, "url": "", "expires": _SAMPLE_TIME},
     "enrolment": {"url": EXAMPLE_LINK, "expires": _SAMPLE_TIME},
     # Later releases may add kinds of changes. If a template can't handle one, the built-in template is used.
     "updated-user": {"changed": ["phone", "mail", "pin"], "changed_at": _SAMPLE_TIME},

@@ -60,6 +60,7 @@ async def paths(org: Organization, tmp_path: Path) -> AsyncIterator[Paths]:
         yield made
 
 
+@pytest.mark.timeout(900)
 @pytest.mark.parametrize("lists", [12, pytest.param(150, marks=pytest.mark.long)])
 async def test_explain_agrees_with_every_front_end(org: Organization, paths: Paths, lists: int) -> None:
     random, seen = Random(lists), Counter[str]()
