@@ -14,7 +14,7 @@ import httpx
 from connectors.mail.configuration import is_this_machine, load_configuration
 from connectors.mail.delivery import MailServer
 from connectors.outgoing import problem_of
-from datastore.files import RealFiles
+from datastore.backup_files import BackupFiles
 from frontends.addresses import parse_network
 from tools.agent import backups, directory
 from tools.backup.directory import list_backups
@@ -213,7 +213,7 @@ async def ask_backups(dialog: Dialog, draft: Draft, host: Host) -> None:
         if answer.lower() in {"", "none"}:
             return
         await prepare_folder(host, answer)
-        found = await asyncio.to_thread(list_backups, RealFiles(), Path(answer))
+        found = await asyncio.to_thread(list_backups, BackupFiles(), Path(answer))
         if found and not host.is_member:
             advice = "choose an empty folder, or bring that cluster back with `watchword restore --kit`"
             raise AlreadyExists(f"{answer} has backups of another cluster", advice=advice)
