@@ -69,6 +69,7 @@ def test_the_manuals_curl_script_works_until_its_key_is_revoked(start):
 
 
 @pytest.mark.long
+@pytest.mark.timeout(900)
 def test_whatever_schemathesis_generates_gets_a_documented_response(start, tmp_path):
     """It has an environment of its own, since its pytest plug-in would slow down the start of every test run."""
     tools, pinned = tmp_path / "tools", Path(__file__).with_name("requirements-schemathesis.txt")

@@ -52,7 +52,8 @@ class Fleet:
         self.small_disk, self.stepped_clock = 2, count
         self.network = Network()
         self.processes: dict[int, Process] = {}
-        self.digests: dict[int, dict[bytes, str]] = {}  # by index: each digest, with a node that reported it
+        # By incarnation and index: each digest, with a node that reported it. A failover changes an index's digest.
+        self.digests: dict[tuple[int, int], dict[bytes, str]] = {}
         self._mounts: list[Path] = []
         self._step = directory / "clock-step"
         self._watcher: Client | None = None
@@ -219,7 +220,7 @@ class Fleet:
                 continue
             found[int(answer.node.id.removeprefix("node-"))] = answer
             if answer.node.HasField("digest"):
-                said = self.digests.setdefault(answer.node.digest_index, {})
+                said = self.digests.setdefault((answer.incarnation.counter, answer.node.digest_index), {})
                 said[answer.node.digest] = answer.node.id
                 assert len(said) == 1, f"at {answer.node.digest_index} digests differ: {said}"
         return found
