@@ -24,7 +24,8 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert len(kept) >= 4
     for name in kept:
         old, new = stored.stored(name), stored.answer(*PRINTED[name].split())
-        if name == "staff":  # the stored cluster of 0.2.0 got this client afterward
+        if name == "staff":  # a report may gain columns, and the cluster of 0.2.0 got this client afterward
+            new["columns"] = new["columns"][: len(old["columns"])]
             new["rows"] = [row for row in new["rows"] if row["who"] != "vpn"]
         assert missing(old, new, name) == []
 
