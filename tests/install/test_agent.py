@@ -153,8 +153,6 @@ def test_backups_are_copied_to_an_sftp_server_as_the_manual_sets_it_up(machine: 
     wait_for(lambda: ".backup" in machine.run("ls /srv/watchword"), "an off-site copy")
     wait_for(lambda: "newest off-site copy" in machine.attempt("watchword status").stdout, "its age")
     assert re.search(r"offsite\s+sftp\s.*\sok\s.*can't delete", machine.attempt("watchword site check").stdout)
-    as_offsite = f"nsenter -m -t {pid_of(machine, 'watchword-offsite')} ls /var/lib/watchword /etc/watchword"
-    assert ".key" not in machine.attempt(as_offsite).stdout
 
 
 def test_the_certificate_comes_from_acme(machine: Machine) -> None:

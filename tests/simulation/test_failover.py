@@ -23,7 +23,7 @@ def happened(seeds: Iterable[int]) -> set[str]:
 
 
 def test_one_side_accepts_after_a_failover_and_a_second_one_undoes_it() -> None:
-    """A seed's history changes with the code, even with the version's length. So seeds run until all has happened."""
+    """A seed's history changes with the code, so further seeds run until every event has occurred."""
     missing = set(EVENTS)
     for seed in range(3, 18):
         if not (missing := missing - happened([seed])):
