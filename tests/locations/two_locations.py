@@ -17,6 +17,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Self
 
+from pyrad.packet import AuthPacket
+
 from tests.end_to_end.running import COMMAND, WAIT_S, Process
 from tests.faults import network
 from tests.faults.fleet import PORT, Fleet
@@ -115,14 +117,18 @@ class TwoLocations(Fleet):
 
     async def sign_in(self, number: int, user: str, passcode: str, within_s: float = 5.0) -> int | None:
         """The code of the answer from the RADIUS server on a host; None if it gives none in time."""
-        packet, loop = access_request(user, passcode), asyncio.get_running_loop()
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as gateway, suppress(TimeoutError):
-            gateway.setblocking(False)
-            gateway.connect((self.network.address(number), RADIUS_PORT))
-            gateway.send(packet.RequestPacket())
-            async with asyncio.timeout(within_s):
-                return int(proven(packet, await loop.sock_recv(gateway, 8192)).code)
-        return None
+        return await answer_to(access_request(user, passcode), (self.network.address(number), RADIUS_PORT), within_s)
+
+
+async def answer_to(packet: AuthPacket, server: tuple[str, int], within_s: float) -> int | None:
+    """The code of a RADIUS server's answer; None if it gives none in time."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as gateway, suppress(TimeoutError):
+        gateway.setblocking(False)
+        gateway.connect(server)
+        gateway.send(packet.RequestPacket())
+        async with asyncio.timeout(within_s):
+            return int(proven(packet, await asyncio.get_running_loop().sock_recv(gateway, 8192)).code)
+    return None
 
 
 def far_from(number: int) -> tuple[int, ...]:

@@ -1,4 +1,4 @@
-"""Real servers for off-site copies, on loopback: OpenSSH as docs/offsite.md sets it up, and moto for S3."""
+"""Real servers for off-site copies: OpenSSH as docs/offsite.md sets it up, and moto for S3."""
 
 import os
 import re
@@ -37,10 +37,10 @@ def new_key():
 
 
 @contextmanager
-def listening(command, port, environment):
+def listening(command, port, environment, ip="127.0.0.1"):
     def accepts():
         assert process.poll() is None, f"{command[0]} has ended"
-        with suppress(OSError), socket.create_connection(("127.0.0.1", port), 1):
+        with suppress(OSError), socket.create_connection((ip, port), 1):
             return True
         return False
 
@@ -126,8 +126,9 @@ class S3:
 
 
 @contextmanager
-def s3_server():
+def s3_server(ip="127.0.0.1", inside=()):
+    """`inside`: the prefix of a command that runs it in the network namespace that has this address."""
     program("rclone", "rclone")
     port, environment = free_port(), {"AWS_EC2_METADATA_DISABLED": "true", "MOTO_SERVICE": "s3"}
-    with listening([sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)], port, environment):
-        yield S3(f"http://127.0.0.1:{port}")
+    with listening([*inside, sys.executable, "-m", "moto.server", "-H", ip, "-p", str(port)], port, environment, ip):
+        yield S3(f"http://{ip}:{port}")

@@ -6,13 +6,18 @@ import re
 import shutil
 import signal
 import time
+from contextlib import suppress
 
 import httpx
 import pytest
 import tomli_w
 
-from tests.end_to_end.running import wait_for
-from tests.offsite.servers import USER
+from tests.end_to_end.running import code, wait_for
+from tests.faults.network import THIS_MACHINE
+from tests.locations.distant_hosts import location_of, locations
+from tests.locations.two_locations import answer_to
+from tests.offsite.servers import USER, s3_server
+from tests.radius.asking import ACCEPT, access_request
 from tests.setup.test_setup_commands import CODES, add_bob, is_accepted
 from tools.host import AGENT, NODE
 from tools.install.starting import client_of
@@ -47,14 +52,12 @@ def until_copied(host):
     wait_for(is_copied, "an off-site copy", 120)
 
 
-def destroy(*hosts):
+def destroy(host):
     """No process gets to finish its work, and no file is left."""
-    for host in hosts:
-        for unit in (NODE, AGENT):
-            host.processes[unit].process.send_signal(signal.SIGKILL)
-    for host in hosts:
-        host.stop()
-        shutil.rmtree(host.root)
+    for unit in (NODE, AGENT):
+        host.processes[unit].process.send_signal(signal.SIGKILL)
+    host.stop()
+    shutil.rmtree(host.root)
 
 
 def new_kit(host, made, tmp_path, *words, secret=""):
@@ -82,10 +85,10 @@ def test_copies_by_sftp_are_watched_and_restore_the_cluster(new_host, sftp, tmp_
     assert "watchword_offsite_age_seconds " in httpx.get(f"http://127.0.0.1:{host.port + 2}/metrics").text
     assert re.search(r"offsite\s+sftp\s.*\sok\s.*can't delete", host.run("site", "check").stdout)
 
-    for who, code in (("writer", 1), ("reader", 0)):
+    for who, exit_code in (("writer", 1), ("reader", 0)):
         (tmp_path / "key").write_text(sftp.private[who])
         done, kit = new_kit(host, made, tmp_path, "--offsite-account", USER, "--offsite-secret", tmp_path / "key")
-        assert done.code == code, done.stderr
+        assert done.code == exit_code, done.stderr
     done, kit = new_kit(host, done.document, tmp_path)
     assert done.document["offsite"] == {"url": url, "can_write": False}, "a renewed kit keeps the account"
     assert "off-site" not in host.run("status").stderr
@@ -106,22 +109,56 @@ def test_copies_by_sftp_are_watched_and_restore_the_cluster(new_host, sftp, tmp_
     until_copied(new)
 
 
+def join(host, made):
+    done = host.run(*made["join"].split()[1:], "--location", location_of(host.name()))
+    assert done.code == 0, done.stderr
+
+
+def signs_in(host, made, counter):
+    request = access_request("bob", code(counter), secret=made["gateway"]["secret"])
+    answers = []
+
+    def answered():  # the services restart in turns when a node has joined
+        with suppress(ConnectionRefusedError):
+            answers.append(asyncio.run(answer_to(request, (host.ip, host.radius_port), 20)))
+        return any(answers)
+
+    wait_for(answered, "an answer by RADIUS")
+    return answers[-1] == ACCEPT
+
+
+@pytest.fixture
+def world(tmp_path):
+    with locations(tmp_path, "east-1", "east-2", "west-1", "cloud-1", "north-1", "north-2", "south-1") as made:
+        yield made
+
+
+@pytest.fixture
+def far_s3(world):
+    number = world.numbers["cloud-1"]
+    with s3_server(world.network.address(number), world.network.inside(number)) as server:
+        yield server
+
+
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_after_the_loss_of_both_locations_the_bucket_and_the_kit_bring_back_all_but_a_minute(new_host, s3, tmp_path):
+def test_after_the_loss_of_both_locations_the_bucket_and_the_kit_bring_back_all_but_a_minute(
+    world, far_s3, tmp_path, record_property
+):
     """All intervals are the defaults. The first leader is lost earlier, so the last copies come from the others."""
-    hosts, bucket = [new_host(name) for name in ("east-1", "east-2", "west-1")], s3.new_bucket()
-    made = set_up(hosts[0], tmp_path)
+    hosts, bucket = [*map(world.new_host, ("east-1", "east-2", "west-1"))], far_s3.new_bucket()
+    answers = f'[gateway]\naddress = "{world.network.address(THIS_MACHINE)}"\n[backups]\nfolder = "{tmp_path}/backups"'
+    made = hosts[0].set_up(answers, "--location", "east").document
     for each in hosts[1:]:
-        assert each.run(*made["join"].split()[1:]).code == 0
-    add_offsite(hosts[0], "the-writing-secret", url=f"{s3.url}/{bucket}", account="writer", allow_plain=True)
+        join(each, made)
+    add_offsite(hosts[0], "the-writing-secret", url=f"{far_s3.url}/{bucket}", account="writer", allow_plain=True)
     done, kit = new_kit(hosts[0], made, tmp_path, "--offsite-account", "reader", secret="the-reading-secret")
     assert done.document["offsite"]["can_write"], "moto permits everything"
     add_bob(hosts[0])
-    assert is_accepted(hosts[0], made["gateway"]["secret"], CODES[0])
+    assert signs_in(hosts[2], made, 0)
     leader = next(each for each in hosts if each.name() == status_of(hosts[0])["leader"])
     hosts.remove(leader)
-    destroy(leader)
+    leader.destroy()
 
     async def keep_changing():
         times, end = [], time.time() + 70
@@ -135,16 +172,24 @@ def test_after_the_loss_of_both_locations_the_bucket_and_the_kit_bring_back_all_
     times = asyncio.run(keep_changing())
     assert not status_of(hosts[0])["offsite"]["overdue"]
     lost_s = time.time()
-    destroy(*hosts)
-    shutil.rmtree(tmp_path / "backups")
-    for name in s3.names(bucket):
-        s3.request("DELETE", f"{bucket}/{name}")
-        s3.request("PUT", f"{bucket}/{re.sub('[0-9a-f]{16}', os.urandom(8).hex(), name)}", content=b"added")
+    for each in hosts:
+        each.destroy()
+    assert not [*tmp_path.rglob("*.backup")], "a backup has survived outside the bucket"
+    for name in far_s3.names(bucket):
+        far_s3.request("DELETE", f"{bucket}/{name}")
+        far_s3.request("PUT", f"{bucket}/{re.sub('[0-9a-f]{16}', os.urandom(8).hex(), name)}", content=b"added")
 
-    new = new_host("third-1")
-    restored = new.run("restore", "--kit", kit, "--json", stdin=done.document["passphrase"]).document
+    first, *others = map(world.new_host, ("north-1", "north-2", "south-1"))
+    passphrase = done.document["passphrase"]
+    restored = first.run("restore", "--kit", kit, "--location", "north", "--json", stdin=passphrase).document
 
-    assert lost_s - restored["recovery_point"] / 1000 <= 60
+    record_property("recovery_point_age_s", age_s := round(lost_s - restored["recovery_point"] / 1000, 1))
+    assert age_s <= 60
     assert restored["users"] - 1 >= sum(each < lost_s - 60 for each in times) > 0
     assert restored["source"]["passed_over"]
-    assert [is_accepted(new, made["gateway"]["secret"], CODES[each]) for each in (0, 22)] == [False, True]
+    for each in others:
+        join(each, restored)
+    assert [signs_in(others[1], made, each) for each in (0, 22)] == [False, True]
+    status = status_of(first)
+    assert [(each["name"], len(each["nodes"])) for each in status["locations"]] == [("north", 2), ("south", 1)]
+    until_copied(first)

@@ -43,11 +43,12 @@ class FolderHost(Host):
 
     processes: dict = field(default_factory=dict)
     failing: set = field(default_factory=set)
+    ip: str = "127.0.0.1"
 
     @classmethod
-    def new(cls, root):
+    def new(cls, root, **more):
         first = free_udp_ports()
-        host = cls(root, first + 4)
+        host = cls(root, first + 4, **more)
         for each in (host.agent, root / "root", root / "var/backups", root / "credentials"):
             each.mkdir(parents=True)
         (root / "credentials/watchword.kek").symlink_to(host.etc / "kek.key")
@@ -61,8 +62,8 @@ class FolderHost(Host):
     def write_agent_options(self):
         self.agent.mkdir(exist_ok=True)
         (self.agent / "agent.toml").write_text(
-            f'host = "127.0.0.1"\nradius_listen = ["127.0.0.1:{self.radius_port}"]\n'
-            f'web_listen = ["127.0.0.1:{self.port + 5}"]\nbackup_folders = ["{self.root.parent}"]\n'
+            f'host = "{self.ip}"\nradius_listen = ["{self.ip}:{self.radius_port}"]\n'
+            f'web_listen = ["{self.ip}:{self.port + 5}"]\nbackup_folders = ["{self.root.parent}"]\n'
         )
 
     def check_installed(self):
@@ -75,7 +76,7 @@ class FolderHost(Host):
         return self.root.name
 
     def address(self):
-        return "127.0.0.1"
+        return self.ip
 
     def active_units(self):
         return [unit for unit, each in self.processes.items() if each.process.poll() is None]
