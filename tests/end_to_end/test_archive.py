@@ -87,6 +87,7 @@ class Writing:
             await asyncio.sleep(0.01)
 
 
+@pytest.mark.long
 async def test_acknowledged_changes_are_archived_in_seconds_although_leaders_are_killed(
     start: Start, tmp_path: Path
 ) -> None:

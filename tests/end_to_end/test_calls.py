@@ -62,6 +62,7 @@ async def call(client: Client, user: str) -> Challenge:
     return await client.await_(challenge.challenge_id) if challenge.decision == "PENDING" else challenge
 
 
+@pytest.mark.long
 async def test_the_backup_phone_rings_unless_somebody_has_said_no(cluster: Cluster) -> None:
     async with cluster.client() as client:
         await client.set_settings(Settings(ring_ms=10_000, after_greeting_ms=5_000))

@@ -186,6 +186,7 @@ async def test_a_stopped_node_with_damaged_data_recovers_from_the_others(machine
         assert (await client.verify("grace", code(0))).accepted
 
 
+@pytest.mark.long
 async def test_a_recovery_waits_for_a_quorum(machines: Machines) -> None:
     number, node = 3, machines.node(3)
     await machines.until_serving()

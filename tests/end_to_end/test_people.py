@@ -118,6 +118,7 @@ async def until(site: Site, number: int) -> None:
             await asyncio.sleep(0.5)
 
 
+@pytest.mark.long
 async def test_an_organisation_s_people_sign_in_until_they_leave(tmp_path: Path, stack: ExitStack) -> None:
     def started(*arguments: str) -> Process:
         process = Process(*arguments)

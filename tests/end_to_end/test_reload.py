@@ -63,6 +63,7 @@ def watchword(cluster: Cluster, *arguments: str) -> None:
     process.close()
 
 
+@pytest.mark.long
 def test_up_makes_its_nodes_and_programs_reopen_their_logs(start: Callable[..., Cluster]) -> None:
     cluster = start("--nodes", "1", "--web", "--phones")
     logs = sorted(cluster.directory.glob("*/log"))

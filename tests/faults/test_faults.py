@@ -42,6 +42,7 @@ async def test_three_nodes(tmp_path: Path) -> None:
     assert summary.answers[ACCEPTED] > 0
 
 
+@pytest.mark.long
 async def test_five_nodes(tmp_path: Path) -> None:
     programs()
     summary = await history(tmp_path, 5, OF_FIVE, Random(5))

@@ -33,7 +33,7 @@ def make(tmp_path: Path) -> Iterator[Make]:
         cluster.close()
 
 
-@pytest.mark.parametrize("disk", [UnsyncedDisk, Ext4Disk])
+@pytest.mark.parametrize("disk", [UnsyncedDisk, pytest.param(Ext4Disk, marks=pytest.mark.long)])
 async def test_a_lone_node_loses_nothing(make: Make, disk: Callable[[Path], Disk]) -> None:
     cluster = make(1, disk)
     await cluster.begin()

@@ -28,6 +28,7 @@ def checkout(tmp_path: Path) -> Path:
     return repository(tmp_path / "checkout")
 
 
+@pytest.mark.long
 def test_installed_from_a_git_address_it_signs_a_user_in(
     checkout: Path, tmp_path: Path, fake_cluster: FakeCluster
 ) -> None:

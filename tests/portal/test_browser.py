@@ -241,6 +241,7 @@ def sign_in_for_changes(place: Place, page: Page, user: str, app: pyotp.TOTP) ->
     sees(page, "Verify your identity")
 
 
+@pytest.mark.long
 def test_after_a_code_an_emailed_one_allows_changes(place: Place) -> None:
     link = link_for(place, "fiona")
     with context(place) as browser:

@@ -60,6 +60,7 @@ def may_have_a_network() -> bool:
 
 
 @pytest.mark.skipif(not may_have_a_network(), reason="machine: only root may have a network of its own")
+@pytest.mark.long
 def test_strongswan_as_gateway_and_client(tmp_path: Path) -> None:
     packages(*STRONGSWAN)
     command = ["unshare", "--net", "--mount", sys.executable, "-m", "tests.radius.strongswan", str(tmp_path)]

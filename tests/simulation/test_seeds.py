@@ -20,6 +20,7 @@ def test_the_promises_hold(seed: int) -> None:
     assert outcome.failure is None, report(outcome)
 
 
+@pytest.mark.long
 def test_a_learner_is_filled_while_other_machines_wait_to_join() -> None:
     """A waiting machine must fill no log: if the log grows faster than the learner gets it, nobody can ever join."""
     outcome = run_seed(57, nodes=3, severity=1.0)
