@@ -153,6 +153,13 @@ def test_backups_are_copied_to_an_sftp_server_as_the_manual_sets_it_up(machine: 
     wait_for(lambda: ".backup" in machine.run("ls /srv/watchword"), "an off-site copy")
     wait_for(lambda: "newest off-site copy" in machine.attempt("watchword status").stdout, "its age")
     assert re.search(r"offsite\s+sftp\s.*\sok\s.*can't delete", machine.attempt("watchword site check").stdout)
+    pid = pid_of(machine, "watchword-offsite")
+    user, group = machine.run(f"stat -c %u /proc/{pid}/task; stat -c %g /var/backups/watchword").split()
+    backup = machine.run("ls /var/backups/watchword/*.backup").split()[-1]
+    keys = machine.run("find /etc/watchword /var/lib/watchword /var/lib/watchword-agent -name '*.key*'").split()
+    assert any("kek" in each for each in keys)
+    as_offsite = f"nsenter -m -t {pid} -S {user} -G {group} test -r"
+    assert [each for each in (backup, *keys) if not machine.attempt(f"{as_offsite} {each}").returncode] == [backup]
 
 
 def test_the_certificate_comes_from_acme(machine: Machine) -> None:
