@@ -1,6 +1,9 @@
 # The commands of a developer. All of them run in .venv, which is made when it is first needed. Outside .venv, only root
 # on Debian gets anything installed: Python's venv package.
-PYTHON ?= python3
+# The system's Python comes first, since the package runs on it. One that was compiled with the default options, as by
+# pyenv, also needs a fifth more processor time.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; assert sys.version_info >= (3, 11)' 2>/dev/null \
+	&& echo /usr/bin/python3 || echo python3)
 SOAK_SECONDS ?= 600
 CUTS ?= 200
 FAULTS_SECONDS ?= 600

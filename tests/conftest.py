@@ -36,6 +36,14 @@ def own_logs() -> Iterator[None]:
     root.handlers[:] = [each for each in root.handlers if type(each).__name__ != "StandardLogs"]
 
 
+@pytest.fixture(autouse=True, scope="module")
+def own_garbage() -> Iterator[None]:
+    """Otherwise each collection would search what all earlier files of tests have left, which takes up to a second."""
+    yield
+    gc.collect()
+    gc.freeze()
+
+
 def is_continuous_integration() -> bool:
     return os.environ.get("CI", "").lower() in {"1", "true"}
 

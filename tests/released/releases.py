@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import sys
-import tarfile
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -37,11 +36,16 @@ PRINTED = {
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
 
 
+def extract(archive: Path, directory: Path) -> None:
+    """Private files keep their modes. The `tarfile` of Debian 12's Python has no filters, and later ones ask for one."""
+    directory.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "--no-same-owner", "-xpf", archive, "-C", directory], check=True)
+
+
 def old_program(version: str, directory: Path) -> list[str]:
     """The command line that runs a release's `watchword`; its packages are unpacked into `directory`."""
     if not directory.exists():
-        with tarfile.open(HERE / version / "program.tar.xz") as archive:
-            archive.extractall(directory, filter="data")
+        extract(HERE / version / "program.tar.xz", directory)
     return [sys.executable, "-P", str(HERE / "old_program.py"), str(directory)]
 
 
@@ -56,8 +60,7 @@ class StoredCluster:
 
     @classmethod
     def unpack(cls, version: str, directory: Path) -> StoredCluster:
-        with tarfile.open(HERE / version / "cluster.tar.gz") as archive:
-            archive.extractall(directory, filter="tar")  # "data" would widen the modes of private files
+        extract(HERE / version / "cluster.tar.gz", directory)
         for path in (*directory.rglob("*.toml"), *directory.rglob("*.json")):
             text = path.read_text()
             if "@DIR@" in text:
