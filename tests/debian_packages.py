@@ -1,6 +1,7 @@
 """Installs Debian packages that tests need. Without root, the test is skipped if a package is missing.
 
-`tests.run` runs this file before all tests, since one installation is quicker than twenty.
+`tests.run` runs this file before all tests, since one installation is quicker than twenty. The tests start their own
+servers, so the packages' services are neither started nor enabled: Debian would let them listen on all addresses.
 """
 
 import fcntl
@@ -16,22 +17,14 @@ import pytest
 INSTALL_S = 600
 LOCK = Path(tempfile.gettempdir()) / "watchword-tests-apt.lock"
 OFTEN_NEEDED = (
-    *(
-        "apache2-bin",
-        "chromium-headless-shell",
-        "eapoltest",
-        "firefox-esr",
-        "freeradius",
-        "freeradius-common",
-        "freeradius-utils",
-    ),
-    *("fuse3", "haproxy", "kamailio", "kamailio-tls-modules", "ldap-utils", "libapache2-mod-auth-openidc"),
-    *("libpam-radius-auth", "nodejs", "openvpn", "pamtester", "postfix", "prometheus", "rsyslog", "rsyslog-openssl"),
-    *("iproute2", "iptables", "oathtool", "openssh-server", "pebble", "radsecproxy", "rclone", "swtpm"),
-    *("ldb-tools", "winbind"),
-    *("samba", "samba-ad-dc", "samba-ad-provision", "samba-dsdb-modules", "samba-vfs-modules", "sasl2-bin", "slapd"),
-    *("strongswan-charon", "strongswan-swanctl", "libcharon-extauth-plugins", "libcharon-extra-plugins"),
-    *("kannel", "kannel-extras"),
+    *("apache2-bin", "chromium-headless-shell", "curl", "eapoltest", "firefox-esr", "freeradius", "freeradius-common"),
+    *("freeradius-utils", "fuse3", "haproxy", "iproute2", "iptables", "jq", "kamailio", "kamailio-tls-modules"),
+    *("kannel", "kannel-extras", "ldap-utils", "ldb-tools", "libapache2-mod-auth-openidc", "libatomic1"),
+    *("libcharon-extauth-plugins", "libcharon-extra-plugins", "libpam-radius-auth", "libsasl2-modules", "nodejs"),
+    *("oathtool", "openssh-server", "openvpn", "pamtester", "pebble", "postfix", "prometheus", "radsecproxy", "rclone"),
+    *("rsyslog", "rsyslog-openssl", "samba", "samba-ad-dc", "samba-ad-provision", "samba-dsdb-modules"),
+    *("samba-vfs-modules", "sasl2-bin", "slapd", "strongswan-charon", "strongswan-swanctl", "swtpm", "winbind"),
+    *("xz-utils",),
 )
 SEARCHED = os.pathsep.join([os.environ.get("PATH", ""), "/usr/sbin", "/usr/bin"])
 
@@ -67,19 +60,29 @@ def _missing(names: Sequence[str]) -> list[str]:
     return [name for name in names if subprocess.run(["dpkg", "-s", name], capture_output=True, check=False).returncode]
 
 
+def _enabled() -> set[Path]:
+    """The links that start services at boot."""
+    return {*Path("/etc").glob("systemd/system/*.wants/*"), *Path("/etc").glob("rc[2-5].d/S*")}
+
+
 def _install(names: Sequence[str], is_wanted: Callable[[], bool]) -> None:
     if os.geteuid() != 0 or not shutil.which("apt-get"):
         return
-    quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
+    quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive", "SYSTEMD_OFFLINE": "1"}
     options = ("-o", "DPkg::Lock::Timeout=120", "-o", "Dpkg::Options::=--force-unsafe-io", "--no-install-recommends")
     install = ["apt-get", *options, "install", "-qq", "-y", *names]
     # Only one process may install at a time. Another one may have installed the packages while this one waited.
     with LOCK.open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        for command in (install, ["apt-get", "update", "-qq"], install):
-            if not is_wanted():
-                return
-            subprocess.run(command, env=quiet, capture_output=True, timeout=INSTALL_S, check=False)
+        enabled_before = _enabled()
+        try:
+            for command in (install, ["apt-get", "update", "-qq"], install):
+                if not is_wanted():
+                    return
+                subprocess.run(command, env=quiet, capture_output=True, timeout=INSTALL_S, check=False)
+        finally:
+            for link in _enabled() - enabled_before:
+                link.unlink()
 
 
 if __name__ == "__main__":

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
+from playwright.sync_api import Browser, BrowserContext, Page
 
-from tests.debian_packages import program
+from tests.chromium import chromium
 from tests.end_to_end.running import Cluster, Process, code, enrol, free_ports, wait_for
 from tests.portal.test_browser import scan
 from tests.radius.freeradius import FreeRadius, radclient, state_in
@@ -117,7 +117,6 @@ class Place:
 @pytest.fixture(scope="module")
 def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
     directory = tmp_path_factory.mktemp("app") / "cluster"
-    chromium = program("chromium-headless-shell", "chromium-headless-shell")
     with ExitStack() as stack:
         cluster = Cluster.start(directory, "--web", "--phones", "--nodes", "1")
         stack.callback(cluster.close)
@@ -134,8 +133,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
         stack.enter_context(haproxy(directory / "web", first, [first + 1, first + 2]))
         # Chromium has service workers only where it trusts the certificate.
         trusted = f"--ignore-certificate-errors-spki-list={key_digest(directory / 'web' / 'web.pem')}"
-        browser = stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium, args=[trusted])
-        stack.callback(browser.close)
+        browser = stack.enter_context(chromium(trusted))
         for each in programs:
             each.says("listening")
         place = Place(cluster, programs, directory / "app" / f"{first + 1}.toml", base, browser)

@@ -14,11 +14,11 @@ from urllib.parse import urlsplit
 
 import pytest
 import uvicorn
-from playwright.sync_api import Browser, Page, sync_playwright
+from playwright.sync_api import Browser, Page
 
 from frontends.web.signing import new_key_file
+from tests.chromium import chromium
 from tests.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
-from tests.debian_packages import program
 from tests.end_to_end.running import wait_for
 from tests.web.accessibility import look
 from tests.web.in_process import BASE, Web, web
@@ -83,11 +83,8 @@ def running(directory: Path) -> Iterator[Desk]:
     wait_for(lambda: server.started, "the console")
     host, port = server.servers[0].sockets[0].getsockname()
     rules = f"MAP {urlsplit(BASE).hostname} {host}:{port}, MAP * ~NOTFOUND"
-    with sync_playwright() as playwright:
-        executable = program("chromium-headless-shell", "chromium-headless-shell")
-        browser = playwright.chromium.launch(executable_path=executable, args=[f"--host-resolver-rules={rules}"])
+    with chromium(f"--host-resolver-rules={rules}") as browser:
         yield Desk(site, cluster, browser)
-        browser.close()
     server.should_exit = True
     thread.join(10)
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pyotp
 import pytest
-from playwright.sync_api import Page, sync_playwright
+from playwright.sync_api import Page
 
-from tests.debian_packages import program
+from tests.chromium import chromium
 from tests.end_to_end.running import Cluster
 from tests.portal.test_browser import next_code
 from tests.web.browsing import run
@@ -46,10 +46,7 @@ def test_a_morning_at_the_helpdesk(cluster: Cluster) -> None:
     web = cluster.directory / "web"
     apps = {name: pyotp.TOTP(secret) for name, secret in json.loads((web / "apps.json").read_text()).items()}
     address = json.loads((web / "addresses.json").read_text())["base"]
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(
-            executable_path=program("chromium-headless-shell", "chromium-headless-shell")
-        )
+    with chromium() as browser:
         page = browser.new_context(ignore_https_errors=True).new_page()
         page.goto(f"{address}/console")  # leads on to the name of the site
         sign_in(page, "helpdesk", apps["helpdesk"].now())
@@ -70,7 +67,6 @@ def test_a_morning_at_the_helpdesk(cluster: Cluster) -> None:
         page.get_by_role("button", name="Sign out").click()
         sign_in(page, "lena", apps["lena"].now())
         page.get_by_text("You have no role in this console.").wait_for()
-        browser.close()
 
 
 def chooses_a_pin(page: Page, cluster: Cluster, mailbox: str, code: str) -> None:

@@ -8,8 +8,9 @@ from dataclasses import dataclass
 
 import pyotp
 import pytest
-from playwright.sync_api import Browser, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Page, expect
 
+from tests.chromium import chromium
 from tests.console.test_browser import PAGES
 from tests.console.test_helpdesk import sign_in
 from tests.debian_packages import program
@@ -71,11 +72,8 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
         web = cluster.directory / "web"
         apps = {name: pyotp.TOTP(secret) for name, secret in json.loads((web / "apps.json").read_text()).items()}
         url = json.loads((web / "addresses.json").read_text())["base"].replace("127.0.0.1", "localhost")
-        with sync_playwright() as playwright:
-            path = program("chromium-headless-shell", "chromium-headless-shell")
-            browser = playwright.chromium.launch(executable_path=path, args=["--ignore-certificate-errors"])
+        with chromium("--ignore-certificate-errors") as browser:
             yield Office(cluster, browser, url, apps)
-            browser.close()
     finally:
         cluster.close()
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import httpx
 import pytest
-from playwright.sync_api import Page, expect, sync_playwright
+from playwright.sync_api import Page, expect
 from starlette.responses import PlainTextResponse
 
-from tests.debian_packages import program
+from tests.chromium import chromium
 from tests.end_to_end.running import Cluster, wait_for
 from tests.web.accessibility import examine
 from tests.web.browsing import press, sees
@@ -95,14 +95,13 @@ def enroll(demo: Page) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(400)
 def test_a_newcomer_enrolls_signs_in_kills_the_leader_and_signs_in_again(tmp_path: Path) -> None:
-    chromium = program("chromium-headless-shell", "chromium-headless-shell")
     cluster = Cluster.start(tmp_path / "cluster", "--web", "--phones")
     try:
         cluster.up.says("Open the demo")
         lines = cluster.up.output.splitlines()
         (url,) = re.findall(r"https?://\S+", cluster.up.output)
         assert (len(lines) <= 5, lines[-1].endswith(url)) == (True, True), lines
-        with sync_playwright() as playwright, playwright.chromium.launch(executable_path=chromium) as browser:
+        with chromium() as browser:
             context = browser.new_context(ignore_https_errors=True)
             context.set_default_timeout(WAIT_MS)
             context.add_init_script(REPORT_CALLS)

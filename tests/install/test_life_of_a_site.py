@@ -13,7 +13,7 @@ import pyotp
 import pytest
 from playwright.sync_api import Error, sync_playwright
 
-from tests.debian_packages import program
+from tests.chromium import chromium_program
 from tests.install import bases, domain, packages
 from tests.install.gateway import ACCEPTED, REJECTED, Gateway, Token
 from tests.install.machines import DOMAIN, Lab, Machine, wait_for
@@ -147,7 +147,7 @@ def site(lab: Lab) -> Site:
 def enrolled(site: Site, link: str, scratch: Path) -> App:
     """Sets up an app in a browser on the fourth machine's network."""
     browser = scratch / "browser"
-    chromium = program("chromium-headless-shell", "chromium-headless-shell")
+    chromium = chromium_program()
     browser.write_text(f'#!/bin/sh\nexec nsenter --net=/run/netns/{site.dc.namespace} {chromium} "$@"\n')
     browser.chmod(0o755)
     names = f"--host-resolver-rules=MAP {domain.WEB_NAME} {site.machines[1].address}"

@@ -18,9 +18,9 @@ import httpx
 import pytest
 import uvicorn
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import sync_playwright
 from starlette.requests import Request
 
+from tests.chromium import chromium
 from tests.debian_packages import packages, program
 from tests.end_to_end.running import free_ports, wait_for
 from tests.node_packages import node_modules
@@ -218,10 +218,7 @@ def test_a_browser_finds_its_way_back(site: Site) -> None:
         "code_challenge": challenge(),
         "code_challenge_method": "S256",
     }
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(
-            executable_path=program("chromium-headless-shell", "chromium-headless-shell")
-        )
+    with chromium() as browser:
         page = browser.new_page(ignore_https_errors=True, java_script_enabled=True, color_scheme="dark")
         page.goto(f"{site.issuer}/authorize?{urlencode(asked)}")
         for colours in ("dark", "light"):
@@ -237,4 +234,3 @@ def test_a_browser_finds_its_way_back(site: Site) -> None:
         with page.expect_request(f"{site.application}/private/back?*") as request:
             page.get_by_role("button", name="Continue").click()
         assert "code=" in request.value.url
-        browser.close()

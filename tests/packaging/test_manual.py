@@ -8,9 +8,8 @@ from importlib.metadata import distribution
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import sync_playwright
 
-from tests.debian_packages import program
+from tests.chromium import chromium
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -36,9 +35,8 @@ def test_the_site_builds_and_works_without_a_network(tmp_path: Path) -> None:
 
 def first_search_result(site: Path, query: str) -> str:
     """Search in Chromium, from file:// and without a network."""
-    with sync_playwright() as playwright:
-        chromium = program("chromium-headless-shell", "chromium-headless-shell")
-        page = playwright.chromium.launch(executable_path=chromium).new_page(offline=True)
+    with chromium() as browser:
+        page = browser.new_page(offline=True)
         page.goto((site / "index.html").as_uri())
         page.get_by_role("textbox", name="Search").fill(query)
         page.keyboard.press("End")

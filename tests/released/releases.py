@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from tests.debian_packages import program
 from tests.end_to_end.fake_time import faketime
 from tests.end_to_end.running import COMMAND, WAIT_S, Process
 
@@ -37,7 +38,8 @@ PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it t
 
 
 def extract(archive: Path, directory: Path) -> None:
-    """Private files keep their modes. The `tarfile` of Debian 12's Python has no filters, and later ones ask for one."""
+    """Private files keep their modes. In Debian 12, `tarfile` has no filters, and later versions ask for one."""
+    program("xz", "xz-utils")
     directory.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "--no-same-owner", "-xpf", archive, "-C", directory], check=True)
 

@@ -19,13 +19,13 @@ import httpx
 import jwt
 import pyotp
 import pytest
-from playwright.sync_api import Browser, Page, sync_playwright
+from playwright.sync_api import Browser, Page
 from starlette.applications import Starlette
 from starlette.responses import HTMLResponse
 from starlette.routing import Route
 
 from frontends.site import reading, texts
-from tests.debian_packages import program
+from tests.chromium import chromium
 from tests.end_to_end.running import Cluster, code, enrol, free_ports, wait_for
 from tests.oidc.flow import SECRET, VERIFIER, challenge
 from tests.portal.test_browser import next_code, scan_app
@@ -148,9 +148,7 @@ def company(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Company]:
             return False
 
         wait_for(knows_the_wiki, "the new applications")
-        chromium = program("chromium-headless-shell", "chromium-headless-shell")
-        browser = stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium)
-        stack.callback(browser.close)
+        browser = stack.enter_context(chromium())
         yield Company(cluster, base, wiki, microsoft, http, browser)
 
 

@@ -17,12 +17,13 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import uvicorn
-from playwright.sync_api import Browser, BrowserContext, Page, sync_playwright
+from playwright.sync_api import Browser, BrowserContext, Page
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 from starlette.routing import Route
 
+from tests.chromium import chromium
 from tests.debian_packages import program
 from tests.end_to_end.running import Cluster, Process, free_ports, wait_for
 from tests.haproxy import check_confined, for_this_user
@@ -174,7 +175,6 @@ def haproxy(directory: Path, port: int, programs: list[int]) -> Iterator[None]:
 @contextmanager
 def running(directory: Path, *, host: str = "127.0.0.1", pins: bool = True) -> Iterator[Place]:
     """Start everything. `up --web` makes the files. Browsers have passkeys only if `host` is a name."""
-    chromium = program("chromium-headless-shell", "chromium-headless-shell")
     with ExitStack() as stack:
         cluster = Cluster.start(directory, "--web")
         stack.callback(cluster.close)
@@ -198,8 +198,7 @@ def running(directory: Path, *, host: str = "127.0.0.1", pins: bool = True) -> I
         stack.enter_context(haproxy(web, first, [first + 2, first + 3]))
         microsoft = Microsoft(stand_in, f"{base}/entra/authorize")
         stack.enter_context(served(microsoft.app(), first + 1, web / "web.pem", web / "web.key"))
-        browser = stack.enter_context(sync_playwright()).chromium.launch(executable_path=chromium)
-        stack.callback(browser.close)
+        browser = stack.enter_context(chromium())
         for each in programs:
             each.says("listening")
         yield Place(cluster, programs, microsoft, base, web / "web.pem", browser, addresses, files)

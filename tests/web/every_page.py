@@ -16,13 +16,13 @@ from typing import Any
 
 import pytest
 from google.protobuf.message import Message
-from playwright.sync_api import Page, Route, sync_playwright
+from playwright.sync_api import Page, Route
 from starlette.responses import HTMLResponse
 
 from frontends.web import languages
 from frontends.web.pages import Pages
 from frontends.web_server.application import STATIC
-from tests.debian_packages import program
+from tests.chromium import chromium
 from tests.web.accessibility import LOOKS, keyboard_problems, problems_of
 from tests.web.in_process import BASE
 
@@ -65,10 +65,7 @@ class Seen:
         """
         problems: list[str] = []
         known: set[str] = set()
-        with sync_playwright() as playwright:
-            browser = playwright.chromium.launch(
-                executable_path=program("chromium-headless-shell", "chromium-headless-shell")
-            )
+        with chromium() as browser:
             page = browser.new_page()
             for number, (pages, template, values) in enumerate(self.made.values()):
                 is_known = template in known
@@ -87,7 +84,6 @@ class Seen:
                         problems.append(f"{name}-{tag} has other elements than the English page")
                     problems += problems_of(page, f"{name}-{tag}", LOOKS[:1], with_axe=False)
             languages.choose("", "")
-            browser.close()
         return problems
 
 

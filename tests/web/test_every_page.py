@@ -7,12 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import sync_playwright
 
 from frontends.portal import phone_sign_in
 from frontends.web.pages import TEMPLATES
+from tests.chromium import chromium
 from tests.console.fake import FakeConsoleCluster
-from tests.debian_packages import program
 from tests.oidc.flow import Flow
 from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_person, settled_person
 from tests.portal.test_portal import Visitor
@@ -137,9 +136,8 @@ def give_the_console_a_password(directory: Path) -> None:
 
 @pytest.mark.long
 def test_the_checks_find_barriers() -> None:
-    with sync_playwright() as playwright:
-        path = program("chromium-headless-shell", "chromium-headless-shell")
-        page = playwright.chromium.launch(executable_path=path).new_page()
+    with chromium() as browser:
+        page = browser.new_page()
         page.set_content(
             '<input id="fine" style="width: 500px"><button id="skipped" tabindex="-1">A</button>'
             '<a id="unmarked" href="#" style="outline: none">B</a>'

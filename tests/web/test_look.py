@@ -8,13 +8,13 @@ import re
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Route, sync_playwright
+from playwright.sync_api import Route
 
 from connectors.look import LOGO_BYTES_MAX, WHITE, contrast, readable
 from frontends.errors import ConfigurationError
 from frontends.web.look import style_of
 from frontends.web_server.application import STATIC
-from tests.debian_packages import program
+from tests.chromium import chromium
 from tests.site.documents import changed, delivery, loaded, plans, refusal
 from tests.web.browsing import run
 from tests.web.in_process import BASE, web
@@ -71,8 +71,7 @@ def test_a_browser_shows_the_look_and_runs_no_script_of_the_logo(tmp_path: Path)
         got = run(fetched(route.request.url))
         route.fulfill(status=got.status_code, headers=dict(got.headers), body=got.content)
 
-    with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=program(*["chromium-headless-shell"] * 2))
+    with chromium() as browser:
         page = browser.new_page()
         page.route("**/*", answer)
         page.goto(f"{BASE}/nothing")
@@ -83,4 +82,3 @@ def test_a_browser_shows_the_look_and_runs_no_script_of_the_logo(tmp_path: Path)
         assert link.evaluate("link => getComputedStyle(link).color") == "rgb(122, 31, 92)"
         page.goto(f"{BASE}/look/logo")
         assert page.evaluate("document.documentElement.getAttribute('data-ran')") is None, "the logo's script ran"
-        browser.close()

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import program
+from tests.debian_packages import packages, program
 from tests.end_to_end.running import free_ports, wait_for
 from tests.services.certificates import Authority
 
@@ -82,6 +82,7 @@ class Postfix:
             pytest.skip("machine: Postfix starts its daemons as root")
         self.program = program("postfix", "postfix")
         passwords = program("saslpasswd2", "sasl2-bin")
+        packages("libsasl2-modules")
         # Its daemons run as other users, who can't read pytest's own directories.
         self.root = Path(tempfile.mkdtemp(prefix="watchword-postfix-"))
         self.root.chmod(0o755)

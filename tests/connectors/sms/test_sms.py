@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import json
-import shutil
+import os
 import subprocess
-import tempfile
 import time
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -22,6 +21,7 @@ from connectors.sms.sending import Texts
 from connectors.sms.wording import text_of, texts_of
 from tests.connectors.sms.provider_stand_in import StandIn, provider
 from tests.connectors.sms.scripted_center import configuration_file
+from tests.node_packages import node_modules
 from tests.peers import faulty_peer
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import OUTCOME_REPLIED
@@ -166,19 +166,11 @@ def test_a_text_begins_with_the_code_in_the_persons_language() -> None:
 @pytest.fixture(scope="module")
 def centre() -> Iterator[tuple[int, subprocess.Popen[str]]]:
     """The port of a message centre (npm `smpp`), and its process."""
-    if shutil.which("npm") is None or shutil.which("node") is None:
-        pytest.skip("machine: npm is missing (Debian: apt-get install npm)")
-    with tempfile.TemporaryDirectory() as directory:
-        shutil.copy(CENTRE, directory)
-        install = ["npm", "install", "--silent", "--no-audit", "--no-fund", "smpp@0.5.1"]
-        done = subprocess.run(install, cwd=directory, capture_output=True, check=False, timeout=120)
-        if done.returncode:
-            pytest.skip("machine: npm can't install smpp")
-        script = str(Path(directory, CENTRE.name))
-        with subprocess.Popen(["node", script], stdout=subprocess.PIPE, text=True) as process:
-            assert process.stdout is not None
-            yield json.loads(process.stdout.readline())["port"], process
-            process.kill()
+    environment = {**os.environ, "NODE_PATH": str(node_modules("smpp@0.5.1"))}
+    with subprocess.Popen(["node", CENTRE], stdout=subprocess.PIPE, text=True, env=environment) as process:
+        assert process.stdout is not None
+        yield json.loads(process.stdout.readline())["port"], process
+        process.kill()
 
 
 def heard(centre: tuple[int, Any]) -> dict[str, str]:
