@@ -16,14 +16,14 @@ import pytest
 
 INSTALL_S = 600
 LOCK = Path(tempfile.gettempdir()) / "watchword-tests-apt.lock"
+# What `make test` needs. The long tests install the rest when they come to it.
 OFTEN_NEEDED = (
-    *("apache2-bin", "chromium-headless-shell", "curl", "eapoltest", "firefox-esr", "freeradius", "freeradius-common"),
+    *("apache2-bin", "chromium-headless-shell", "curl", "eapoltest", "freeradius", "freeradius-common"),
     *("freeradius-utils", "fuse3", "haproxy", "iproute2", "iptables", "jq", "kamailio", "kamailio-tls-modules"),
     *("kannel", "kannel-extras", "ldap-utils", "ldb-tools", "libapache2-mod-auth-openidc", "libatomic1"),
-    *("libcharon-extauth-plugins", "libcharon-extra-plugins", "libpam-radius-auth", "libsasl2-modules", "nodejs"),
-    *("oathtool", "openssh-server", "openvpn", "pamtester", "pebble", "postfix", "prometheus", "radsecproxy", "rclone"),
-    *("rsyslog", "rsyslog-openssl", "samba", "samba-ad-dc", "samba-ad-provision", "samba-dsdb-modules"),
-    *("samba-vfs-modules", "sasl2-bin", "slapd", "strongswan-charon", "strongswan-swanctl", "swtpm", "winbind"),
+    *("libpam-radius-auth", "libsasl2-modules", "nodejs", "oathtool", "openssh-server", "openvpn", "pamtester"),
+    *("pebble", "postfix", "prometheus", "radsecproxy", "rclone", "rsyslog", "rsyslog-openssl", "samba", "samba-ad-dc"),
+    *("samba-ad-provision", "samba-dsdb-modules", "samba-vfs-modules", "sasl2-bin", "slapd", "swtpm", "winbind"),
     *("xz-utils",),
 )
 SEARCHED = os.pathsep.join([os.environ.get("PATH", ""), "/usr/sbin", "/usr/bin"])

@@ -73,9 +73,9 @@ done || pip --no-compile --requirement "$requirements" ||
     fail "the packages could not be installed (see above): check that this machine reaches a package index, then run this again"
 rm -rf .venv/installer .venv/uv.txt
 
-# All cores translate the packages, but not large parts that we never load. Some packages have files for other versions
+# All cores translate the packages, but not large parts that we rarely load. Some packages have files for other versions
 # of Python.
-.venv/bin/python -m compileall -qq -j 0 -x '/(geodata|carrierdata|lexers|mypyc?)/' \
+.venv/bin/python -m compileall -qq -j 0 -x '/(geodata|carrierdata|lexers|mypyc?|moto|pip|wcwidth)/' \
     "$(.venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')" || true
 
 # This checkout itself: its folders are importable, and .venv/bin/watchword runs what they hold at that moment.

@@ -20,7 +20,7 @@ from frontends.web.signing import new_key_file
 from tests.chromium import chromium
 from tests.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
 from tests.end_to_end.running import wait_for
-from tests.web.accessibility import look
+from tests.web.accessibility import LOOKS, look, problems_of
 from tests.web.in_process import BASE, Web, web
 from watchword.v1 import administration_pb2 as administration
 
@@ -96,13 +96,14 @@ def desk(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Desk]:
 
 
 def test_no_page_has_a_barrier_or_breaks_the_policy(desk: Desk) -> None:
-    """In German, whose words are the longest."""
+    """In German, whose words are the longest. Here axe checks three kinds of pages, and in `test_walks.py` all."""
     with desk.page(locale="de-DE") as page:
         said: list[str] = []
         page.on("console", lambda message: said.append(message.text))
         for name, path in PAGES.items():
             assert page.goto(f"{BASE}/console{path}").ok, name
-            look(page, f"console-{name}")
+            with_axe = name in {"today", "users", "person"}
+            assert [*problems_of(page, f"console-{name}", LOOKS[1:3], with_axe=with_axe)] == []
         page.goto(f"{BASE}/console{PAGES['change']}")
         page.fill("#phone", "0170 1234567")
         page.fill("#mail", "anna@example")

@@ -29,9 +29,7 @@ def environment(server: Path, tmp_path: Path) -> Environment:
     return made
 
 
-def test_the_server_runs_beside_an_application_with_packages_of_the_same_names(
-    server: Path, environment: Environment, tmp_path: Path
-) -> None:
+def test_the_wheel_is_complete_and_has_one_package(server: Path) -> None:
     with zipfile.ZipFile(server) as packed:
         names = {name for name in packed.namelist() if ".dist-info/" not in name}
     sources = [path for folder in FOLDERS for path in (ROOT / folder).rglob("*")]
@@ -44,6 +42,11 @@ def test_the_server_runs_beside_an_application_with_packages_of_the_same_names(
     expected.add(ROOT / "tools/generate_reference/site_options.toml")
     assert names == {f"watchword_server/{path.relative_to(ROOT)}" for path in expected}
 
+
+@pytest.mark.long
+def test_the_server_runs_beside_an_application_with_packages_of_the_same_names(
+    environment: Environment, tmp_path: Path
+) -> None:
     for package in ("cluster", "tools"):
         (tmp_path / "application" / package).mkdir(parents=True)
         (tmp_path / "application" / package / "__init__.py").write_text("mine = True")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ ROOT = Path(__file__).resolve().parents[2]
 BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can still be given
 
 
+@cache
 def described(directory: Path) -> dict[str, Any]:
     done = subprocess.run([*DESCRIBE, str(directory)], capture_output=True, check=True, text=True, timeout=60)
     contract: dict[str, Any] = json.loads(done.stdout)
