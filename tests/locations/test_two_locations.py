@@ -109,9 +109,10 @@ async def test_after_any_election_sign_ins_at_the_preferred_location_are_local_a
 
         for _ in range(3):
             stopped = await fleet.leader()
-            term = metric(fleet, 3, "term")
+            term = metric(fleet, stopped, "term")
             assert await asyncio.to_thread(fleet.processes[stopped].end) == 0
-            assert (await fleet.led_by_another(stopped) in EAST, metric(fleet, 3, "term")) == (True, term + 1)
+            successor = await fleet.led_by_another(stopped)
+            assert (successor in EAST, metric(fleet, successor, "term")) == (True, term + 1)
             fleet.start(stopped)
             await fleet.serving()
             await until(is_local, 30, "after a planned stop")
