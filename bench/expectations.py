@@ -116,7 +116,7 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
             ),
         ]
     if added := results.get("people"):
-        found.append(Expectation("10,000 people are added: p99, of that without", added["p99_ratio"], P99_RATIO_MAX))
+        found.append(Expectation("users are synchronized: p99, of that without", added["p99_ratio"], P99_RATIO_MAX))
     for what in ("tokens", "users"):
         if imported := results.get(what):
             found.append(
