@@ -1,7 +1,8 @@
 # The commands of a developer. All of them run in .venv, which is made when it is first needed. Outside .venv, only root
-# on Debian gets anything installed: Python's venv package.
-# The system's Python comes first, since the package runs on it. One that was compiled with the default options, as by
-# pyenv, also needs a fifth more processor time.
+# on Debian gets anything installed: Python's venv package, and the programs that the tests need.
+
+# The system's Python is preferred, because the Debian package runs on it. A Python that was built without optimizations,
+# which is pyenv's default, also needs about 20% more processor time.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; assert sys.version_info >= (3, 11)' 2>/dev/null \
 	&& echo /usr/bin/python3 || echo python3)
 SOAK_SECONDS ?= 600

@@ -73,8 +73,8 @@ done || pip --no-compile --requirement "$requirements" ||
     fail "the packages could not be installed (see above): check that this machine reaches a package index, then run this again"
 rm -rf .venv/installer .venv/uv.txt
 
-# All cores translate the packages, but not large parts that we rarely load. Some packages have files for other versions
-# of Python.
+# Compile the packages on all cores, except large ones that are rarely imported. Errors are ignored, because some
+# packages contain files for other versions of Python.
 .venv/bin/python -m compileall -qq -j 0 -x '/(geodata|carrierdata|lexers|mypyc?|moto|pip|wcwidth)/' \
     "$(.venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')" || true
 
