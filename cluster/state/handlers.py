@@ -2,14 +2,13 @@
 
 To add a command:
 
-1. Write its class in the feature's `commands` module, with an unused `KIND` from 128 on, `SINCE = 7` (the command
-   version of the next release), and its `ACCESS`.
+1. Write its class in the feature's `commands` module, with an unused `KIND` from 128 on, its `ACCESS`, and as
+   `SINCE` the number that `core.commands.VERSION` has today. That version is open until the next release.
 2. Write its handler in that feature, with the decorator `@handles(TheCommand)`.
-3. After a release, the first new command raises `core.commands.VERSION` by one.
 
-During an upgrade some nodes know version 6 only. Services refuse the new command until every node has reported that it
-knows version 7 (`members.versions`), so no older node ever meets it. `tests/versions.py` adds a command in this way,
-and tests run it in clusters of both versions.
+During an upgrade some nodes know only an earlier version. Services refuse the new command until every node has reported
+that it knows the command's version (`members.versions`), so no older node ever meets it. `tests/versions.py` adds a
+command in this way, and tests run it in clusters of both versions.
 
 What a release has written must keep its meaning, since nodes of two releases apply one log side by side:
 

@@ -11,7 +11,7 @@ from typing import ClassVar, Final, NamedTuple
 
 from cluster.state.core.records import COMMAND_VERSION_FIRST, Record, Role
 
-VERSION: Final = 7  # the highest command version that this program knows
+VERSION: Final = 8  # the highest command version that this program knows
 
 
 class Access(NamedTuple):
