@@ -57,7 +57,6 @@ from bench import (
     overload,
     pages,
     peers,
-    people,
     phones,
     pin,
     quick,
@@ -67,6 +66,7 @@ from bench import (
     slow_disk,
     start_up,
     stream,
+    user_changes,
 )
 from bench.cluster_under_test import ClusterUnderTest
 from bench.expectations import expectations
@@ -140,7 +140,7 @@ async def measure_calls(directory: Path, rounds: int) -> dict[str, Any]:
     syncs, one, three, sign_in = [], [], [], []
     for number in range(rounds):
         print(f"  calls, round {number + 1} of {rounds}", flush=True)
-        cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / f"calls-{number}", sign_ins.PEOPLE)
+        cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / f"calls-{number}", sign_ins.USERS)
         syncs.append(disk.measure(cluster.directory))
         one.append(await empty_call.measure(cluster, 1))
         three.append(await empty_call.measure(cluster, 3))
@@ -180,7 +180,7 @@ async def measure_pin(directory: Path, rounds: int) -> dict[str, Any]:
 
 async def measure_rules(directory: Path) -> dict[str, Any]:
     print(f"  {rules.RULES} access rules, {rules.PAIRS} periods with and without", flush=True)
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "rules", sign_ins.PEOPLE)
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "rules", sign_ins.USERS)
     async with running(cluster):
         return {"rules": await rules.measure(cluster)}
 
@@ -205,7 +205,7 @@ async def measure_memory(directory: Path) -> dict[str, Any]:
 
 async def measure_leader_killed(directory: Path, times: int) -> dict[str, Any]:
     print(f"  the leader is killed {times} times", flush=True)
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "killed", leader_killed.PEOPLE)
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / "killed", leader_killed.USERS)
     async with running(cluster):
         silences = await leader_killed.measure(cluster, times)
     return {"leader_killed": {"times_s": silences, "median_s": median(silences), "worst_s": max(silences)}}
@@ -226,15 +226,15 @@ async def measure_recovery(directory: Path) -> dict[str, Any]:
     return {"recovery": found}
 
 
-async def measure_people(directory: Path) -> dict[str, Any]:
-    print(f"  {people.PEOPLE} people are added, {people.PAIRS} periods with and without", flush=True)
-    return {"people": await people.measure_new(directory / "people")}
+async def measure_user_changes(directory: Path) -> dict[str, Any]:
+    print(f"  {user_changes.SYNCED_USERS} people are added, {user_changes.PAIRS} periods with and without", flush=True)
+    return {"people": await user_changes.measure_new(directory / "people")}
 
 
 async def measure_import(directory: Path, what: str) -> dict[str, float]:
-    count, command = people.IMPORTS[what]
-    print(f"  {count} {what} are imported, {people.PAIRS} periods with and without", flush=True)
-    return await people.measure_new(directory / what, count, command)
+    count, command = user_changes.IMPORTS[what]
+    print(f"  {count} {what} are imported, {user_changes.PAIRS} periods with and without", flush=True)
+    return await user_changes.measure_new(directory / what, count, command)
 
 
 async def measure_phones(directory: Path) -> dict[str, Any]:
@@ -243,7 +243,7 @@ async def measure_phones(directory: Path) -> dict[str, Any]:
 
 
 async def measure_pages(directory: Path) -> dict[str, Any]:
-    print(f"  pages with {pages.PEOPLE} people, {pages.PAIRS} periods with and without", flush=True)
+    print(f"  pages with {pages.USERS} people, {pages.PAIRS} periods with and without", flush=True)
     return {"pages": await pages.measure_new(directory / "pages")}
 
 
@@ -298,8 +298,8 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
     if "recovery" in parts:
         results |= await measure_recovery(directory)
     if "people" in parts:
-        results |= await measure_people(directory)
-    results |= {what: await measure_import(directory, what) for what in people.IMPORTS if what in parts}
+        results |= await measure_user_changes(directory)
+    results |= {what: await measure_import(directory, what) for what in user_changes.IMPORTS if what in parts}
     others = {"phones": measure_phones, "pages": measure_pages, "ldap": measure_ldap, "peers": measure_peers}
     for part in filter(parts.__contains__, others):
         results |= await others[part](directory)

@@ -77,7 +77,7 @@ def run(state: State, commands: list[bytes], now_ms: int, accepted: int | None =
     return statistics.median(took_us)
 
 
-def enrol(state: State, users: int) -> None:
+def enroll(state: State, users: int) -> None:
     for start in range(0, users, 1000):
         batch = range(start, min(start + 1000, users))
         added = [pack(AddUser(f"user{user:06}"), request_id=f"u{user}", client=CLIENT) for user in batch]
@@ -109,7 +109,7 @@ def main() -> None:
 
     state = empty_state()
     before = resident_mib()
-    enrol(state, users)
+    enroll(state, users)
     figures["memory_users_and_tokens_mib"] = resident_mib() - before
 
     now_ms = START_MS + users * 90 + 120_000

@@ -19,7 +19,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from urllib.parse import urlencode
 
-from bench.population import IdlePeople
+from bench.population import IdleUsers
 from bench.ports import LOOPBACK
 
 USER_ADDRESS = "192.0.2.1"
@@ -68,7 +68,7 @@ def gateway_to(port: int) -> socket.socket:
 
 
 @asynccontextmanager
-async def by_radius(people: IdlePeople, port: int, secret: str) -> AsyncIterator[SignIn]:
+async def by_radius(people: IdleUsers, port: int, secret: str) -> AsyncIterator[SignIn]:
     """Sign in with a code as the password, in one request."""
     gateways: dict[int, socket.socket] = {}
     async with AsyncExitStack() as stack:
@@ -87,7 +87,7 @@ async def by_radius(people: IdlePeople, port: int, secret: str) -> AsyncIterator
 
 
 @asynccontextmanager
-async def by_plugin(people: IdlePeople, port: int, secret: str) -> AsyncIterator[SignIn]:
+async def by_plugin(people: IdleUsers, port: int, secret: str) -> AsyncIterator[SignIn]:
     """Sign in with a code, in one request over TLS. A connection that the server has closed while idle is renewed."""
     tls = ssl.create_default_context()
     tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE  # the server is on loopback, with a new certificate

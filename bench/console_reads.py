@@ -37,11 +37,11 @@ from cluster.state.genesis import genesis
 from cluster.state.members.records import Member
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.sign_in.records import ATTEMPTS, Attempt
-from cluster.state.users.records import PEOPLE, Method, Person
+from cluster.state.users.records import USER_DETAILS, Method, UserDetails
 from watchword.v1 import cluster_pb2
 from watchword.v1 import console_pb2 as messages
 
-PEOPLE_COUNT: Final = 100_000
+USERS_COUNT: Final = 100_000
 EVENTS: Final = 200_000
 TIMES: Final = 20
 NOW_MS: Final = 1_800_000_000_000
@@ -78,7 +78,7 @@ def first_state() -> State:
             issuing_key=IssuingKey(b"private", b"certificate", b"root"),
             digest_key=bytes(32),
         ),
-        PEOPLE_COUNT,
+        USERS_COUNT,
     )
     return State.load(state.position, sorted([*state.records(), *_known()]))
 
@@ -86,9 +86,9 @@ def first_state() -> State:
 def _known() -> Iterator[Record]:
     """What a directory knows of people. Three of four have signed in."""
     encode = msgspec.msgpack.encode
-    for number in range(PEOPLE_COUNT):
+    for number in range(USERS_COUNT):
         key = user_id(number).encode()
-        person = Person(
+        person = UserDetails(
             phone=f"+4930{1_000_000 + number}",
             mail=f"{number}@example.org",
             method=Method.OATH_TOKEN,
@@ -97,7 +97,7 @@ def _known() -> Iterator[Record]:
             source="directory",
             source_id=f"{number:032x}",
         )
-        yield PEOPLE.name, key, encode(person)
+        yield USER_DETAILS.name, key, encode(person)
         if number % 4:
             tries = [
                 Attempt(NOW_MS - 1_000 * each, Reason.ACCEPTED, token_id(number), "client/vpn", "VPN", "192.0.2.7")
@@ -113,7 +113,7 @@ def write_trail(directory: Path, state: State) -> None:
     with (directory / file_name(1)).open("wb") as file:
         file.write(data)
         for index in range(2, EVENTS):
-            number = index * 7919 % PEOPLE_COUNT
+            number = index * 7919 % USERS_COUNT
             line = Line(
                 index=index,
                 time=timestamp(NOW_MS + index * 10),

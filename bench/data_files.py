@@ -35,8 +35,8 @@ from bench.stream import profile_of
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from watchword.client import Client
 
-PEOPLE = 100_000
-MANY_PEOPLE = 500_000  # from here on one round is enough
+USERS = 100_000
+MANY_USERS = 500_000  # from here on one round is enough
 SIGNING_IN = 5_000
 A_SECOND = 100.0
 WITHOUT_S = 40.0  # over all rounds
@@ -57,7 +57,7 @@ class _Found:
 async def p99_ratios(directory: Path, rounds: int) -> list[float]:
     """For each round, the p99 of sign-ins while data files are written, divided by the p99 just before and after."""
     found = _Found()
-    await _measure(directory, PEOPLE, rounds, found)
+    await _measure(directory, USERS, rounds, found)
     return [
         percentile(during, 99) / percentile(before + after, 99)
         for during, (before, after) in zip(found.during, pairwise(found.without), strict=True)
@@ -65,9 +65,9 @@ async def p99_ratios(directory: Path, rounds: int) -> list[float]:
     ]
 
 
-async def measure_new(directory: Path, people: int = PEOPLE) -> dict[str, float]:
+async def measure_new(directory: Path, people: int = USERS) -> dict[str, float]:
     """Measure a new cluster with so many people."""
-    return await _measure(directory, people, 1 if people >= MANY_PEOPLE else 3, _Found())
+    return await _measure(directory, people, 1 if people >= MANY_USERS else 3, _Found())
 
 
 async def _measure(directory: Path, people: int, rounds: int, found: _Found) -> dict[str, float]:
@@ -148,7 +148,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m bench.data_files", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--people", type=int, default=PEOPLE, help=f"default {PEOPLE}")
+    parser.add_argument("--people", type=int, default=USERS, help=f"default {USERS}")
     parser.add_argument("--dir", type=Path, help="directory for the clusters' files (default: the temporary directory)")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="watchword-bench-", dir=options.dir) as directory:

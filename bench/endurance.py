@@ -25,7 +25,7 @@ from bench import agent, callers, open_loop, rules
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import median, pace_ms, percentile
 from bench.overload import MIB, OK, Load
-from bench.population import IdlePeople
+from bench.population import IdleUsers
 from bench.ports import LOOPBACK
 from bench.stream import profile_of
 from watchword.client import Client
@@ -34,8 +34,8 @@ SECONDS = 1_200.0
 SAMPLE_S = 2.0
 SNAPSHOTS: dict[str, str | int] = {"age_s": 30, "tail_bytes": 4 << 20}
 BACKUPS: dict[str, str | int] = {"directory": "../backups", "schedule_s": 60}
-PEOPLE = 3_000  # so few that the attempts of each user reach their limit within minutes
-RADIUS_PEOPLE = 1_000
+USERS = 3_000  # so few that the attempts of each user reach their limit within minutes
+RADIUS_USERS = 1_000
 RADIUS_SHARE = 0.1
 GATEWAYS = 64
 SEED = 300
@@ -66,7 +66,7 @@ async def _sampled(pids: Mapping[str, int], samples: dict[str, list[Sample]], pa
 
 async def measure_new(directory: Path, seconds: float = SECONDS) -> dict[str, Any]:
     """Measure a new cluster."""
-    users = PEOPLE + RADIUS_PEOPLE
+    users = USERS + RADIUS_USERS
     cluster = await asyncio.to_thread(
         ClusterUnderTest.make, directory, users, snapshots=SNAPSHOTS, backups=BACKUPS, scrub={"interval_s": 60}
     )
@@ -80,12 +80,12 @@ async def measure_new(directory: Path, seconds: float = SECONDS) -> dict[str, An
             machine = await stack.enter_async_context(agent.running(cluster, site, {"bench": secret.encode()}))
             async with Client(profile_of(cluster, agent.MACHINE)) as operator:
                 await operator.replace_rules(rules.rule_file() + DENY_THE_REST)
-            people = IdlePeople(RADIUS_PEOPLE, first=PEOPLE)
+            people = IdleUsers(RADIUS_USERS, first=USERS)
             radius = await stack.enter_async_context(callers.by_radius(people, machine.radius_port, secret))
             pids = {name: cluster.pid(name) for name in cluster.endpoints}
             pids |= {name: pid for name, (pid,) in machine.programs().items()}
             return await _measure(
-                cluster, Load(cluster, stack.enter_context(ExitStack()), PEOPLE), radius, pids, seconds
+                cluster, Load(cluster, stack.enter_context(ExitStack()), USERS), radius, pids, seconds
             )
     finally:
         await asyncio.to_thread(cluster.stop)

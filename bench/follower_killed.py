@@ -24,14 +24,14 @@ from watchword.client import Client
 A_SECOND = 100.0
 WATCHED_S = 3.0
 CLIENTS = 6
-PEOPLE = 2_000
+USERS = 2_000
 TIMEOUT_S = 10.0
 TIMES = 10
 
 
 async def measure_new(directory: Path, times: int = TIMES) -> dict[str, Any]:
     """The number of failed calls, and the extra delays in milliseconds, of a new cluster."""
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, PEOPLE)
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, USERS)
     cluster.start()
     try:
         await cluster.ready()
@@ -39,7 +39,7 @@ async def measure_new(directory: Path, times: int = TIMES) -> dict[str, Any]:
         rounds = []
         async with AsyncExitStack() as stack:
             clients = [await stack.enter_async_context(Client(profile, timeout_s=TIMEOUT_S)) for _ in range(CLIENTS)]
-            front_ends = FrontEnds(clients, PEOPLE)
+            front_ends = FrontEnds(clients, USERS)
             await run(arrivals(A_SECOND, 1.0, 0), front_ends.sign_in)
             for number in range(times):
                 rounds.append(await _kill_one(cluster, front_ends, number))

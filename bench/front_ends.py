@@ -18,7 +18,7 @@ from pathlib import Path
 from bench import callers
 from bench.cluster_under_test import POLL_S, READY_S, ClusterUnderTest
 from bench.load import closed_loop
-from bench.population import IdlePeople
+from bench.population import IdleUsers
 from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
 from datastore.private_files import replace_file
@@ -65,7 +65,7 @@ class FrontEnds:
 
 
 @asynccontextmanager
-async def running(cluster: ClusterUnderTest, people: IdlePeople) -> AsyncIterator[FrontEnds]:
+async def running(cluster: ClusterUnderTest, people: IdleUsers) -> AsyncIterator[FrontEnds]:
     """Run both programs, and connect their load generators."""
     leader, own, secret = await cluster.leader(), cluster.directory / "front-ends", secrets.token_hex(32)
     node = next(name for name in cluster.endpoints if name != leader)
@@ -117,7 +117,7 @@ async def program(log: Path, *words: str) -> AsyncIterator[asyncio.subprocess.Pr
 
 
 async def measure(
-    cluster: ClusterUnderTest, people: IdlePeople, levels: Sequence[tuple[int, float]]
+    cluster: ClusterUnderTest, people: IdleUsers, levels: Sequence[tuple[int, float]]
 ) -> dict[str, dict[str, dict[str, float]]]:
     """The figures of `radius` and `plugin` at each level. The servers' processor time includes the front end's."""
     async with running(cluster, people) as both:

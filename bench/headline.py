@@ -19,7 +19,7 @@ from bench import disk
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter
 from bench.open_loop import Call, arrivals, longest_gap_s, run, spread
-from bench.population import Person
+from bench.population import LoadUser
 from bench.proxy import Proxy, in_front_of
 from bench.stream import profile_of
 from watchword.client import Client
@@ -30,7 +30,7 @@ WARM_UP_S = 3.0
 KILLED_S = 25.0
 BACK_S = 40.0
 FRONT_ENDS = 8
-PEOPLE = 20_000
+USERS = 20_000
 TIMEOUT_S = 10.0
 SNAPSHOT_AGE_S = 15
 SEED = 1
@@ -41,7 +41,7 @@ class FrontEnds:
 
     def __init__(self, clients: Sequence[Client], people: int) -> None:
         self._clients = clients
-        self._people = [Person(number) for number in range(people)]
+        self._people = [LoadUser(number) for number in range(people)]
 
     async def sign_in(self, number: int) -> None:
         person = self._people[number % len(self._people)]
@@ -57,7 +57,7 @@ class RejectedError(Exception):
 
 async def measure_new(directory: Path, seconds: float = SECONDS) -> dict[str, Any]:
     """Measure a new cluster. The times of the kill and of the new start scale with `seconds`."""
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, PEOPLE, snapshots={"age_s": SNAPSHOT_AGE_S})
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, USERS, snapshots={"age_s": SNAPSHOT_AGE_S})
     sync = disk.measure(cluster.directory)
     cluster.start()
     try:
@@ -73,7 +73,7 @@ async def _measure(cluster: ClusterUnderTest, proxy: Proxy, seconds: float) -> d
     async with AsyncExitStack() as stack:
         profile = replace(profile_of(cluster, next(iter(cluster.endpoints))), endpoints=(proxy.endpoint,))
         clients = [await stack.enter_async_context(Client(profile, timeout_s=TIMEOUT_S)) for _ in range(FRONT_ENDS)]
-        front_ends = FrontEnds(clients, PEOPLE)
+        front_ends = FrontEnds(clients, USERS)
         await run(arrivals(A_SECOND, WARM_UP_S, SEED), front_ends.sign_in)
         before = await asyncio.to_thread(cluster.log_count, "data_file_written")
         used_s, generator, balancer = cluster.used_s(), CpuMeter([os.getpid()]), CpuMeter([proxy.pid])

@@ -10,19 +10,19 @@ from itertools import pairwise
 from grpc import aio
 
 from bench.cluster_under_test import ClusterUnderTest
-from bench.population import IdlePeople
+from bench.population import IdleUsers
 from bench.sign_ins import request_of
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.authentication_pb2_grpc import AuthenticationStub
 
 CALLERS_A_NODE = 4
-PEOPLE = 500
+USERS = 500
 WARM_UP_S = 1.0
 WATCHED_S = 4.0  # after the kill
 TIMEOUT_S = 20.0
 
 
-async def measure_once(cluster: ClusterUnderTest, people: IdlePeople) -> float:
+async def measure_once(cluster: ClusterUnderTest, people: IdleUsers) -> float:
     """The longest time between two accepted answers of any callers after the kill, in seconds."""
     leader = await cluster.leader()
     survivors = [name for name in cluster.endpoints if name != leader]
@@ -60,7 +60,7 @@ def longest_gap_s(killed: float, answers: Sequence[float]) -> float:
     return max(after - before for before, after in pairwise(times))
 
 
-async def _keep_signing_in(channel: aio.Channel, people: IdlePeople, answers: list[float], over: asyncio.Event) -> None:
+async def _keep_signing_in(channel: aio.Channel, people: IdleUsers, answers: list[float], over: asyncio.Event) -> None:
     """Sign in until `over` is set. A call that fails is repeated with the same request id."""
     stub = AuthenticationStub(channel)
     while not over.is_set():
@@ -80,5 +80,5 @@ async def _keep_signing_in(channel: aio.Channel, people: IdlePeople, answers: li
 
 async def measure(cluster: ClusterUnderTest, times: int) -> list[float]:
     """Kill the leader of a running cluster so many times. The killed node starts again each time."""
-    people = IdlePeople(PEOPLE)
-    return [await measure_once(cluster, people) for _ in range(times)]
+    users = IdleUsers(USERS)
+    return [await measure_once(cluster, users) for _ in range(times)]

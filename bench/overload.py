@@ -32,7 +32,7 @@ from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, pace_ms, percentile
 from bench.http2 import Connection, Ended, connect
 from bench.open_loop import arrivals
-from bench.population import Person
+from bench.population import LoadUser
 from bench.priority import FIRST, weigh
 from bench.sign_ins import request_of
 from bench.stream import profile_of
@@ -47,7 +47,7 @@ CLOSED_S = 6.0
 LOOPS = 3
 RECOVERED_S = 5.0
 IN_FLIGHT = 192  # in the closed loop
-PEOPLE = 12_000  # so few that the attempts of each user reach their limit before the second half
+USERS = 12_000  # so few that the attempts of each user reach their limit before the second half
 TIMEOUT_S = 10
 CONNECTIONS = 4  # to each node
 TURN_S = 0.004  # of an open loop: calls that are due in it are sent together
@@ -90,14 +90,14 @@ class Seen:
         }
 
 
-def _request_of(person: Person) -> bytes:
+def _request_of(person: LoadUser) -> bytes:
     return request_of(person).SerializeToString()
 
 
 class Generator:
     """Makes the calls, with its own people and connections. Requests are built before they are due."""
 
-    def __init__(self, connections: Sequence[Connection], people: Sequence[Person]) -> None:
+    def __init__(self, connections: Sequence[Connection], people: Sequence[LoadUser]) -> None:
         self._connections = connections
         self._idle = deque((person, _request_of(person)) for person in people)
         self._seen = Seen()
@@ -179,7 +179,7 @@ async def _serve(orders: Pipe, profile: Profile, people: range) -> None:
     context = ssl.create_default_context(cafile=profile.ca_file)
     context.load_cert_chain(profile.certificate_file, profile.key_file)
     connections = [await connect(each, context, SIGN_IN, TIMEOUT_S) for each in profile.endpoints * CONNECTIONS]
-    generator = Generator(connections, [Person(number) for number in people])
+    generator = Generator(connections, [LoadUser(number) for number in people])
     while (order := await asyncio.to_thread(orders.recv)) is not None:
         before_s = time.process_time()
         seen = await (generator.closed(*order) if len(order) == 1 else generator.open(*order))
@@ -192,7 +192,7 @@ async def _serve(orders: Pipe, profile: Profile, people: range) -> None:
 class Load:
     """A load generator in a process of its own."""
 
-    def __init__(self, cluster: ClusterUnderTest, stack: ExitStack, people: int = PEOPLE) -> None:
+    def __init__(self, cluster: ClusterUnderTest, stack: ExitStack, people: int = USERS) -> None:
         profile = replace(
             profile_of(cluster, next(iter(cluster.endpoints))), endpoints=tuple(cluster.endpoints.values())
         )
@@ -228,7 +228,7 @@ async def _sampled(cluster: ClusterUnderTest, samples: list[float], paces_ms: li
 
 async def measure_new(directory: Path, seconds: float = SECONDS) -> dict[str, Any]:
     """Measure a new cluster."""
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, PEOPLE, snapshots=SNAPSHOTS)
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, USERS, snapshots=SNAPSHOTS)
     cluster.start()
     try:
         await cluster.ready()

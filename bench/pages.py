@@ -31,7 +31,7 @@ import httpx
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
-from bench.population import Person, display_name, token_id, user_id
+from bench.population import LoadUser, display_name, token_id, user_id
 from bench.ports import LOOPBACK, free_ports
 from bench.priority import FIRST, LAST, WEB, weigh, weighing
 from bench.stream import profile_of
@@ -46,7 +46,7 @@ from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_FRONTEND, ROLE_OP
 from watchword.v1.console_pb2 import FindPeopleRequest
 from watchword.v1.settings_pb2 import Settings
 
-PEOPLE = 100_000
+USERS = 100_000
 SIGNING_IN = 5_000
 AT_PAGES = range(SIGNING_IN, SIGNING_IN + 5_000)  # people who only use pages
 READERS = 4  # at a time: of the portal, of the console, and of the pages for Microsoft
@@ -93,7 +93,7 @@ Visit = Callable[[Figures], Awaitable[None]]
 
 async def measure_new(directory: Path) -> dict[str, Any]:
     """Compare the p99 of sign-ins by code in alternating periods with and without people at pages."""
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, PEOPLE)
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, USERS)
     cluster.in_sessions = True
     cluster.start()
     try:
@@ -192,11 +192,11 @@ async def _measure(
     await load.open(A_SECOND, WARM_UP_S, 0)
     took_s, used_s = defaultdict[str, list[float]](list), Counter[str]()
     pages: dict[str, Figures] = defaultdict(lambda: defaultdict(list))
-    people = map(Person, AT_PAGES[READERS:])
-    staff = [Person(number) for number in AT_PAGES[:READERS]]
+    users = map(LoadUser, AT_PAGES[READERS:])
+    staff = [LoadUser(number) for number in AT_PAGES[:READERS]]
     turns = cycle(CONSOLE)
     console = [partial(_at_the_console, base, helpdesk, turns, dry_run) for helpdesk in staff]
-    others = [partial(_at_the_portal, base, people), partial(_at_microsoft, base, microsoft, people)] * READERS
+    others = [partial(_at_the_portal, base, users), partial(_at_microsoft, base, microsoft, users)] * READERS
 
     async def sign_ins(kind: str, seed: int, visits: Sequence[Visit], priority: int = LAST) -> None:
         """Measure sign-ins by code while each of these page visits is repeated continuously."""
@@ -223,7 +223,7 @@ async def _measure(
         await sign_ins("first", number, [*console, *others], FIRST)
     p99_ms = {kind: percentile(each, 99) * 1e3 for kind, each in took_s.items()}
     return {
-        "people": PEOPLE,
+        "people": USERS,
         "pages": sum(map(len, pages["first"].values())),
         **{f"{room}_p95_ms": _p95_ms(_of_room(room, pages["first"])) for room in ROOMS},
         "p95_ms": {name: _p95_ms(each) for name, each in pages["first"].items()},
@@ -251,7 +251,7 @@ async def _keep_on(visit: Visit, pages: Figures, after_s: float) -> None:
         await visit(pages)
 
 
-async def _at_the_portal(base: str, people: Iterator[Person], pages: Figures) -> None:
+async def _at_the_portal(base: str, people: Iterator[LoadUser], pages: Figures) -> None:
     """Sign in with a name and a code, and look at the own page."""
     person = next(people)
     async with _browser(base) as browser:
@@ -263,7 +263,7 @@ async def _at_the_portal(base: str, people: Iterator[Person], pages: Figures) ->
         assert person.user_id in own, "the person is signed in"
 
 
-async def _at_microsoft(base: str, microsoft: StandIn, people: Iterator[Person], pages: Figures) -> None:
+async def _at_microsoft(base: str, microsoft: StandIn, people: Iterator[LoadUser], pages: Figures) -> None:
     """Answer Microsoft's question with a code. The second page's time has that of `Verify` in it."""
     person = next(people)
     async with _browser(base) as browser:
@@ -276,7 +276,7 @@ async def _at_microsoft(base: str, microsoft: StandIn, people: Iterator[Person],
         await asyncio.sleep(BETWEEN_S)
 
 
-async def _at_the_console(base: str, person: Person, turns: Iterator[str], dry_run: DryRun, pages: Figures) -> None:
+async def _at_the_console(base: str, person: LoadUser, turns: Iterator[str], dry_run: DryRun, pages: Figures) -> None:
     """A period is too short for all pages, so each visit continues where the others have stopped."""
     async with _browser(base) as browser:
         await _open(browser, "/console/sign-in", pages)

@@ -8,14 +8,14 @@ from typing import Any
 
 from bench import etcd, front_ends, privacyidea, sign_ins
 from bench.cluster_under_test import ClusterUnderTest
-from bench.population import IdlePeople
+from bench.population import IdleUsers
 
 FRONT_END_LEVELS = (*privacyidea.LEVELS, (front_ends.CALLERS, 6.0))
 
 
 async def measure_new(directory: Path) -> dict[str, Any]:
     """The figures of each server by its name and level. One that is not installed is left out, with a line."""
-    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, sign_ins.PEOPLE)
+    cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, sign_ins.USERS)
     figures: dict[str, Any] = {}
     if etcd.program():
         figures["etcd"] = await etcd.measure(cluster)
@@ -31,9 +31,9 @@ async def measure_new(directory: Path) -> dict[str, Any]:
     cluster.start()
     try:
         await cluster.ready()
-        people = IdlePeople(sign_ins.PEOPLE)
-        figures["watchword"] = await sign_ins.measure(cluster, people=people)
-        figures |= await front_ends.measure(cluster, people, FRONT_END_LEVELS)
+        users = IdleUsers(sign_ins.USERS)
+        figures["watchword"] = await sign_ins.measure(cluster, people=users)
+        figures |= await front_ends.measure(cluster, users, FRONT_END_LEVELS)
     finally:
         await asyncio.to_thread(cluster.stop)
     return figures

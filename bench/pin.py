@@ -17,7 +17,7 @@ from pathlib import Path
 
 from bench.cluster_under_test import ClusterUnderTest
 from bench.load import closed_loop
-from bench.population import Person
+from bench.population import LoadUser
 from bench.sign_ins import verify_until_taken
 from cluster.state.sign_in.records import PinHash
 from factors.pin import COST, SALT_BYTES, hash_pin
@@ -27,7 +27,7 @@ from watchword.v1.authentication_pb2_grpc import AuthenticationStub
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, SetSettingsRequest, Settings
 
 PIN = "97539753"
-PEOPLE = 5_000
+USERS = 5_000
 FIRST_IN_FLIGHT = 15
 IN_FLIGHT = 192
 SECONDS = 8.0
@@ -60,7 +60,7 @@ class Office:
     """People who always sign in at the same node: person n at the one with number n modulo the number of nodes."""
 
     def __init__(self, cluster: ClusterUnderTest, people: int) -> None:
-        self._people = [Person(number) for number in range(people)]
+        self._people = [LoadUser(number) for number in range(people)]
         self._channels = [cluster.channel(name) for name in cluster.endpoints]
         self._stubs = [AuthenticationStub(channel) for channel in self._channels]
         self._pids = cluster.pids()
@@ -124,7 +124,7 @@ async def measure(cluster: ClusterUnderTest, people: int) -> dict[str, float]:
     }
 
 
-async def measure_new(directory: Path, people: int = PEOPLE, nodes: int = 3) -> dict[str, float]:
+async def measure_new(directory: Path, people: int = USERS, nodes: int = 3) -> dict[str, float]:
     """Measure a new cluster."""
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, people, nodes, hashed())
     cluster.start()

@@ -60,7 +60,7 @@ def _records(users: int, now_ms: int) -> Iterator[Record]:
         yield TOKENS.name, token_id(number).encode(), _encode(token)
 
 
-class Person:
+class LoadUser:
     """A person with a token, who uses each code once."""
 
     __slots__ = ("_counter", "_last", "_otp", "user_id")
@@ -80,14 +80,14 @@ class Person:
         return code
 
 
-class IdlePeople:
+class IdleUsers:
     """People who are not signing in at the moment."""
 
     def __init__(self, people: int, first: int = 0) -> None:
-        self._idle = deque(Person(number) for number in range(first, first + people))
+        self._idle = deque(LoadUser(number) for number in range(first, first + people))
 
-    def take(self) -> Person:
+    def take(self) -> LoadUser:
         return self._idle.popleft()
 
-    def put_back(self, person: Person) -> None:
+    def put_back(self, person: LoadUser) -> None:
         self._idle.append(person)

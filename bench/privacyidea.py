@@ -20,14 +20,14 @@ import httpx
 import psutil
 
 from bench.load import closed_loop
-from bench.population import IdlePeople, Person, secret_of
+from bench.population import IdleUsers, LoadUser, secret_of
 from bench.ports import LOOPBACK, free_ports
 
 HERE = Path(__file__).resolve().parent
 ENVIRONMENT = HERE.parent / "build" / "privacyidea"
 REQUIREMENTS = HERE / "requirements-privacyidea.txt"
 PROGRAMS = ("mariadbd", "mariadb-install-db", "mariadb")
-PEOPLE = 200
+USERS = 200
 LEVELS = ((1, 4.0), (16, 8.0))
 READY_S = 120.0
 POLL_S = 0.2
@@ -66,18 +66,18 @@ async def measure(directory: Path) -> dict[str, dict[str, float]]:
 
 
 def _signing_in(client: httpx.AsyncClient) -> Callable[[int], Awaitable[None]]:
-    people = IdlePeople(PEOPLE)
+    users = IdleUsers(USERS)
 
     async def sign_in(_: int) -> None:
-        person = people.take()
+        person = users.take()
         answer = await client.post("/validate/check", data={"serial": _serial(person), "pass": person.next_code()})
         assert answer.json()["result"]["value"] is True, "a right code was rejected"
-        people.put_back(person)
+        users.put_back(person)
 
     return sign_in
 
 
-def _serial(person: Person) -> str:
+def _serial(person: LoadUser) -> str:
     """The serial number of a person's token: letters and digits only."""
     return person.user_id.partition("@")[0]
 
@@ -128,8 +128,8 @@ def _database(directory: Path) -> Iterator[int]:
 def _prepare(directory: Path) -> None:
     """Make keys, tables and tokens."""
     (directory / "pi.cfg").write_text(CONFIGURATION.format(here=directory), encoding="utf-8")
-    people = IdlePeople(PEOPLE)
-    rows = [f"{_serial(people.take())},{secret_of(number).hex()},hotp,6\n" for number in range(PEOPLE)]
+    users = IdleUsers(USERS)
+    rows = [f"{_serial(users.take())},{secret_of(number).hex()},hotp,6\n" for number in range(USERS)]
     (directory / "tokens.csv").write_text("".join(rows), encoding="utf-8")
     steps = (
         ("setup", "create_enckey"),

@@ -18,15 +18,15 @@ from typing import NamedTuple
 from bench import data_files, empty_call, front_ends, pin, stream
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, median
-from bench.population import IdlePeople
-from bench.sign_ins import PEOPLE, signing_in
+from bench.population import IdleUsers
+from bench.sign_ins import USERS, signing_in
 from cluster.state.sign_in.records import PinHash
 from watchword.client import Client
 
 PARTS = ("pin", "calls", "front-ends", "data-files")
 ROUNDS = 9
 DATA_FILE_ROUNDS = 5
-PEOPLE_WITH_PINS = 900
+USERS_WITH_PINS = 900
 HASHES_S = 1.0
 FRONT_END_CALLS = 1_600
 
@@ -111,8 +111,8 @@ async def _pins(directory: Path, rounds: int) -> list[Figure]:
         rate = await asyncio.to_thread(pin.bare_hashes_a_second, HASHES_S)
         return Round(rate, (time.process_time() - cpu_s) * 1e3 / (rate * (time.perf_counter() - began)))
 
-    async with _cluster(directory, PEOPLE_WITH_PINS, pin.hashed()) as cluster, AsyncExitStack() as stack:
-        office = pin.Office(cluster, PEOPLE_WITH_PINS)
+    async with _cluster(directory, USERS_WITH_PINS, pin.hashed()) as cluster, AsyncExitStack() as stack:
+        office = pin.Office(cluster, USERS_WITH_PINS)
         stack.push_async_callback(office.close)
         await office.require_pins()
         await office.arrive()
@@ -128,7 +128,7 @@ async def _calls(directory: Path, rounds: int) -> list[Figure]:
             await stack.enter_async_context(Client(stream.profile_of(cluster, name), timeout_s=30.0))
             for name in cluster.endpoints
         ]
-        idle, pids = IdlePeople(stream.people()), cluster.pids()
+        idle, pids = IdleUsers(stream.people()), cluster.pids()
         streaming = stream.streaming(idle, [await stack.enter_async_context(each.stream()) for each in clients])
         loads = {
             "streams-2304/empty": partial(one_round, streaming, 2_304, 11_520, pids),
@@ -140,8 +140,8 @@ async def _calls(directory: Path, rounds: int) -> list[Figure]:
 
 async def _front_ends(directory: Path, rounds: int) -> list[Figure]:
     """Compare RADIUS with a stream to the same node, and `/validate/check` with RADIUS."""
-    async with _cluster(directory, PEOPLE) as cluster, AsyncExitStack() as stack:
-        idle, pids = IdlePeople(PEOPLE), cluster.pids()
+    async with _cluster(directory, USERS) as cluster, AsyncExitStack() as stack:
+        idle, pids = IdleUsers(USERS), cluster.pids()
         both = await stack.enter_async_context(front_ends.running(cluster, idle))
         client = await stack.enter_async_context(Client(stream.profile_of(cluster, both.node), timeout_s=30.0))
         streaming = stream.streaming(idle, [await stack.enter_async_context(client.stream())])

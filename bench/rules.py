@@ -10,8 +10,8 @@ from contextlib import AsyncExitStack
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import median
 from bench.load import closed_loop
-from bench.population import IdlePeople
-from bench.sign_ins import PEOPLE, signing_in
+from bench.population import IdleUsers
+from bench.sign_ins import USERS, signing_in
 from bench.stream import profile_of
 from watchword.client import Client
 
@@ -39,7 +39,7 @@ async def measure(cluster: ClusterUnderTest) -> dict[str, float]:
     async with AsyncExitStack() as stack:
         channels = [await stack.enter_async_context(cluster.channel(name)) for name in cluster.endpoints]
         operator = await stack.enter_async_context(Client(profile_of(cluster, await cluster.leader())))
-        sign_in, revision = signing_in(IdlePeople(PEOPLE), channels), 0
+        sign_in, revision = signing_in(IdleUsers(USERS), channels), 0
         await closed_loop(IN_FLIGHT, PERIOD_S, sign_in, cluster.pids())  # the nodes agree on their command version
         for pair in range(PAIRS):
             for file in sorted(times, reverse=bool(pair % 2)):

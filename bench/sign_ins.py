@@ -12,18 +12,18 @@ from grpc import aio
 
 from bench.cluster_under_test import ClusterUnderTest
 from bench.load import LEVELS, closed_loop
-from bench.population import IdlePeople, Person
+from bench.population import IdleUsers, LoadUser
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.authentication_pb2_grpc import AuthenticationStub
 
 if TYPE_CHECKING:
     from watchword.v1.authentication_pb2_grpc import AuthenticationAsyncStub
 
-PEOPLE = 2_000
+USERS = 2_000
 TIMEOUT_S = 10.0
 
 
-def request_of(person: Person) -> authentication.VerifyRequest:
+def request_of(person: LoadUser) -> authentication.VerifyRequest:
     """The person's next sign-in."""
     return authentication.VerifyRequest(
         request_id=secrets.token_hex(16),
@@ -46,7 +46,7 @@ async def verify_until_taken(
 
 
 def signing_in(
-    people: IdlePeople, channels: Sequence[aio.Channel], *, in_turn: bool = False
+    people: IdleUsers, channels: Sequence[aio.Channel], *, in_turn: bool = False
 ) -> Callable[[int], Awaitable[None]]:
     """Makes a function for `closed_loop`, which signs a person in and expects acceptance.
 
@@ -67,10 +67,10 @@ def signing_in(
 
 
 async def measure(
-    cluster: ClusterUnderTest, levels: Sequence[tuple[int, float]] = LEVELS, people: IdlePeople | None = None
+    cluster: ClusterUnderTest, levels: Sequence[tuple[int, float]] = LEVELS, people: IdleUsers | None = None
 ) -> dict[str, dict[str, float]]:
     """The figures of each level."""
-    people = people or IdlePeople(PEOPLE)
+    people = people or IdleUsers(USERS)
     channels = [cluster.channel(name) for name in cluster.endpoints]
     figures = {}
     try:

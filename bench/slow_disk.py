@@ -16,7 +16,7 @@ from bench.overload import Load
 
 SECONDS = 30.0
 DELAYS_MS = (0, 20, 100, 200)
-PEOPLE = 3_000
+USERS = 3_000
 SEED = 400
 
 
@@ -25,13 +25,13 @@ async def measure_new(directory: Path) -> dict[str, dict[str, Any]]:
     found: dict[str, dict[str, Any]] = {}
     rate = 0.0
     for delay_ms in DELAYS_MS:
-        cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / f"{delay_ms}-ms", PEOPLE)
+        cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / f"{delay_ms}-ms", USERS)
         cluster.sync_delay_ms = delay_ms
         cluster.start()
         try:
             await cluster.ready()
             with ExitStack() as stack:
-                load = Load(cluster, stack, PEOPLE)
+                load = Load(cluster, stack, USERS)
                 await load.closed()  # connections, caches
                 most = (await load.closed()).as_figures()["accepted_a_second"]
                 rate = rate or most / 2

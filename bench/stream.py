@@ -10,8 +10,8 @@ from contextlib import AsyncExitStack
 
 from bench.cluster_under_test import CLIENT, ClusterUnderTest
 from bench.load import closed_loop
-from bench.population import IdlePeople
-from bench.sign_ins import PEOPLE, signing_in
+from bench.population import IdleUsers
+from bench.sign_ins import USERS, signing_in
 from cluster.node.bootstrap import CA_FILE
 from watchword.client import Client
 from watchword.coalesce import CoalescingVerifier
@@ -31,7 +31,7 @@ def profile_of(cluster: ClusterUnderTest, name: str) -> Profile:
     )
 
 
-def streaming(idle: IdlePeople, verifiers: Sequence[CoalescingVerifier]) -> Callable[[int], Awaitable[None]]:
+def streaming(idle: IdleUsers, verifiers: Sequence[CoalescingVerifier]) -> Callable[[int], Awaitable[None]]:
     """Makes a function for `closed_loop`, which signs a person in on a stream and expects acceptance."""
 
     async def sign_in(caller: int) -> None:
@@ -48,7 +48,7 @@ async def measure(
     cluster: ClusterUnderTest, levels: Sequence[tuple[int, float]] = LEVELS
 ) -> dict[str, dict[str, float]]:
     """The figures of each level, and of unary calls under `unary`. The cluster has `people(levels)` users."""
-    idle = IdlePeople(people(levels))
+    idle = IdleUsers(people(levels))
     figures = {}
     async with AsyncExitStack() as stack:
         channels = [await stack.enter_async_context(cluster.channel(name)) for name in cluster.endpoints]
@@ -68,4 +68,4 @@ async def measure(
 
 def people(levels: Sequence[tuple[int, float]] = LEVELS) -> int:
     """The number of users that `measure` needs."""
-    return max(PEOPLE, *(2 * level for level, _ in levels))
+    return max(USERS, *(2 * level for level, _ in levels))

@@ -19,7 +19,7 @@ from pathlib import Path
 from statistics import median
 
 from bench.cluster_under_test import ClusterUnderTest
-from bench.population import Person, user_id
+from bench.population import LoadUser, user_id
 from bench.stream import profile_of
 from tools.cluster.client_files import making_files
 from watchword.client import Client
@@ -80,7 +80,7 @@ async def _attend(caller: Client, epoch: int) -> None:
 
 
 async def _alternate(client: Client, cluster: ClusterUnderTest) -> dict[str, float]:
-    persons = [Person(number) for number in range(ROUNDS * CALLS)]
+    persons = [LoadUser(number) for number in range(ROUNDS * CALLS)]
 
     async def verify(number: int) -> None:
         assert (await client.verify(user_id(number), persons[number].next_code())).accepted, "a right code was rejected"

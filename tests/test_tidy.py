@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
-ROOMS = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "tools")
+PACKAGES = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "tools")
 FUNCTION_LINES_MAX = 70
 
 # "path:function" -> why the function may be longer.
@@ -87,7 +87,7 @@ def test_the_projects_files_are_found() -> None:
 
 def test_no_function_is_too_long() -> None:
     long = {}
-    for path in sources(*ROOMS):
+    for path in sources(*PACKAGES):
         for node in nodes(path):
             if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
                 lines = (node.end_lineno or node.lineno) - node.lineno + 1
@@ -126,7 +126,7 @@ def test_a_comment_for_the_linter_is_no_reason(line: str, expected: bool) -> Non
 def test_broad_excepts_have_a_reason() -> None:
     """`except Exception` can hide defects. It must raise the error again, or have a comment with the reason."""
     broad = []
-    for path in sources(*ROOMS, "bench"):
+    for path in sources(*PACKAGES, "bench"):
         lines = text(path).splitlines()
         for node in nodes(path):
             if not isinstance(node, ast.ExceptHandler) or not is_broad(node):
@@ -140,7 +140,7 @@ def test_broad_excepts_have_a_reason() -> None:
 def test_only_tools_print() -> None:
     prints = [
         f"{path}:{node.lineno}"
-        for path in sources(*(room for room in ROOMS if room != "tools"))
+        for path in sources(*(package for package in PACKAGES if package != "tools"))
         for node in nodes(path)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "print"
     ]
@@ -148,7 +148,9 @@ def test_only_tools_print() -> None:
 
 
 def test_every_module_has_a_docstring() -> None:
-    silent = [str(path) for path in sources(*ROOMS) if text(path).strip() and ast.get_docstring(parsed(path)) is None]
+    silent = [
+        str(path) for path in sources(*PACKAGES) if text(path).strip() and ast.get_docstring(parsed(path)) is None
+    ]
     assert silent == []
 
 

@@ -80,7 +80,7 @@ from cluster.services.site.site import SiteService
 from cluster.services.staff.console import ConsoleService
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.services.tokens.passkeys import Passkeys
-from cluster.services.users.people import PeopleService
+from cluster.services.users.user_details import PeopleService
 from cluster.state.challenges.commands import ReturnLease
 from cluster.state.clients.reads import is_revoked
 from cluster.state.core.records import Role

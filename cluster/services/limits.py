@@ -95,9 +95,9 @@ BROWSER_BYTES_MAX: Final = 64
 DEVICE_NAME_BYTES_MAX: Final = session_records.DEVICE_NAME_BYTES_MAX
 
 # People.
-PEOPLE_MAX: Final = 100  # changes in one call
-PEOPLE_REQUEST_ID_CHARACTERS_MAX: Final = 56  # the number of the change is appended
-PERSON_TEXT_BYTES_MAX: Final = user_fields.FURTHER_GROUPS_BYTES_MAX  # of the longest field; the state checks each
+USERS_MAX: Final = 100  # changes in one call
+USERS_REQUEST_ID_CHARACTERS_MAX: Final = 56  # the number of the change is appended
+USER_TEXT_BYTES_MAX: Final = user_fields.FURTHER_GROUPS_BYTES_MAX  # of the longest field; the state checks each
 SOURCE_ID_CHARACTERS_MAX: Final = user_records.SOURCE_ID_CHARACTERS_MAX
 MAILS_TAKEN_MAX: Final = mail_records.MAILS_TAKEN_MAX
 MAIL_ID_BYTES: Final = 16
@@ -169,7 +169,7 @@ STREAM_ROLES_INTERVAL_S: Final = 0.25
 AWAIT_S_MAX: Final = 120.0
 AWAIT_LOOK_S: Final = 1.0  # how often a waiting call polls if nothing wakes it
 LANGUAGE_CHARACTERS_MAX: Final = user_fields.LANGUAGE_CHARACTERS_MAX
-ERRAND_DETAIL_CHARACTERS_MAX: Final = DETAIL_CHARACTERS_MAX
+JOB_DETAIL_CHARACTERS_MAX: Final = DETAIL_CHARACTERS_MAX
 COUNTRIES_MAX: Final = challenge_records.COUNTRIES_MAX
 BLOCK_SECONDS_MIN: Final = user_records.BLOCK_SECONDS_MIN
 BLOCK_SECONDS_MAX: Final = user_records.BLOCK_SECONDS_MAX

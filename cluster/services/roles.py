@@ -14,7 +14,7 @@ from cluster.state.app.commands import (
     Activate,
     AnswerByKey,
     AnswerQuestion,
-    EnrolStoreApp,
+    EnrollStoreApp,
     IssueActivation,
     IssueOwnActivation,
     OpenVisit,
@@ -25,7 +25,7 @@ from cluster.state.challenges.commands import (
     BeginByLink,
     BeginChallenge,
     CancelChallenge,
-    ReportErrand,
+    ReportJob,
     SetCountries,
     TryPhone,
     VerifyCaller,
@@ -44,7 +44,7 @@ from cluster.state.clients.commands import (
     StepAuthority,
 )
 from cluster.state.core.commands import Access, allow
-from cluster.state.core.names import KEY, PERSON
+from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import Role
 from cluster.state.mail.commands import FinishMail, RetryMail, TakeMail
 from cluster.state.members.commands import (
@@ -75,8 +75,8 @@ from cluster.state.sessions.commands import (
     RenameDevice,
     ReportSignIn,
     RequestSetupLink,
-    SendEnrolment,
-    SetOwnPerson,
+    SendEnrollment,
+    SetOwnDetails,
     SetOwnPin,
     ShowLink,
     TryOwnPhone,
@@ -133,7 +133,7 @@ from cluster.state.users.commands import (
     DisableUser,
     EnableUser,
     ForgetUser,
-    PutPerson,
+    PutUser,
     ReleaseAccount,
     ReportFraud,
     ReviewFraudReport,
@@ -194,7 +194,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ImportPin": ImportPin.ACCESS,
         "IssueRecoveryCodes": IssueRecoveryCodes.ACCESS,
         "IssueBypass": IssueBypass.ACCESS,
-        "SendEnrolment": SendEnrolment.ACCESS,
+        "SendEnrolment": SendEnrollment.ACCESS,
         "IssueActivation": IssueActivation.ACCESS,
         "ForgetBrowser": ForgetBrowser.ACCESS,
         "ShowLink": ShowLink.ACCESS,
@@ -231,8 +231,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "Read": allow(*AUDIT, console=True),
     },
     "People": {
-        "PutPeople": PutPerson.ACCESS,
-        "CheckPeople": PutPerson.ACCESS,
+        "PutPeople": PutUser.ACCESS,
+        "CheckPeople": PutUser.ACCESS,
         "TakeMail": TakeMail.ACCESS,
         "FinishMail": FinishMail.ACCESS,
         "ListMail": allow(*READERS, Role.CONNECTOR, Role.MAILER, console=True),
@@ -271,7 +271,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "SetOwnPin": SetOwnPin.ACCESS,
         "BeginPhone": TryOwnPhone.ACCESS,
         "ConfirmPhone": ConfirmOwnPhone.ACCESS,
-        "SetOwnPerson": SetOwnPerson.ACCESS,
+        "SetOwnPerson": SetOwnDetails.ACCESS,
         "ForgetOwnBrowser": ForgetOwnBrowser.ACCESS,
         "ReportSignIn": ReportSignIn.ACCESS,
     },
@@ -285,13 +285,13 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "SetPush": SetPush.ACCESS,
     },
     "StoreApp": {
-        "EnrolPhone": EnrolStoreApp.ACCESS,
+        "EnrolPhone": EnrollStoreApp.ACCESS,
         "ListSigned": allow(Role.RELAY),
         "AnswerSigned": AnswerByKey.ACCESS,
     },
     "Errands": {
-        "Attend": ReportErrand.ACCESS,
-        "Report": ReportErrand.ACCESS,
+        "Attend": ReportJob.ACCESS,
+        "Report": ReportJob.ACCESS,
     },
     "Phones": {
         "GetPhones": allow(*READERS, console=True),
@@ -364,7 +364,7 @@ _METHODS: Final = {
 }
 ALLOWED: Final = MappingProxyType({method: access.roles for method, access in _METHODS.items()})
 # The methods that staff may call from the console, if they have one of the method's roles.
-FOR_PERSONS: Final = frozenset(method for method, access in _METHODS.items() if access.console)
+FOR_STAFF: Final = frozenset(method for method, access in _METHODS.items() if access.console)
 # The methods that a script may call with an API key, if the key has one of the method's roles.
 FOR_KEYS: Final = frozenset(
     f"/watchword.v1.{service}/{name}" for service, names in api_keys.METHODS.items() for name in names
@@ -397,7 +397,7 @@ def is_allowed(method: str, roles: frozenset[Role]) -> bool:
 def not_allowed(identity: str, roles: frozenset[Role], method: str) -> CallError:
     """The error for a call that none of these roles allows; `identity` is the caller's URI."""
     name = identity.split("/", 3)[-1]
-    name = "this user" if name.startswith(PERSON) else name
+    name = "this user" if name.startswith(STAFF_USER) else name
     held = f"the role {' and '.join(sorted(roles))}" if roles else "no role"
     if name.startswith(KEY):
         return CallError(ErrorKind.KEY_ROLE_NEEDED, held, " or ".join(sorted(ALLOWED[method] & KEY_ROLES)))

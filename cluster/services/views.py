@@ -14,8 +14,8 @@ from cluster.state.staff.records import STAFF
 from cluster.state.tokens.reads import TokenView
 from cluster.state.users.fields import ALLOWED, ENABLED, FIELDS
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.reads import UserView, get_person
-from cluster.state.users.records import NOBODY, Method, Person
+from cluster.state.users.reads import UserView, get_details
+from cluster.state.users.records import NOBODY, Method, UserDetails
 from watchword.v1 import accounts_pb2, administration_pb2, app_pb2, authentication_pb2, browsers_pb2, people_pb2
 
 # The enumerations of the state have the numbers of the contract, which a test checks.
@@ -36,7 +36,7 @@ def user_message(user: UserView) -> administration_pb2.User:
         recovery_codes=user.recovery_codes,
         locked_without_password_until_ms=user.locked_apart_until_ms,
         bypass_until_ms=user.bypass_until_ms,
-        person=None if user.person == NOBODY else person_message(user.person),
+        person=None if user.person == NOBODY else details_message(user.person),
         source=source_message(user.person) if user.person.source else None,
         had_token=user.had_token,
         barred_phones=user.person.barred,
@@ -53,7 +53,7 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
     staff = state.read(STAFF, user.user_id.encode())
     if staff is not None:
         user.role = administration_pb2.Role.Value(f"ROLE_{staff.role.name}")
-    methods = methods_of(state, get_person(state, user.user_id))
+    methods = methods_of(state, get_details(state, user.user_id))
     if working_factors.has_app(state, user.user_id.encode()):
         methods |= {Method.APP}
     user.methods.extend(map(people_pb2.Method.ValueType, sorted(methods)))
@@ -61,18 +61,18 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
     return user
 
 
-def person_message(person: Person) -> people_pb2.Person:
+def details_message(details: UserDetails) -> people_pb2.Person:
     """Return a message with the fields that are set. `enabled` is left out: it is in the user's state."""
-    stored = {name: getattr(person, name) for name in FIELDS if name != ENABLED}
+    stored = {name: getattr(details, name) for name in FIELDS if name != ENABLED}
     values: dict[str, Any] = {name: value for name, value in stored.items() if value or isinstance(value, bool)}
-    if person.allowed:
-        values[ALLOWED] = people_pb2.Methods(methods=map(people_pb2.Method.ValueType, person.allowed))
+    if details.allowed:
+        values[ALLOWED] = people_pb2.Methods(methods=map(people_pb2.Method.ValueType, details.allowed))
     return people_pb2.Person(**values)
 
 
-def source_message(person: Person) -> people_pb2.Source:
+def source_message(details: UserDetails) -> people_pb2.Source:
     return people_pb2.Source(
-        name=person.source, id=person.source_id, overrides=person.overrides, left_ms=person.left_ms
+        name=details.source, id=details.source_id, overrides=details.overrides, left_ms=details.left_ms
     )
 
 

@@ -27,7 +27,7 @@ from cluster.state.core.commands import Barrier, Command
 from cluster.state.core.context import Context
 from cluster.state.core.copy_on_write import Frozen, no_pause, sorted_items
 from cluster.state.core.errors import DamagedState, NewerCommand, NewerState
-from cluster.state.core.names import KEY, MACHINE, PERSON, SERVICE, client_prefix
+from cluster.state.core.names import KEY, MACHINE, SERVICE, STAFF_USER, client_prefix
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.records import REQUEST_ID_CHARACTERS_MAX, ClusterIdentity, Role
 from cluster.state.core.requests import CLIENTS, REQUESTS, Generation, RequestMemory, records_of
@@ -410,7 +410,7 @@ class State:
         self._settings = self._store.single(SETTINGS)
         self._rules = Rules.of(self._settings)
         self._prefix = client_prefix(self._identity.cluster_id)
-        self._persons = self._prefix + PERSON
+        self._persons = self._prefix + STAFF_USER
         self._keys = self._prefix + KEY
         self._roles: dict[str, frozenset[Role]] = {}
         needs = ((key.decode(), self.read(NEEDS, key)) for key in self.keys(NEEDS))

@@ -8,7 +8,7 @@ Sources: [MS-ADTS] 3.1.1.3.4.4.3 (IN_CHAIN), 2.2.16 (userAccountControl), 3.1.1.
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from connectors.directory.people import Entry
+from connectors.directory.users import Entry
 from connectors.ldap_entries import LdapEntry, domain_of
 
 ID = "objectGUID"
@@ -16,7 +16,7 @@ SID = "objectSid"
 PRIMARY_GROUP = "primaryGroupID"
 GROUP_TYPE = "groupType"
 ATTRIBUTES = (ID, SID, PRIMARY_GROUP, "userAccountControl", "accountExpires")
-PEOPLE = "(objectCategory=person)(objectClass=user)"
+USERS = "(objectCategory=person)(objectClass=user)"
 GROUPS = "(objectClass=group)"
 IN_CHAIN = "1.2.840.113556.1.4.1941"
 ACCOUNT_DISABLE = 0x2

@@ -6,8 +6,8 @@ from msgspec.structs import asdict
 
 from connectors.directory.configuration import USER_NAMES
 from connectors.directory.options import AttributeOptions
-from connectors.directory.people import Entry, Problem, Trouble
 from connectors.directory.plan import Action, Change
+from connectors.directory.users import Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused
 
 # The default attributes. Few directories have all of them.

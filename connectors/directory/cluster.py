@@ -8,8 +8,8 @@ from dataclasses import fields
 from itertools import groupby
 from typing import Protocol
 
-from connectors.directory.people import Person, Problem, Trouble
 from connectors.directory.plan import Action, Change, KnownUser
+from connectors.directory.users import Problem, Trouble, UserDetails
 from watchword.errors import Unavailable, WatchwordError
 from watchword.v1 import administration_pb2, people_pb2
 
@@ -39,7 +39,7 @@ class Cluster(Protocol):
     ) -> Sequence[WatchwordError | None]: ...
 
 
-async def known_people(cluster: Cluster, source: str) -> list[KnownUser]:
+async def known_users(cluster: Cluster, source: str) -> list[KnownUser]:
     """List all users that a connector manages. `source` is the name of its lease."""
     found: list[KnownUser] = []
     token = ""
@@ -52,19 +52,21 @@ async def known_people(cluster: Cluster, source: str) -> list[KnownUser]:
 
 
 def known_of(user: administration_pb2.User) -> KnownUser:
-    values = {each.name: getattr(user.person, each.name) for each in fields(Person)}
+    values = {each.name: getattr(user.person, each.name) for each in fields(UserDetails)}
     values["enabled"] = user.state == administration_pb2.USER_STATE_ENABLED
     return KnownUser(
         user.source.id,
         user.user_id,
-        Person(**values),
+        UserDetails(**values),
         frozenset(user.source.overrides),
         user.source.left_ms,
     )
 
 
 def change_message(change: Change) -> people_pb2.PersonChange:
-    given = {each.name: value for each in fields(Person) if (value := getattr(change.person, each.name)) is not None}
+    given = {
+        each.name: value for each in fields(UserDetails) if (value := getattr(change.person, each.name)) is not None
+    }
     return people_pb2.PersonChange(
         user_id=change.user_id,
         presence=PRESENCES[change.action],

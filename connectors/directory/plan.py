@@ -8,7 +8,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from connectors.directory.people import NOTHING, DirectoryPerson, Person, Problem, Trouble
+from connectors.directory.users import NOTHING, DirectoryUser, Problem, Trouble, UserDetails
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,7 +17,7 @@ class KnownUser:
 
     id: str
     user_id: str
-    person: Person
+    person: UserDetails
     overrides: frozenset[str] = frozenset()
     left_ms: int = 0
 
@@ -38,7 +38,7 @@ class Change:
     action: Action
     id: str
     user_id: str = field(repr=False)
-    person: Person = NOTHING
+    person: UserDetails = NOTHING
     welcome: bool = False
     former_user_id: str = field(default="", repr=False)  # set if the name changes
     departs: bool = False  # the user loses the ability to sign in, or loses the tokens
@@ -47,7 +47,7 @@ class Change:
 
 
 def plan(
-    wanted: Mapping[str, DirectoryPerson],
+    wanted: Mapping[str, DirectoryUser],
     known: Iterable[KnownUser],
     *,
     now_ms: int,
@@ -119,13 +119,13 @@ def replaced_users(changes: Sequence[Change]) -> tuple[Problem, ...]:
     return tuple(Problem(name, Trouble.NEW_ID) for name in removed if name in added)
 
 
-def still_enabled(wanted: Mapping[str, DirectoryPerson], known: Iterable[KnownUser]) -> tuple[Problem, ...]:
+def still_enabled(wanted: Mapping[str, DirectoryUser], known: Iterable[KnownUser]) -> tuple[Problem, ...]:
     """Return a problem for each user who has left the directory but can still sign in."""
     departed = (each for each in known if each.id not in wanted)
     return tuple(Problem(each.user_id, Trouble.STAYS) for each in departed if each.left_ms and each.person.enabled)
 
 
-def becomes_reachable(known: Person, difference: Person) -> bool:
+def becomes_reachable(known: UserDetails, difference: UserDetails) -> bool:
     """Whether the change enables a user, or adds a first phone or email address. The user may then need a PIN."""
     is_first = (difference.phone and not known.phone) or (difference.mail and not known.mail)
     return bool(is_first or difference.enabled or difference.notify)

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from connectors.directory.attributes import missing_attributes
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.people import DirectoryPerson, Problem, desired_people
 from connectors.directory.reading import Selection, check_ids, reader_of, reader_of_items
+from connectors.directory.users import DirectoryUser, Problem, desired_users
 from connectors.ldap_entries import LdapEntry, escaped
 
 SAMPLE = 3
@@ -19,7 +19,7 @@ class ItemPreview:
     name: str
     entries: int
     people: int
-    sample: tuple[DirectoryPerson, ...]
+    sample: tuple[DirectoryUser, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,13 +42,13 @@ async def check(configuration: Configuration) -> Preview:
 
     server, found, problems = await read_from_any(configuration.access, read)
     check_ids(found)
-    desired = desired_people(found, options.attributes, {})
+    desired = desired_users(found, options.attributes, {})
     items = []
     taken: set[str] = set()
     for item, entries in found:
-        people = [desired.people[each.id] for each in entries if each.id in desired.people and each.id not in taken]
+        users = [desired.people[each.id] for each in entries if each.id in desired.people and each.id not in taken]
         taken.update(each.id for each in entries)
-        items.append(ItemPreview(item.name, len(entries), len(people), tuple(people[:SAMPLE])))
+        items.append(ItemPreview(item.name, len(entries), len(users), tuple(users[:SAMPLE])))
     problems = [*problems, *missing_attributes(found, options.attributes), *desired.problems]
     return Preview(server, tuple(items), tuple(problems), tuple(configuration.access.servers.problems.items()))
 

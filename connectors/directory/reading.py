@@ -17,13 +17,13 @@ from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection
 from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, members_of
 from connectors.directory.options import ItemOptions, Options
-from connectors.directory.people import Entry, Problem, Trouble
+from connectors.directory.users import Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.ldap import Scope
 from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
 
 LDAP_ID = "entryUUID"
-LDAP_PEOPLE = "(objectClass=person)"
+LDAP_USERS = "(objectClass=person)"
 # Searches for changes overlap by this much, because clocks differ and replication takes time.
 OVERLAP_S = 300
 # Servers compute these attributes from groups and roles, so they change without a change of the user's entry.
@@ -264,8 +264,8 @@ class ActiveDirectory(_Items):
         if await self._any(await self._domain(), active_directory.membership_changed(groups, int(since))):
             return None
         newer = active_directory.newer(int(since))
-        people = f"(&{active_directory.PEOPLE}{newer})"
-        ids = await self._connection.search(await self._domain(), Scope.SUBTREE, people, [active_directory.ID])
+        users = f"(&{active_directory.USERS}{newer})"
+        ids = await self._connection.search(await self._domain(), Scope.SUBTREE, users, [active_directory.ID])
         if not ids:
             return ChangedEntries([], frozenset())
         found = [(item, await self._people(item, newer)) for item in self._options.items]
@@ -275,10 +275,10 @@ class ActiveDirectory(_Items):
         members = active_directory.within([escaped(group) for group in item.groups])
         base = await self._checked_base(item)
         further = f"{item.filter}{newer}"
-        found = await self._search(item, base, f"(&{active_directory.PEOPLE}{members}{further})")
+        found = await self._search(item, base, f"(&{active_directory.USERS}{members}{further})")
         sids = {sid for group in await self._groups(item.groups) if (sid := group.value(active_directory.SID))}
         if sids:
-            others = f"(&{active_directory.PEOPLE}{active_directory.with_primary(sids)}{further})"
+            others = f"(&{active_directory.USERS}{active_directory.with_primary(sids)}{further})"
             by_primary_group = await self._search(item, base, others)
             found = [*found, *(each for each in by_primary_group if active_directory.primary_group(each) in sids)]
         now_s = time.time()
@@ -327,8 +327,8 @@ class Ldap(_Items):
         if await self._connection.read(group, ["objectClass"]) is None:
             return None
         if self._everyone is None:
-            people = f"(|{LDAP_PEOPLE}{''.join(item.filter for item in self._options.items)})"
-            found = [await self._search(ItemOptions(group), base, people) for base in await self._bases()]
+            users = f"(|{LDAP_USERS}{''.join(item.filter for item in self._options.items)})"
+            found = [await self._search(ItemOptions(group), base, users) for base in await self._bases()]
             self._everyone = [entry for entries in found for entry in entries]
         members = await members_of(self._connection, await self._groups(), [group])
         return [
@@ -347,7 +347,7 @@ class Ldap(_Items):
 
     async def _people(self, item: ItemOptions, newer: str) -> list[Entry]:
         base = await self._checked_base(item)
-        found = await self._search(item, base, f"(&{item.filter or LDAP_PEOPLE}{newer})")
+        found = await self._search(item, base, f"(&{item.filter or LDAP_USERS}{newer})")
         if item.groups and found:
             members = await members_of(self._connection, await self._groups(), item.groups)
             found = [each for each in found if members.has(each)]
@@ -364,8 +364,8 @@ class Ldap(_Items):
         found = [Problem(name, Trouble.NO_MEMBERS) for name in members.unlisted]
         if not item.filter:
             with suppress(DirectoryRefused):  # their number may exceed the account's size limit
-                others = await self._search(item, base, f"(&(uid=*)(!{LDAP_PEOPLE}))")
-                found += [Problem(each.text("uid"), Trouble.NO_PERSON) for each in others if members.has(each)]
+                others = await self._search(item, base, f"(&(uid=*)(!{LDAP_USERS}))")
+                found += [Problem(each.text("uid"), Trouble.NO_DETAILS) for each in others if members.has(each)]
         self.problems = [*dict.fromkeys((*self.problems, *found))]
 
 

@@ -6,11 +6,11 @@ The cluster stores these memberships apart from its users, so the items need not
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from connectors.directory.cluster import known_people
+from connectors.directory.cluster import known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.people import NAME_BYTES_MAX, Entry
 from connectors.directory.reading import Reader, groups_named, reader_of
+from connectors.directory.users import NAME_BYTES_MAX, Entry
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
@@ -50,7 +50,7 @@ async def follow_groups(client: Client, configuration: Configuration, lease: Hel
         attribute = configuration.options.attributes.user_name
         desired = memberships_of(found, stored, attribute, {})
         if desired != stored:
-            users = {each.id: each.user_id for each in await known_people(client, lease.name)}
+            users = {each.id: each.user_id for each in await known_users(client, lease.name)}
             desired = memberships_of(found, stored, attribute, users)
         changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
         await client.put_memberships(lease.name, lease.epoch, changed)

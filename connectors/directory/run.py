@@ -11,10 +11,9 @@ import msgspec
 from cluster.state.users.fields import FIELDS
 from connectors.directory.approval import Waiting, departures_allowed, required_approval
 from connectors.directory.attributes import check_losses, missing_attributes
-from connectors.directory.cluster import apply, known_people
+from connectors.directory.cluster import apply, known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.people import Problem, Trouble, desired_people, with_further_groups
 from connectors.directory.plan import Change, plan, replaced_users, still_enabled
 from connectors.directory.reading import (
     ChangedEntries,
@@ -25,6 +24,7 @@ from connectors.directory.reading import (
 )
 from connectors.directory.rule_groups import follow_groups
 from connectors.directory.run_state import ERROR_MAX, Memory, is_full, options_digest, packed, some_of, unpacked
+from connectors.directory.users import Problem, Trouble, desired_users, with_further_groups
 from connectors.errors import DirectoryRefused
 from connectors.lease import under_lease
 from watchword.client import Client
@@ -100,13 +100,13 @@ async def compare(
         return Comparison((), (), 0, 0, full=False, mark=mark)
     if examined is None:
         check_ids(found)
-    known = await known_people(client, options.lease)
+    known = await known_users(client, options.lease)
     names = {each.id: each.user_id for each in known}
     attributes = options.attributes
     if (await client.get_status()).command_version < FIELDS["display_name"].since:  # during an upgrade
         attributes = msgspec.structs.replace(attributes, display_name=())
     # This runs in a thread, so that the lease can be renewed meanwhile.
-    desired = await asyncio.to_thread(desired_people, found, attributes, names)
+    desired = await asyncio.to_thread(desired_users, found, attributes, names)
     known = [each for each in known if each.user_id not in desired.unidentified]
     desired = with_further_groups(desired, found)
     if examined is None and not desired.people and any(not each.left_ms for each in known):

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from connectors.directory.approval import Waiting
 from connectors.directory.options import Options
-from connectors.directory.people import NAME_BYTES_MAX, Problem, Trouble
+from connectors.directory.users import NAME_BYTES_MAX, Problem, Trouble
 
 PROBLEMS_MAX = 30  # even with names of 256 bytes, they fit into what a connector may store
 TEXT_MAX = 160

@@ -14,7 +14,7 @@ from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import LOGO_URL, Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
 from connectors.mail.option_warnings import warnings_about_options
-from connectors.mail.options import EnrolmentOptions, Options, ServerOptions
+from connectors.mail.options import EnrollmentOptions, Options, ServerOptions
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLE_USER, SAMPLES, Templates, Text
 
@@ -80,7 +80,7 @@ def load_configuration(path: Path) -> Configuration:
         look = look_of(options, base)
         logo = look.logo if look.logo and look.logo.media_type != SVG else None  # Gmail and Outlook show no SVG
         templates = Templates.load(own, options.language, _known(look, has_logo=logo is not None))
-        url = _enrolment_url(options.enrolment)
+        url = _enrollment_url(options.enrolment)
         notices = _unused(base)
         if own:
             gaps = templates.gaps(with_links=bool(url))
@@ -139,7 +139,7 @@ def _reply_to(options: Options) -> Address | None:
     return _address("reply_to", options.reply_to) if options.reply_to else None
 
 
-def _enrolment_url(options: EnrolmentOptions) -> str:
+def _enrollment_url(options: EnrollmentOptions) -> str:
     if options.allowed and not options.url:
         raise ConfigurationError("enrolment.allowed needs enrolment.url", advice="set the URL of the enrollment page")
     return "" if options.allowed is False else options.url

@@ -45,7 +45,7 @@ class ServerOptions(Struct, frozen=True, forbid_unknown_fields=True):
     timeout_s: TimeoutS = 60.0
 
 
-class EnrolmentOptions(Struct, frozen=True, forbid_unknown_fields=True):
+class EnrollmentOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """[enrolment] The self-enrollment page. `allowed` defaults to true if there is a `url`."""
 
     url: Https = ""
@@ -57,7 +57,7 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
 
     sender: Line
     server: ServerOptions
-    enrolment: EnrolmentOptions = field(default_factory=EnrolmentOptions)
+    enrolment: EnrollmentOptions = field(default_factory=EnrollmentOptions)
     reply_to: Line = ""
     language: Language = "en"
     templates: str = ""

@@ -55,12 +55,12 @@ class StoreApp:
 
     async def _posted(self, fields: Fields) -> Response:
         if "enrollment_credential" in fields:
-            return await self._enrol(fields)
+            return await self._enroll(fields)
         if "nonce" in fields:
             return await self._answer(fields)
         return _answered(value=True)  # an iPhone's first contact, or a token for Google's push service
 
-    async def _enrol(self, fields: Fields) -> Response:
+    async def _enroll(self, fields: Fields) -> Response:
         serial, code = fields["serial"], fields["enrollment_credential"]
         key = b64decode(fields["pubkey"].replace(" ", "+").translate(_STANDARD), validate=True)
         enrolled = await self.cluster.enrol_phone(serial, code, key, request_id=self._request_id(fields))

@@ -11,7 +11,7 @@ from starlette.routing import Route
 
 from frontends.console.devices import device_of
 from frontends.console.pages import Console, Staff, address, signed_in
-from frontends.console.remedies import PERSON
+from frontends.console.remedies import USER
 from frontends.console.words import REASONS
 from frontends.web.forms import form_of
 from frontends.web.languages import said
@@ -19,8 +19,8 @@ from watchword import errors
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, GetUserResponse
 
-VERIFY: Final = f"{PERSON}/verify"
-LOST: Final = f"{PERSON}/lost"
+VERIFY: Final = f"{USER}/verify"
+LOST: Final = f"{USER}/lost"
 PHONES: Final = {"phone": said("Phone"), "backup_phone": said("Backup phone")}
 LOOK_S: Final = 0.1  # the page asks again by itself
 # The notice after a lost phone, by the reason why no setup link could be sent.
@@ -106,7 +106,7 @@ class CallerPages:
                 notice = "lost_link_sent"
             except errors.FailedPrecondition as error:
                 notice = NO_LINK.get(error.reason, "lost_no_link")
-        return self.console.go(address(PERSON, user=user), staff.visit.but(next="", notice=notice))
+        return self.console.go(address(USER, user=user), staff.visit.but(next="", notice=notice))
 
 
 def _words(reason: str) -> str:

@@ -15,7 +15,7 @@ from watchword.v1.administration_pb2 import (
 )
 from watchword.v1.console_pb2 import Hindrance
 
-PERSON: Final = "/console/person"
+USER: Final = "/console/person"
 
 
 class Button(NamedTuple):
@@ -66,20 +66,20 @@ FOR_OPERATORS: Final = frozenset(
 OTHER_ACCOUNTS: Final = frozenset({console.HINDRANCE_KIND_UNKNOWN, console.HINDRANCE_KIND_SAME_MAIL})
 
 
-def fixes_for(hindrance: Hindrance, may: Iterable[int]) -> list[Button]:
+def fixes_for(problem: Hindrance, may: Iterable[int]) -> list[Button]:
     """Return the buttons for one problem, best first. `may` lists what the staff member may do for this user."""
     allowed = frozenset(may)
     buttons = []
-    if hindrance.kind in OTHER_ACCOUNTS and hindrance.detail:
-        buttons.append(Button(said("View that account"), page=address(PERSON, user=hindrance.detail)))
-    for remedy in hindrance.remedies:
+    if problem.kind in OTHER_ACCOUNTS and problem.detail:
+        buttons.append(Button(said("View that account"), page=address(USER, user=problem.detail)))
+    for remedy in problem.remedies:
         if remedy in ELSEWHERE and (remedy in allowed or remedy not in FOR_OPERATORS):
             label, page = ELSEWHERE[remedy]
             buttons.append(Button(label, page=page))
         elif remedy in allowed and remedy in BUTTONS:
             buttons.append(BUTTONS[remedy])
-        elif remedy in allowed and remedy in FOR_DEVICE and hindrance.token_id:
-            buttons.append(FOR_DEVICE[remedy]._replace(token_id=hindrance.token_id))
+        elif remedy in allowed and remedy in FOR_DEVICE and problem.token_id:
+            buttons.append(FOR_DEVICE[remedy]._replace(token_id=problem.token_id))
     return buttons
 
 
@@ -102,13 +102,13 @@ def for_device(token: Token, may: Iterable[int]) -> list[Button]:
     return found
 
 
-def is_for_operators(hindrance: Hindrance, may: Iterable[int], *, for_staff: bool) -> bool:
+def is_for_operators(problem: Hindrance, may: Iterable[int], *, for_staff: bool) -> bool:
     """Whether the best remedy has a button that this staff member may not use.
 
     `for_staff` means that the user is a staff member, whom only operators may change.
     """
     theirs = FOR_OPERATORS | BUTTONS.keys() | FOR_DEVICE.keys() if for_staff else FOR_OPERATORS
-    return any(each not in may and each in theirs for each in hindrance.remedies[:1])
+    return any(each not in may and each in theirs for each in problem.remedies[:1])
 
 
 def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[Button]:
@@ -132,4 +132,4 @@ def page_of(user: str, button: Button) -> str:
     """Return the URL of a button that asks for input first."""
     if button.page.startswith("/"):
         return button.page
-    return address(f"{PERSON}/{button.page}", user=user, token=button.token_id)
+    return address(f"{USER}/{button.page}", user=user, token=button.token_id)

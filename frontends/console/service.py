@@ -13,10 +13,6 @@ from frontends.console.connectors import ConnectorPages
 from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
 from frontends.console.pages import START, Console
-from frontends.console.people import PeoplePages
-from frontends.console.person import PersonPage
-from frontends.console.person_change import PersonChange
-from frontends.console.person_forms import PersonForms
 from frontends.console.reports import Reports
 from frontends.console.rules import RulePages
 from frontends.console.servers import ServerPages
@@ -24,7 +20,11 @@ from frontends.console.settings import SettingsPages
 from frontends.console.sign_in import SignIn
 from frontends.console.sign_ins import SignInPages
 from frontends.console.token_stock import TokenStock
+from frontends.console.user_change import UserChange
+from frontends.console.user_forms import UserForms
 from frontends.console.user_import import IMPORT, ImportPages
+from frontends.console.user_list import UserListPages
+from frontends.console.user_page import UserPage
 from frontends.console.visit import VISIT_S, Visit
 from frontends.portal.password import Passwords
 from frontends.web.site import Service, Site
@@ -34,11 +34,11 @@ from watchword.client import Client
 PARTS: Final = (
     SignIn,
     Overview,
-    PersonPage,
-    PersonChange,
+    UserPage,
+    UserChange,
     CallerPages,
-    PersonForms,
-    PeoplePages,
+    UserForms,
+    UserListPages,
     SignInPages,
     Reports,
     ConnectorPages,

@@ -9,7 +9,7 @@ from starlette.routing import Route
 
 from connectors.typed_values import typed_serial
 from frontends.console.pages import Console, Staff, address, signed_in
-from frontends.console.remedies import PERSON
+from frontends.console.remedies import USER
 from frontends.web.forms import form_of
 from watchword import errors
 from watchword.v1.administration_pb2 import TOKEN_STATE_DISABLED, ListTokensResponse
@@ -56,4 +56,4 @@ class TokenStock:
             await staff.client.assign_token(serial, user, request_id=self.console.request_id(form, serial, user))
         except errors.InvalidArgument:
             return self.console.back(staff.visit, "no_user")
-        return self.console.go(address(PERSON, user=user), staff.visit.but(next="", notice="device_given"))
+        return self.console.go(address(USER, user=user), staff.visit.but(next="", notice="device_given"))

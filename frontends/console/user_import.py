@@ -27,12 +27,12 @@ from connectors.imports.users.import_run import UserImport
 from connectors.imports.users.mapping import UserMapping, UserTable, read_users
 from connectors.imports.users.rows import UserRow
 from frontends.console.pages import Console, Staff, signed_in
-from frontends.console.people import PEOPLE
 from frontends.console.reports import heading
+from frontends.console.user_list import USERS
 from frontends.web.forms import parts_of
 from frontends.web.languages import said, translated
 
-IMPORT: Final = f"{PEOPLE}/import"
+IMPORT: Final = f"{USERS}/import"
 FILE_BYTES_MAX: Final = 512 << 10
 USERS_MAX: Final = 2_000  # an import must end before a proxy gives up on the request
 SHOWN: Final = 50

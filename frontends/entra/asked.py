@@ -62,7 +62,7 @@ class Asked(msgspec.Struct, frozen=True, array_like=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Person:
+class EntraUser:
     """The account that a hint identifies. `upn` may be empty; `shown` is for display only, and can be reassigned.
 
     `other_issuer` means that another tenant issued the hint, which can happen for a guest.
@@ -162,7 +162,7 @@ def claims_of(hint: str, key: RSAKey | None) -> dict[str, Any]:
     raise NotAsked("hint_not_signed", said("The request from Microsoft couldn’t be verified."), BEGIN_AGAIN)
 
 
-def person_of(claims: Mapping[str, Any], options: EntraOptions, cloud: Cloud, now_s: float) -> Person:
+def user_of(claims: Mapping[str, Any], options: EntraOptions, cloud: Cloud, now_s: float) -> EntraUser:
     """Validate a hint's audience, issuer and age, and return the account that it identifies. Raises NotAsked."""
     text = {name: value for name, value in claims.items() if isinstance(value, str) and len(value) <= NAME_MAX}
     if text.get("aud", "") not in {options.client_id, options.application_id or options.client_id}:
@@ -177,7 +177,7 @@ def person_of(claims: Mapping[str, Any], options: EntraOptions, cloud: Cloud, no
         raise NotAsked(
             "hint_incomplete", said("The request from Microsoft doesn’t identify your account."), ASK_HELPDESK
         )
-    return Person(
+    return EntraUser(
         subject=text["sub"],
         tenant_id=text["tid"].lower(),
         object_id=text["oid"].lower(),

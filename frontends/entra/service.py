@@ -10,11 +10,11 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from connectors.outgoing import http_access
-from frontends.entra.asked import AMR, Asked, NotAsked, asked, claims_of, key_id, other_factor, person_of
+from frontends.entra.asked import AMR, Asked, NotAsked, asked, claims_of, key_id, other_factor, user_of
 from frontends.entra.clouds import Cloud, cloud_of
 from frontends.entra.hint_keys import FileKeys, HintKeys, MicrosoftKeys
 from frontends.entra.options import EntraOptions
-from frontends.entra.people import PeopleFile, bound_otherwise
+from frontends.entra.users import UsersFile, bound_otherwise
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
@@ -43,7 +43,7 @@ def entra_service(options: EntraOptions, site: Site) -> Service:
         cloud=cloud,
         hint_keys=hint_keys,
         signing_keys=SigningKeys.load(options.signing_keys, site.directory, "entra.signing_keys", site.now_s),
-        people=PeopleFile(site.directory / options.people_file if options.people_file else None, site.log),
+        people=UsersFile(site.directory / options.people_file if options.people_file else None, site.log),
     )
     return Service(
         "entra",
@@ -68,7 +68,7 @@ class EntraPages:
     cloud: Cloud
     hint_keys: HintKeys
     signing_keys: SigningKeys
-    people: PeopleFile
+    people: UsersFile
 
     @cached_property
     def page(self) -> SignInPage:
@@ -123,7 +123,7 @@ class EntraPages:
         key = await self.hint_keys.find(key_id(hint))
         if key is None and self.hint_keys.problem:
             raise Unavailable("Microsoft's keys can't be read", reason="HINT_KEYS_UNAVAILABLE")
-        person = person_of(claims_of(hint, key), self.options, self.cloud, self.site.now_s())
+        person = user_of(claims_of(hint, key), self.options, self.cloud, self.site.now_s())
         user, is_bound = await self.people.people().match(person, self.options, self.site.cluster)
         wanted = msgspec.structs.replace(wanted, subject=person.subject, unbound="" if is_bound else person.account)
         question = Question(

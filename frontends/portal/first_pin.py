@@ -25,7 +25,7 @@ from watchword.v1.self_service_pb2 import Link
 
 @dataclass(frozen=True, slots=True)
 class FirstPin:
-    """The verification step. The link's own page is `Enrolment.portal_link`."""
+    """The verification step. The link's own page is `Enrollment.portal_link`."""
 
     portal: Portal
     sign_in: SignIn

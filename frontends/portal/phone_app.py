@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.portal.enrolment import Enrolment
+from frontends.portal.enrollment import Enrollment
 from frontends.portal.pages import Portal, signed_in
 from frontends.portal.visit import Visit
 from watchword.v1 import self_service_pb2 as self_service
@@ -21,7 +21,7 @@ SAME = 202  # tells the script that it need not reload the page
 @dataclass(frozen=True, slots=True)
 class PhoneApp:
     portal: Portal
-    enrolment: Enrolment
+    enrolment: Enrollment
 
     def routes(self) -> tuple[Route, ...]:
         return (

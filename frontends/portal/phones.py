@@ -7,7 +7,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.pins import without_separators
-from frontends.portal.enrolment import Enrolment
+from frontends.portal.enrollment import Enrollment
 from frontends.portal.pages import Portal, signed_in
 from frontends.portal.visit import Visit
 from frontends.web import languages
@@ -21,7 +21,7 @@ AWAITED_S = 8.0  # below the 15 s timeout of load balancers
 @dataclass(frozen=True, slots=True)
 class Phones:
     portal: Portal
-    enrolment: Enrolment
+    enrolment: Enrollment
 
     def routes(self) -> tuple[Route, ...]:
         return (

@@ -1,6 +1,6 @@
 """The routes of `[portal]`."""
 
-from frontends.portal.enrolment import Enrolment
+from frontends.portal.enrollment import Enrollment
 from frontends.portal.first_pin import FirstPin
 from frontends.portal.options import PortalOptions
 from frontends.portal.own_page import OwnPage
@@ -26,15 +26,15 @@ def portal_service(options: PortalOptions, site: Site) -> Service:
     visits, passkey_domain = Visits(site.forms, Portal.service, Visit, VISIT_S), PasskeyDomain(cluster.begin_passkey)
     portal = Portal(site, visits, cluster, passkey_domain, passwords, options.phones)
     sign_in = SignIn(portal)
-    enrolment = Enrolment(portal, sign_in)
+    enrollment = Enrollment(portal, sign_in)
     parts = (
         sign_in,
-        enrolment,
+        enrollment,
         FirstPin(portal, sign_in),
         OwnPage(portal),
         SecondProof(portal),
-        Phones(portal, enrolment),
+        Phones(portal, enrollment),
         PhoneSignIn(portal, sign_in),
-        PhoneApp(portal, enrolment),
+        PhoneApp(portal, enrollment),
     )
     return Service("portal", tuple(route for each in parts for route in each.routes()))

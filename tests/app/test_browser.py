@@ -26,7 +26,7 @@ from tests.web.browsing import activated, approve, authenticator, haproxy, kill,
 from tests.web.hand_written import app_configuration
 from tests.web.test_browser import context
 from tools.development.web import key_digest
-from tools.telephones.behaviour import NO, NOT_ME, YES
+from tools.telephones.behavior import NO, NOT_ME, YES
 from watchword.challenge import Challenge
 from watchword.v1 import settings_pb2
 
@@ -298,7 +298,7 @@ def push(browser: BrowserContext, page: Page, base: str) -> None:
 
 
 def test_a_phone_gets_the_app_from_the_portal(place: Place) -> None:
-    run(enrol_rosa(place))
+    run(enroll_rosa(place))
     portal = json.loads((place.cluster.directory / "web" / "addresses.json").read_text())["base"]
     with context(place) as computer, context(place) as phone:  # type: ignore[arg-type]
         page, app = computer.new_page(), phone.new_page()
@@ -320,7 +320,7 @@ def test_a_phone_gets_the_app_from_the_portal(place: Place) -> None:
         page.get_by_text("Watchword app added").wait_for()
 
 
-def test_people_without_a_phone_see_simulated_ones_answer(place: Place) -> None:
+def test_users_without_a_phone_see_simulated_ones_answer(place: Place) -> None:
     """Those of `watchword up --web --phones`, at its own address of the app."""
     own = json.loads((place.cluster.directory / "web" / "addresses.json").read_text())["app"]
 
@@ -339,7 +339,7 @@ def test_people_without_a_phone_see_simulated_ones_answer(place: Place) -> None:
     place.cluster.up.says(f"{YES} is asked about VPN")
 
 
-async def enrol_rosa(place: Place) -> None:
+async def enroll_rosa(place: Place) -> None:
     async with place.cluster.client() as client:
         await enrol(client, "rosa")
         await client.set_pin("rosa", "735219")

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.state.users.fields import FIELDS
 from connectors.directory.options import AttributeOptions, ItemOptions
-from connectors.directory.people import Entry, desired_people
+from connectors.directory.users import Entry, desired_users
 from connectors.display_names import display_name
 
 
@@ -20,5 +20,5 @@ def test_the_cluster_accepts_every_cleaned_name(text: str, name: str) -> None:
 def test_the_directory_supplies_the_name(names: tuple[str, ...], name: str | None) -> None:
     entry = Entry("1", {"uid": ("anna",), "cn": ("Anna  Müller",)})
     attributes = AttributeOptions(user_name=("uid",), display_name=names)
-    found = desired_people([(ItemOptions("all"), [entry])], attributes, {})
+    found = desired_users([(ItemOptions("all"), [entry])], attributes, {})
     assert found.people["1"].person.display_name == name

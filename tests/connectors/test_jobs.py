@@ -71,10 +71,10 @@ async def serving(cluster: Cluster, work: Callable[[errands.Errand, Report], Awa
             await running
 
 
-async def test_a_person_is_told_the_result_although_the_challenge_is_over_by_then() -> None:
+async def test_a_user_is_told_the_result_although_the_challenge_is_over_by_then() -> None:
     cluster, told, reporting = Cluster(), asyncio.Event(), asyncio.Event()
 
-    async def work(_errand: errands.Errand, report: Report) -> None:
+    async def work(_job: errands.Errand, report: Report) -> None:
         reporting.set()
         assert await report(OUTCOME_PRESSED, "", "") == errands.NEXT_VERIFIED
         await asyncio.sleep(0.05)  # the last words
@@ -93,7 +93,7 @@ async def test_a_challenge_that_is_over_ends_its_work() -> None:
     cluster, began, ended = Cluster(errands.NEXT_AGAIN), asyncio.Event(), asyncio.Event()
     cluster.answers.set()
 
-    async def work(_errand: errands.Errand, report: Report) -> None:
+    async def work(_job: errands.Errand, report: Report) -> None:
         await report(OUTCOME_PRESSED, "1111", "")  # a wrong PIN: the call goes on
         try:
             began.set()
@@ -111,7 +111,7 @@ async def test_a_challenge_that_is_over_ends_its_work() -> None:
 async def test_nobody_is_asked_again_for_a_challenge_that_ended_meanwhile() -> None:
     cluster, reporting, answered = Cluster(errands.NEXT_AGAIN), asyncio.Event(), asyncio.Event()
 
-    async def work(_errand: errands.Errand, report: Report) -> None:
+    async def work(_job: errands.Errand, report: Report) -> None:
         reporting.set()
         assert await report(OUTCOME_PRESSED, "1111", "") == errands.NEXT_OVER
         answered.set()
@@ -125,7 +125,7 @@ async def test_nobody_is_asked_again_for_a_challenge_that_ended_meanwhile() -> N
         await answered.wait()
 
 
-async def test_an_errand_that_comes_again_after_a_reconnect_is_not_begun_twice() -> None:
+async def test_a_job_that_comes_again_after_a_reconnect_is_not_begun_twice() -> None:
     cluster, begun, all_begun = Cluster(), [], asyncio.Event()
 
     async def work(errand: errands.Errand, _report: Report) -> None:
@@ -145,7 +145,7 @@ async def test_operators_see_the_routes() -> None:
     """They are stored when they change, and not at each look."""
     cluster, routes = Cluster(), [Route(name="one")]
 
-    async def work(_errand: errands.Errand, _report: Report) -> None:
+    async def work(_job: errands.Errand, _report: Report) -> None:
         pass
 
     serving = serve_jobs(cluster, "texts", work, structlog.get_logger(), lambda: Routes(routes=routes))

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from connectors.directory.approval import new_waiting
-from connectors.directory.people import Problem, Trouble
 from connectors.directory.run_state import Memory, packed
+from connectors.directory.users import Problem, Trouble
 from tests.web.in_process import FakeCluster
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration

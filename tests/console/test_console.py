@@ -14,7 +14,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from frontends.console import hindrances, words
+from frontends.console import sign_in_problems, words
 from frontends.console.notices import DONE, WRONG
 from frontends.console.pages import PROOF_GOOD_S
 from tests.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
@@ -84,9 +84,7 @@ def test_a_remembered_browser_is_named_and_can_be_forgotten(site: Web, cluster: 
     assert cluster.calls == [("forget_browser", "bert", "b1")]
 
 
-def test_a_full_name_leads_to_the_person_and_the_others_are_one_step_away(
-    site: Web, cluster: FakeConsoleCluster
-) -> None:
+def test_a_full_name_leads_to_the_user_and_the_others_are_one_step_away(site: Web, cluster: FakeConsoleCluster) -> None:
     cluster.people["joanna"] = explained("joanna")
     page = signed_in(site).get("/console/people?text=Anna")
     assert title(page) == "anna"
@@ -94,13 +92,13 @@ def test_a_full_name_leads_to_the_person_and_the_others_are_one_step_away(
     assert title(signed_in(site).get(html.unescape(link))) == "Users"
 
 
-def test_a_former_name_leads_to_the_people_who_have_a_part_of_it(site: Web) -> None:
+def test_a_former_name_leads_to_the_users_who_have_a_part_of_it(site: Web) -> None:
     page = signed_in(site).get("/console/people?text=anna.klein")
     assert "No users found." in page.text
     assert '<a href="/console/person?user=anna">' in page.text
 
 
-def test_the_name_of_a_deleted_person_leads_to_the_reason(site: Web, cluster: FakeConsoleCluster) -> None:
+def test_the_name_of_a_deleted_user_leads_to_the_reason(site: Web, cluster: FakeConsoleCluster) -> None:
     deleted = console.Hindrance(kind=console.HINDRANCE_KIND_DELETED, since_ms=NOW_MS, by="client/directory")
     cluster.people["zoe"] = console.ExplainPersonResponse(hindrances=[deleted])
     cluster.unlisted.add("zoe")
@@ -165,9 +163,7 @@ def test_a_bypass_needs_a_fresh_proof_and_is_shown_once(
     assert all("ABCD" not in visitor.get(f"/console{page}").text for page in PAGES)
 
 
-def test_several_people_are_listed_first_and_then_told_what_came_of_each(
-    site: Web, cluster: FakeConsoleCluster
-) -> None:
+def test_several_users_are_listed_first_and_then_told_what_came_of_each(site: Web, cluster: FakeConsoleCluster) -> None:
     visitor = signed_in(site)
     listed = visitor.post("/console/people/several", do="send-link", all="on")
     assert "<li>anna</li><li>bert</li>" in listed.text
@@ -214,15 +210,15 @@ def test_an_operator_approves_the_run_that_the_page_shows(site: Web, cluster: Fa
 
 def test_every_kind_has_plain_words() -> None:
     """A new hindrance, reason or setting needs a sentence here."""
-    kinds = {name.removeprefix(hindrances.PREFIX) for name in console.HindranceKind.DESCRIPTOR.values_by_name}
-    assert kinds - {"UNSPECIFIED"} <= hindrances.KINDS.keys()
+    kinds = {name.removeprefix(sign_in_problems.PREFIX) for name in console.HindranceKind.DESCRIPTOR.values_by_name}
+    assert kinds - {"UNSPECIFIED"} <= sign_in_problems.KINDS.keys()
     assert set(words.REASONS) == set(authentication.Reason.values()) - {0, authentication.REASON_ACCEPTED}
     assert set(words.STATES) == set(console.PersonState.values()) - {0}
 
 
 @settings(max_examples=20, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(text=st.text(max_size=40).map(lambda text: text + MARKUP))
-def test_text_of_people_stays_text(site: Web, cluster: FakeConsoleCluster, text: str) -> None:
+def test_text_of_users_stays_text(site: Web, cluster: FakeConsoleCluster, text: str) -> None:
     hindrance = console.Hindrance(kind=console.HINDRANCE_KIND_BLOCKED, detail=text, until_ms=NOW_MS)
     found = explained("anna", hindrance)
     found.may[:] = ALL_MAY

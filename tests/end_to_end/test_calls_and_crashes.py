@@ -16,7 +16,7 @@ import pytest_asyncio
 
 from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
 from tests.end_to_end.test_calls import add, call
-from tools.telephones.behaviour import PREFIX, Behaviour, behaviour_of
+from tools.telephones.behavior import PREFIX, Behavior, behavior_of
 from tools.telephones.telephone import Telephones
 from watchword.v1.settings_pb2 import (
     CALL_EXPECTS_HASH,
@@ -32,9 +32,9 @@ PRESSES, TYPES = "103", "104"
 PIN, WRONG_PIN = "8462", "9517"
 # What each telephone does when the connector is killed or paused.
 STEPS = {
-    "101": Behaviour("rings", answers=False),
-    "102": Behaviour("hears the greeting"),
-    PRESSES: Behaviour("presses #", keys="#"),
+    "101": Behavior("rings", answers=False),
+    "102": Behavior("hears the greeting"),
+    PRESSES: Behavior("presses #", keys="#"),
 }
 
 
@@ -48,17 +48,17 @@ class Calls:
         self.before_key: Callable[[], None] = lambda: None
         self.typed: list[str] = []  # what the telephone TYPES types; a list can be filled while it rings
 
-    def on_call(self, _caller: str, number: str, _behaviour: Behaviour) -> None:
+    def on_call(self, _caller: str, number: str, _behavior: Behavior) -> None:
         self.rung[number.removeprefix(PREFIX)] += 1
 
     def on_key(self, number: str) -> None:
         if number.endswith(PRESSES):
             self.before_key()
 
-    def behaviour(self, number: str) -> Behaviour:
+    def behaviour(self, number: str) -> Behavior:
         if number.endswith(TYPES):
-            return Behaviour("types", keys=chain.from_iterable(self.typed))
-        return STEPS.get(number[-3:]) or behaviour_of(number)
+            return Behavior("types", keys=chain.from_iterable(self.typed))
+        return STEPS.get(number[-3:]) or behavior_of(number)
 
     def run(self, *arguments: str) -> None:
         profile = str(self.cluster.directory / "client.toml")
@@ -106,7 +106,7 @@ async def calls(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Calls
             await asyncio.to_thread(each.close)
 
 
-async def test_a_person_types_the_number_from_the_screen_and_the_pin(calls: Calls) -> None:
+async def test_a_user_types_the_number_from_the_screen_and_the_pin(calls: Calls) -> None:
     async with calls.cluster.client() as client:
         await add(client, "types", TYPES)
         await client.set_pin("types", PIN)
@@ -153,7 +153,7 @@ async def test_a_call_that_lost_its_connector_accepts_nobody(calls: Calls, numbe
         assert (await call(client, f"{number.name}-next")).accepted, "the other connector calls now"
 
 
-async def test_a_person_gets_in_although_the_leader_is_killed_when_they_press_hash(calls: Calls) -> None:
+async def test_a_user_gets_in_although_the_leader_is_killed_when_they_press_hash(calls: Calls) -> None:
     leader = await calls.cluster.leader()
     pid = int((calls.cluster.node(leader) / "pid").read_text())
     calls.before_key = lambda: os.kill(pid, signal.SIGKILL)

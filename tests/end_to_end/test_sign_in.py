@@ -1,4 +1,4 @@
-"""Enrolment and sign-in on three nodes, while nodes are killed and restarted."""
+"""Enrollment and sign-in on three nodes, while nodes are killed and restarted."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from tests.end_to_end.running import Cluster, code, enrol
 
 
-async def test_the_status_says_whether_people_sign_in(start: Callable[..., Cluster]) -> None:
+async def test_the_status_says_whether_users_sign_in(start: Callable[..., Cluster]) -> None:
     cluster = start("--nodes", "1")
     await cluster.until_serving(1)
     async with cluster.client() as client:

@@ -197,19 +197,19 @@ def test_what_totp_accepts_is_after_the_last_used(
 
 
 @pytest.mark.parametrize("offset", [0, 1, 500, 999])
-def test_resynchronisation_finds_two_consecutive_codes(offset: int) -> None:
+def test_resynchronization_finds_two_consecutive_codes(offset: int) -> None:
     pair = code_at(OTP, 50 + offset), code_at(OTP, 51 + offset)
     assert resynchronise(OTP, pair, 50, 1000) == 50 + offset
 
 
-def test_resynchronisation_takes_nothing_else() -> None:
+def test_resynchronization_takes_nothing_else() -> None:
     assert resynchronise(OTP, (code_at(OTP, 1050), code_at(OTP, 1051)), 50, 1000) is None
     assert resynchronise(OTP, (code_at(OTP, 49), code_at(OTP, 50)), 50, 1000) is None
     assert resynchronise(OTP, (code_at(OTP, 60), code_at(OTP, 62)), 50, 1000) is None
     assert resynchronise(OTP, (code_at(OTP, 61), code_at(OTP, 60)), 50, 1000) is None
 
 
-def test_resynchronisation_keeps_to_the_counters_there_are() -> None:
+def test_resynchronization_keeps_to_the_counters_there_are() -> None:
     assert resynchronise(OTP, ("0", "0"), -10, 5) is None
     assert resynchronise(OTP, (code_at(OTP, 0), code_at(OTP, 1)), -10, 20) == 0
     assert resynchronise(OTP, ("0", "0"), POSITION_MAX, 1000) is None

@@ -60,7 +60,7 @@ class Load:
 
     async def begin(self) -> None:
         for user in self._next:
-            assert await self._enrol(0, user)
+            assert await self._enroll(0, user)
         self._free.set()
         self._tasks = [asyncio.create_task(self._front_end(number)) for number in range(len(self._clients))]
 
@@ -185,14 +185,14 @@ class Load:
     async def _guess(self, number: int, user: str) -> None:
         """Sends more wrong codes than the lockout allows, through all front ends at once. Then sends the right code."""
         self.guessed.add(user)
-        if not await self._enrol(number, user):
+        if not await self._enroll(number, user):
             return
         async with asyncio.TaskGroup() as group:
             for turn in range(GUESSES):
                 group.create_task(self.sign_in(turn % len(self._clients), user, None, "guessed"))
         await self.sign_in(number, user, 0, "guessed")
 
-    async def _enrol(self, number: int, user: str) -> bool:
+    async def _enroll(self, number: int, user: str) -> bool:
         await self._ask(number, "add_user", user=user)
         secret = SECRET_BYTES.hex()
         return await self._ask(number, "add_token", user=user, token=f"{user}/1", hotp=True, secret=secret) == "OK"

@@ -10,7 +10,7 @@ from tests.end_to_end.running import code, enrol
 from watchword.client import Client
 from watchword.errors import WatchwordError
 
-ENROL_EVERY = 8  # sign-ins of a worker
+ENROLL_EVERY = 8  # sign-ins of a worker
 
 
 @dataclass(slots=True)
@@ -66,7 +66,7 @@ class Ledger:
                 own = self.users[number::workers]
                 await self.sign_in(client, own[turn % len(own)])
                 turn += 1
-                if turn % ENROL_EVERY == 0:
+                if turn % ENROLL_EVERY == 0:
                     await self.enrol(client)
 
         await asyncio.gather(*(work(number) for number in range(workers)))

@@ -31,7 +31,7 @@ def _call(name, function, old, new, test, complaint):
 
 _REVOKED = "a_key_acts_under_its_own_name_until_it_is_revoked"
 _NETWORKS = "keys_and_the_api_are_limited_to_their_networks"
-_identity_of, _authorise = ApiKeysService.identity_of, Gate._authorise_key
+_identity_of, _authorize = ApiKeysService.identity_of, Gate._authorize_key
 
 # fmt: off
 API = (
@@ -55,11 +55,11 @@ API = (
           "a_node_that_lags_behind_does_not_answer_a_revoked_key", "a revoked key read a report"),
     _call("key-networks", _identity_of, "if found.networks and", "if False and", _NETWORKS, "worked elsewhere"),
     _call("networks", api_service, ", networks=networks", "", _NETWORKS, "answered the internet"),
-    _call("key-roles", _authorise, "if not is_allowed(", "if False and not is_allowed(",
+    _call("key-roles", _authorize, "if not is_allowed(", "if False and not is_allowed(",
           "a_key_has_only_its_roles", "a key read without the role"),
-    _call("any-method", _authorise, "method not in FOR_KEYS", "False",
+    _call("any-method", _authorize, "method not in FOR_KEYS", "False",
           "the_cluster_refuses_a_key_all_other_methods", "a key called"),
-    _call("any-forwarder", _authorise, "Role.API not in self._roles_of(identity.uri)", "False",
+    _call("any-forwarder", _authorize, "Role.API not in self._roles_of(identity.uri)", "False",
           "only_the_role_api_forwards_a_key", "another role forwarded a key"),
     _call("staff-report", ConsoleReads.GetReport, "current_caller().is_api_key", "False",
           "a_key_does_not_reach_staff", "a key listed staff"),

@@ -60,7 +60,7 @@ CONSOLE = (
     _row(
         "take_another_session",
         PASSKEY,
-        _never(Gate._authorise_person, "method in WITH_PASSKEY"),
+        _never(Gate._authorize_staff, "method in WITH_PASSKEY"),
         "only_the_session_of_the_passkey_counts",
         "DID NOT RAISE",
         "services/test_applications",
@@ -198,7 +198,7 @@ CONSOLE = (
     _row(
         "text_a_lost_phone",
         CALLERS,
-        editing(challenges.verify_caller, "person.phones_at(context.now_ms)", "person.phones"),
+        editing(challenges.verify_caller, "details.phones_at(context.now_ms)", "details.phones"),
         "a_lost_phone_and_staff_are_not_verified",
         "the lost phone got the code",
         "state/test_helpdesk",

@@ -18,7 +18,7 @@ from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import device_trust, lost_phones, passkeys
 from cluster.state.tokens.records import AddedBy
 from cluster.state.users import details as user_details
-from cluster.state.users.records import Person
+from cluster.state.users.records import UserDetails
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
 
@@ -159,7 +159,7 @@ CREDENTIALS = (
     _row(
         "call_barred_numbers",
         REVOKED,
-        replacing(Person, "is_barred", lambda *_: False),
+        replacing(UserDetails, "is_barred", lambda *_: False),
         "revocation.py::test_a_lost_phone_gives_nothing",
         "the lost phone rang",
     ),

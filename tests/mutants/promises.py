@@ -79,7 +79,7 @@ def forget_which_mail_was_accepted(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(outbox, "set", Forgetful, raising=False)
 
 
-def change_people_around_wrong_rows(patch: pytest.MonkeyPatch) -> None:
+def change_users_around_wrong_rows(patch: pytest.MonkeyPatch) -> None:
     async def run(self: UserImport, cluster: Any, checkpoint: Any, lease: Any, *, partial: bool) -> Any:
         return await self.change(cluster, checkpoint, lease)
 
@@ -124,13 +124,13 @@ def let_a_link_for_a_pin_do_everything(patch: pytest.MonkeyPatch) -> None:
 
 
 def hear_a_certificate_that_was_revoked(patch: pytest.MonkeyPatch) -> None:
-    real = Gate._authorise
+    real = Gate._authorize
 
-    def authorise(self: Gate, method: str, identity: Any) -> None:
+    def authorize(self: Gate, method: str, identity: Any) -> None:
         self._is_revoked = lambda _: False
         real(self, method, identity)
 
-    patch.setattr(Gate, "_authorise", authorise)
+    patch.setattr(Gate, "_authorize", authorize)
 
 
 def pick_one_of_several_accounts(patch: pytest.MonkeyPatch) -> None:
@@ -282,10 +282,10 @@ PROMISES: tuple[Mutant, ...] = (
         r"assert \(2, \['SENT'\]\) == \(1, ",
     ),
     _row(
-        "change_people_around_wrong_rows",
+        "change_users_around_wrong_rows",
         "a file is imported whole or not at all",
-        change_people_around_wrong_rows,
-        "connectors/imports/test_people_import.py::test_one_wrong_row_stops_the_import_unless_it_is_partial",
+        change_users_around_wrong_rows,
+        "connectors/imports/test_user_import.py::test_one_wrong_row_stops_the_import_unless_it_is_partial",
         r"Outcome\(rows=4, wrong=2, done=2\) != Outcome\(rows=4, wrong=2, done=0\)",
     ),
     _row(
@@ -334,7 +334,7 @@ PROMISES: tuple[Mutant, ...] = (
         "accept_whoever_was_disabled_meanwhile",
         "acceptance looks again",
         replacing(challenges, "barred", lambda *_: Reason.NONE),
-        "state/test_challenges.py::test_acceptance_looks_at_the_person_again",
+        "state/test_challenges.py::test_acceptance_looks_at_the_user_again",
         "VERIFIED",
     ),
     _row(

@@ -246,7 +246,7 @@ SITE = (
     _service(
         "let_a_node_call_anything",
         OWN,
-        editing(gate.Gate._authorise, " and method in FOR_NODES", ""),
+        editing(gate.Gate._authorize, " and method in FOR_NODES", ""),
         "a_nodes_certificate_adds_its_own_machine_and_can_call_nothing_else",
         "AssertionError: other methods",
     ),
@@ -260,7 +260,7 @@ SITE = (
     _service(
         "answer_a_removed_machine",
         ENDED,
-        editing(StateGateway.fresh, "caller.authorise()", "pass"),
+        editing(StateGateway.fresh, "caller.authorize()", "pass"),
         "a_node_that_learns_of_a_removal_during_a_read_does_not_answer",
         "'accepted' == 'CERTIFICATE_REVOKED'",
     ),

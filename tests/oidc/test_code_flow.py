@@ -186,7 +186,7 @@ def test_a_post_from_the_application(flow: Flow) -> None:
     assert answer_in(flow.answer(page, code=CODE))["code"]
 
 
-def test_a_person_whom_the_application_does_not_know(flow: Flow) -> None:
+def test_a_user_whom_the_application_does_not_know(flow: Flow) -> None:
     page = flow.authorize(("login_hint",))
     assert "User name" in page.text
     page = flow.answer(page, user=" ")

@@ -21,7 +21,7 @@ from frontends.password.results import RightPassword
 from tests.outside.adapter import TIMEOUT_S, Client, Connection, reported
 from tests.radius.freeradius import PASSWORD
 from tests.radius.openldap import SERVICE_PASSWORD, OpenLdap
-from tools.people.directory_view import status_document, status_lines
+from tools.users.directory_view import status_document, status_lines
 
 
 @asynccontextmanager

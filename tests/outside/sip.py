@@ -8,7 +8,7 @@ from typing import Literal
 
 from connectors.voice.options import TrunkOptions
 from connectors.voice.trunks import Trunk
-from tests.connectors.voice.calling import Cluster, caller_of, errand_to, short_prompts, sip_process
+from tests.connectors.voice.calling import Cluster, caller_of, job_to, short_prompts, sip_process
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
 from tools.telephones.telephone import Telephones
 
@@ -26,7 +26,7 @@ async def client(transport: Literal["udp", "tcp"], ports: list[int], directory: 
 
         async def request() -> bool:
             cluster = Cluster()
-            await caller.carry_out(errand_to("005"), cluster.report)  # "busy" is the quickest answer of a telephone
+            await caller.carry_out(job_to("005"), cluster.report)  # "busy" is the quickest answer of a telephone
             return cluster.reports[0][0] != "NO_LINE"
 
         yield Client(request, lambda: trunks[0].route.error)

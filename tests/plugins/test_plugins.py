@@ -105,7 +105,7 @@ def test_a_form_may_have_either_encoding(door: Door) -> None:
         ({"user": "alice+test@corp.example"}, "alice+test@corp.example"),
     ],
 )
-def test_names_are_those_that_people_type(door: Door, fields: dict[str, str], user: str) -> None:
+def test_names_are_those_that_users_type(door: Door, fields: dict[str, str], user: str) -> None:
     assert outcome(door.call(**fields, **{"pass": CODE})) == "ACCEPT"
     assert door.cluster.asked[0]["user"] == user
 
@@ -281,7 +281,7 @@ def test_failures_count_apart_unless_the_password_was_checked(tmp_path: Path) ->
     assert door.cluster.apart == [False, True]
 
 
-def test_the_persons_address_is_in_the_trail(door: Door) -> None:
+def test_the_users_address_is_in_the_trail(door: Door) -> None:
     door.check(client="192.0.2.7")
     door.check(client="<b>")
     assert [each["address"] for each in door.cluster.asked] == ["192.0.2.7", "127.0.0.1"]

@@ -24,7 +24,7 @@ SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
 PASSKEY_OPTIONS = {"challenge": "AAAA", "rpId": "mfa.example.org"}
 
 
-def a_person(**changes: Any) -> portal.Self:
+def a_user(**changes: Any) -> portal.Self:
     return portal.Self(**({"user_id": "anna", "may": ALL, "has_mail": True, "pin_length_min": 4} | changes))
 
 
@@ -35,7 +35,7 @@ class FakePortalCluster(FakeCluster, SelfServiceCalls):
     `calls` has what was called, with what.
     """
 
-    own: portal.Self = field(default_factory=a_person)
+    own: portal.Self = field(default_factory=a_user)
     confirmed: bool = False
     sessions: set[bytes] = field(default_factory=set)
     holder: bytes = b""  # the browser that holds the link
@@ -206,9 +206,9 @@ class FakePortalCluster(FakeCluster, SelfServiceCalls):
         self._check(session, "report_sign_in", at_ms)
 
 
-def settled_person() -> portal.Self:
+def settled_user() -> portal.Self:
     """A person with one of everything."""
-    own = a_person(
+    own = a_user(
         recovery_codes=3,
         has_pin=True,
         needs_pin=True,

@@ -190,7 +190,7 @@ def test_the_base_of_up_leads_to_a_name_for_which_browsers_have_passkeys(place: 
         page.get_by_role("heading", level=1).wait_for()
 
 
-def test_enrolment_without_scripts(place: Place) -> None:
+def test_enrollment_without_scripts(place: Place) -> None:
     """Everything but passkeys: the secret is typed, and nothing moves by itself."""
     link = link_for(place, "carla")
     with context(place, javascript=False) as browser:
@@ -303,7 +303,7 @@ def test_a_wrong_code_takes_as_long_for_a_name_that_nobody_has(place: Place) -> 
     """
     portal = place.portals()[1]
     known = [f"known-{number}" for number in range(10)]
-    run(enrol_all(place, known))
+    run(enroll_all(place, known))
     trusted = ssl.create_default_context(cafile=place.certificate)
     times: dict[bool, list[float]] = {True: [], False: []}
     with httpx.Client(verify=trusted, headers=OWN, timeout=60) as client:
@@ -320,7 +320,7 @@ def test_a_wrong_code_takes_as_long_for_a_name_that_nobody_has(place: Place) -> 
     assert 0.2 < wins / (len(times[True]) * len(times[False])) < 0.8
 
 
-async def enrol_all(place: Place, users: list[str]) -> None:
+async def enroll_all(place: Place, users: list[str]) -> None:
     async with place.cluster.client() as client:
         for user in users:
             await enrol(client, user)

@@ -11,7 +11,7 @@ from tests.web.in_process import web
 from watchword.v1 import people_pb2 as people
 
 
-def test_people_confirm_that_it_is_them_and_see_no_other_page(tmp_path: Path) -> None:
+def test_users_confirm_that_it_is_them_and_see_no_other_page(tmp_path: Path) -> None:
     methods = [people.METHOD_OATH_TOKEN, people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE]
     cluster = FakePortalCluster(codes={CODE}, pin_methods=methods)
     site = web(tmp_path, "[portal]\n", cluster)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.portal.fake import CODE, FakePortalCluster, a_person
+from tests.portal.fake import CODE, FakePortalCluster, a_user
 from tests.portal.test_portal import Visitor, alert, title
 from tests.radius.openldap import PASSWORD, OpenLdap
 from tests.web.in_process import web
@@ -24,7 +24,7 @@ def test_a_code_then_a_password_of_a_directory(tmp_path: Path, ldap: OpenLdap) -
     place = tmp_path / "web"
     place.mkdir()
     options = f'servers = ["{ldap.tls}"]\nca_file = "{ldap.ca_file}"\nbind_as = "uid={{user}},dc=example"\n'
-    cluster = FakePortalCluster(codes={CODE}, own=a_person(user_id="alice"))
+    cluster = FakePortalCluster(codes={CODE}, own=a_user(user_id="alice"))
     visitor = Visitor(web(place, f"[portal.ldap]\n{options}", cluster))
     visitor.post("/", user="alice")
     visitor.post("/code", code=CODE)

@@ -22,7 +22,7 @@ from frontends.password.results import RefusedPassword, RightPassword
 from frontends.portal import phone_sign_in
 from frontends.portal.notices import DONE, WRONG
 from frontends.portal.password import Passwords
-from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_person, settled_person
+from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
 from tests.web.in_process import BASE, OWN, Web, web
 from watchword import errors
 from watchword.challenge import Challenge
@@ -160,7 +160,7 @@ def test_browsers_that_came_by_another_name_are_sent_to_the_portals(
     assert site.client.get("/", headers={"host": host}).status_code == 200
 
 
-def test_enrolment_asks_for_a_pin_if_one_is_required(site: Web, cluster: FakePortalCluster) -> None:
+def test_enrollment_asks_for_a_pin_if_one_is_required(site: Web, cluster: FakePortalCluster) -> None:
     cluster.own.needs_pin = True
     visitor = enrolling(site)
     assert title(visitor.post("/add/app", token_id="app", code=CODE)) == "Choose a PIN"
@@ -240,7 +240,7 @@ def test_each_proof_gives_a_new_cookie(site: Web) -> None:
     ],
 )
 def test_refusals_of_the_cluster(site: Web, cluster: FakePortalCluster, reason: str, page: str, notice: str) -> None:
-    cluster.own = settled_person()
+    cluster.own = settled_user()
     visitor = signed_in(site)
     cluster.fails_once = errors.FailedPrecondition("no", reason=reason)
     answer = visitor.post("/device", token_id="t1", remove="1")
@@ -248,7 +248,7 @@ def test_refusals_of_the_cluster(site: Web, cluster: FakePortalCluster, reason: 
 
 
 def test_a_change_that_needs_a_second_proof_asks_for_it(site: Web, cluster: FakePortalCluster) -> None:
-    cluster.own = a_person(needs_second_proof=True, second_proofs=[SECOND_PROOF_PIN])
+    cluster.own = a_user(needs_second_proof=True, second_proofs=[SECOND_PROOF_PIN])
     visitor = signed_in(site)
     cluster.fails_once = errors.FailedPrecondition("no", reason="PASSWORD_NEEDED")
     assert title(visitor.post("/device", token_id="t1", remove="1")) == "Verify your identity"
@@ -258,7 +258,7 @@ def test_a_change_that_needs_a_second_proof_asks_for_it(site: Web, cluster: Fake
 
 
 def test_the_own_page_shows_everything_and_its_forms_work(site: Web, cluster: FakePortalCluster) -> None:
-    cluster.own = settled_person()
+    cluster.own = settled_user()
     visitor = signed_in(site)
     page = html.unescape(visitor.get("/me").text)
     for each in (
@@ -293,8 +293,8 @@ def test_the_own_page_shows_everything_and_its_forms_work(site: Web, cluster: Fa
     ]
 
 
-def test_people_see_no_button_for_what_they_may_not_do(site: Web, cluster: FakePortalCluster) -> None:
-    cluster.own = settled_person()
+def test_users_see_no_button_for_what_they_may_not_do(site: Web, cluster: FakePortalCluster) -> None:
+    cluster.own = settled_user()
     cluster.own.may.CopyFrom(self_service.Permissions())
     page = signed_in(site).get("/me").text
     for each in ('"/device', '"/recovery-codes"', '"/pin"', '"/add', '"/remove'):
@@ -304,7 +304,7 @@ def test_people_see_no_button_for_what_they_may_not_do(site: Web, cluster: FakeP
 def test_removing_a_method_and_replacing_recovery_codes_need_confirmation(
     site: Web, cluster: FakePortalCluster
 ) -> None:
-    cluster.own = settled_person()
+    cluster.own = settled_user()
     visitor = signed_in(site)
     page = visitor.get("/me").text
     assert not re.search('action="/(device|recovery-codes)"|without_phone', page)
@@ -334,7 +334,7 @@ def test_enrollment_points_out_what_the_methods_are_not_good_for(tmp_path: Path,
 
 
 def test_a_phone_counts_after_a_call_or_a_text(site: Web, cluster: FakePortalCluster) -> None:
-    cluster.own = a_person(phone_methods=[people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE])
+    cluster.own = a_user(phone_methods=[people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE])
     visitor = signed_in(site)
     assert alert(visitor.post("/add/phone", number="12", call="1")) == WRONG["number_refused"]
     assert title(visitor.post("/add/phone", number="+493012345", call="1")) == "We’re calling you"
@@ -417,7 +417,7 @@ def test_the_directory_is_asked_after_the_code_and_never_before(
     assert title(visitor.post("/password", password="a password")) == "Security info"
 
 
-def test_a_proof_of_the_person_needs_no_password(with_password: Web, cluster: FakePortalCluster) -> None:
+def test_a_proof_of_the_user_needs_no_password(with_password: Web, cluster: FakePortalCluster) -> None:
     cluster.confirmed = True
     assert title(Visitor(with_password).post("/passkey", passkey='{"right": true}')) == "Security info"
 
@@ -456,7 +456,7 @@ def test_an_empty_pin_rings_no_phone(
     assert title(visitor.post("/phone", secret="2468", call="1")) == "We’re calling you"
 
 
-def test_a_call_signs_people_in_after_their_password(
+def test_a_call_signs_users_in_after_their_password(
     tmp_path: Path, cluster: FakePortalCluster, with_password: Web, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(phone_sign_in, "REFUSED_AFTER_S", 0)
@@ -473,7 +473,7 @@ def test_a_call_signs_people_in_after_their_password(
     assert title(visitor.post("/phone/answer")) == "Security info"  # without the password once more
 
 
-def test_the_app_signs_people_in_after_password_and_pin(
+def test_the_app_signs_users_in_after_password_and_pin(
     tmp_path: Path, cluster: FakePortalCluster, with_password: Web, directory: Directory
 ) -> None:
     """Nobody types the password twice. After another beginning, it comes first again."""
@@ -499,7 +499,7 @@ def test_no_page_leads_to_another_site(site: Web) -> None:
             assert not answer.headers["location"].startswith("//")
 
 
-def test_the_language_is_the_browsers_then_the_persons(site: Web, cluster: FakePortalCluster) -> None:
+def test_the_language_is_the_browsers_then_the_users(site: Web, cluster: FakePortalCluster) -> None:
     assert title(Visitor(site, language="fr-CH, de;q=0.5").get("/")) == "Se connecter"
     assert title(Visitor(site, language="it, de;q=0.5, en;q=0.1").get("/")) == "Anmelden"
     assert title(Visitor(site, language="it").get("/")) == "Sign in"
@@ -513,7 +513,7 @@ def test_the_language_is_the_browsers_then_the_persons(site: Web, cluster: FakeP
 
 @settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(text=st.text(min_size=1, max_size=30).map(lambda text: text + MARKUP), path=st.sampled_from(["/", "/code"]))
-def test_what_people_type_stays_text(site: Web, text: str, path: str) -> None:
+def test_what_users_type_stays_text(site: Web, text: str, path: str) -> None:
     visitor = Visitor(site)
     visitor.post("/", user=text)
     answer = visitor.post(path, user=text, code=text, other=text, attempt=text, passkey=text)
@@ -523,7 +523,7 @@ def test_what_people_type_stays_text(site: Web, text: str, path: str) -> None:
 
 
 def test_names_and_notes_of_the_cluster_stay_text(site: Web, cluster: FakePortalCluster) -> None:
-    own = settled_person()
+    own = settled_user()
     own.user_id = own.phone = own.backup_phone = own.language = MARKUP
     for device in own.devices:
         device.name = device.serial = device.token_id = MARKUP

@@ -20,7 +20,7 @@ from tests.end_to_end.running import Cluster
 from tests.radius.in_process import Running, serving
 from tests.radius.serving import frontend
 from tools.cluster.client_files import making_files
-from tools.telephones.behaviour import Behaviour
+from tools.telephones.behavior import Behavior
 from tools.telephones.telephone import Telephones
 from watchword.client import Client
 from watchword.profile import load_profile
@@ -98,7 +98,7 @@ async def office(directory: Path) -> AsyncIterator[Office]:
         operator = await stack.enter_async_context(cluster.client(timeout_s=20.0))
         found = Office(cluster, await asyncio.to_thread(frontend, cluster, "relay"), operator)
 
-        def on_call(_caller: str, number: str, _behaviour: Behaviour) -> None:
+        def on_call(_caller: str, number: str, _behavior: Behavior) -> None:
             found.rung.append(number)
 
         telephones = await stack.enter_async_context(Telephones.open(HOST, on_call=on_call))

@@ -137,7 +137,7 @@ def test_attributes_of_vendors_and_with_tags(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["cp1252", "utf-8-sig", "utf-16"])
-def test_dictionaries_as_people_save_them(tmp_path: Path, encoding: str) -> None:
+def test_dictionaries_as_users_save_them(tmp_path: Path, encoding: str) -> None:
     (tmp_path / "more").mkdir()
     (tmp_path / "dictionary").write_text("# für uns\r\n$INCLUDE- none\r\n$INCLUDE more/fortinet\r\n", encoding)
     (tmp_path / "more/fortinet").write_text(VENDOR.replace(" ", "\u00a0"), encoding)

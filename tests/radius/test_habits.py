@@ -74,7 +74,7 @@ async def test_passwords_are_read_in_the_encoding_of_the_client(tmp_path: Path, 
             assert await signed_in(running.port, "jmueller", UMLAUTS.encode("cp858")) == [answer]
 
 
-async def test_one_person_by_all_names(tmp_path: Path, ldap: OpenLdap) -> None:
+async def test_one_user_by_all_names(tmp_path: Path, ldap: OpenLdap) -> None:
     """The cluster is asked for the name that the directory connector gives, for every way to check the password."""
     names = ["jmueller", "CORP\\jmueller", "corp/JMUELLER", " jmueller ", "jörg.müller@example.test"]
     for check, typed in (("passcode", [CODE]), ("ignored", ["x", CODE]), ("ldap", [UMLAUTS, CODE])):
@@ -87,7 +87,7 @@ async def test_one_person_by_all_names(tmp_path: Path, ldap: OpenLdap) -> None:
 
 
 @pytest.mark.parametrize("domains", ['"example.test" = ""\n', '"" = "example.test"\n'])
-async def test_another_domain_makes_nobody_another_person(tmp_path: Path, ldap: OpenLdap, domains: str) -> None:
+async def test_another_domain_makes_nobody_another_user(tmp_path: Path, ldap: OpenLdap, domains: str) -> None:
     """alice@example.test is not the person with the logon name alice."""
     for check in ("passcode", "ignored", "ldap"):
         text = client(f'password = "{check}"') + finding(tmp_path, ldap, domains)
@@ -103,7 +103,7 @@ async def test_another_domain_makes_nobody_another_person(tmp_path: Path, ldap: 
                 assert running.cluster.asked[-1][0] == user
 
 
-async def test_an_address_of_two_people_is_not_that_of_a_third(tmp_path: Path, ldap: OpenLdap) -> None:
+async def test_an_address_of_two_users_is_not_that_of_a_third(tmp_path: Path, ldap: OpenLdap) -> None:
     for check, typed in (("passcode", CODE), ("ignored", "x"), ("ldap", UMLAUTS)):
         text = client(f'password = "{check}"') + finding(tmp_path, ldap, '"twins.test" = ""\n')
         async with serving(tmp_path, text, FakeCluster(codes={CODE})) as running:
@@ -149,7 +149,7 @@ async def test_a_pin_and_a_code_as_openvpns_two_answers(tmp_path: Path) -> None:
         assert await signed_in(running.port, "alice", f"SCRV1:{pair[0]}:{pair[1]}") == [ACCEPT]
 
 
-async def test_people_without_a_token_during_the_roll_out(tmp_path: Path, ldap: OpenLdap) -> None:
+async def test_users_without_a_token_during_the_roll_out(tmp_path: Path, ldap: OpenLdap) -> None:
     text = client('password = "ldap"', "require_token = false") + finding(tmp_path, ldap)
     cluster = FakeCluster(codes={CODE}, users={"alice"}, newcomers={"jörg.müller@example.test"})
     async with serving(tmp_path, text, cluster) as running:

@@ -53,7 +53,7 @@ def test_lines_that_cisco_repeats_all_arrive() -> None:
         assert with_upstream([pair(name + b"a")], [pair(name + b"b")]) == (pair(name + b"a"),)
 
 
-def test_a_person_in_two_groups_gets_one_level_and_one_vlan() -> None:
+def test_a_user_in_two_groups_gets_one_level_and_one_vlan() -> None:
     first = (pair(b"shell:priv-lvl=1"), pair(b"ipsec:route-set=a"), (81, b"\x0010"))
     others = (pair(b"ipsec:route-set=b"), (81, b"\x0230"))
     assert added_up([first, (pair(b"shell:priv-lvl=15"), (81, b"20"), *others)]) == (*first, *others)

@@ -110,7 +110,7 @@ def static(password: str, code: str) -> str:
 
 @pytest.mark.skipif(not may_mount(), reason="machine: only root may have services of PAM for itself")
 @pytest.mark.skipif(not Path("/dev/net/tun").exists(), reason="machine: OpenVPN's server needs /dev/net/tun")
-async def test_a_person_connects_with_password_and_code(tmp_path: Path) -> None:
+async def test_a_user_connects_with_password_and_code(tmp_path: Path) -> None:
     ldap_directory = tmp_path / "ldap"
     ldap_directory.mkdir()
     ldap = OpenLdap(ldap_directory)

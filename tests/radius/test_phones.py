@@ -44,7 +44,7 @@ ASKS, HOLDS = client('password = "ignored"'), client('password = "ignored"', 'ph
         ((CALL, TEXT, APP), "Code, or type phone, text or app:"),
     ],
 )
-async def test_the_question_names_what_the_person_may_use(
+async def test_the_question_names_what_the_user_may_use(
     tmp_path: Path, methods: tuple[str, ...], question: str
 ) -> None:
     cluster = FakeCluster(challenges=dict.fromkeys(methods, RINGS))
@@ -252,9 +252,7 @@ async def test_packets_that_wait_leave_room_for_sign_ins(tmp_path: Path, monkeyp
     assert "discarded" not in running.log.getvalue()
 
 
-async def test_the_phone_of_the_person_whom_the_directory_names(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_the_phone_of_the_user_whom_the_directory_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def check(*_: object) -> Checked:
         return Checked("alice@corp.example")
 

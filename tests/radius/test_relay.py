@@ -99,7 +99,7 @@ def of(kind: int, data: bytes) -> Request:
     return read(eap_request(kind, data).RequestPacket(), SECRET.encode())
 
 
-async def test_the_phone_is_that_of_the_person_who_was_checked(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_phone_is_that_of_the_user_who_was_checked(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise somebody who knows alice's password could answer with the own phone."""
     servers = UpstreamServers((), SECRET.encode())
     relay, named = Relay(UpstreamOptions(("127.0.0.1:1",), "file:secret"), servers), Authenticated("alice")

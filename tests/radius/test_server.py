@@ -86,7 +86,7 @@ async def test_a_packet_at_two_addresses_is_one_request(tmp_path: Path) -> None:
     assert len(cluster.asked) == 1
 
 
-async def test_replayed_packets_do_not_lock_people_out(tmp_path: Path) -> None:
+async def test_replayed_packets_do_not_lock_users_out(tmp_path: Path) -> None:
     """Not even from another port, with which the cluster would count another attempt."""
     async with serving(tmp_path, client()) as running:
         data = access_request("alice", "wrong").RequestPacket()

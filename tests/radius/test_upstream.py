@@ -248,7 +248,7 @@ async def test_a_hanging_cluster_is_unavailable_for_both_calls(tmp_path: Path) -
     assert isinstance(await sign_in.answer(request, configuration.clients[0], "id"), Accepted)
 
 
-async def test_a_person_without_an_upstream_name_is_asked_for_a_code(tmp_path: Path) -> None:
+async def test_a_user_without_an_upstream_name_is_asked_for_a_code(tmp_path: Path) -> None:
     """Otherwise a person could avoid the code with another spelling of the name."""
     configuration = configured(tmp_path, client('password = "radius"', "require_user_match = false") + upstream(1))
     sign_in = SignIn(FakeCluster(), KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})

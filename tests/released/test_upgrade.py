@@ -110,7 +110,7 @@ def test_the_version_rises_when_the_last_node_is_upgraded(
 
 
 @pytest.mark.long
-def test_nodes_are_upgraded_while_the_released_client_signs_people_in(
+def test_nodes_are_upgraded_while_the_released_client_signs_users_in(
     stored: StoredCluster, release: list[str], version: str
 ) -> None:
     with signing_in(stored, release, old=[1, 2, 3]) as client:

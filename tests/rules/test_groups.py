@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from connectors.directory.configuration import load_configuration
-from connectors.directory.people import Entry
 from connectors.directory.rule_groups import follow_groups, memberships_of
+from connectors.directory.users import Entry
 from tests.connectors.directory import openldap
 from tests.connectors.directory.servers import ldif
 from tests.radius.in_process import written

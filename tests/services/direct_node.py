@@ -33,7 +33,7 @@ from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.site.site import SiteService
 from cluster.services.staff.console import ConsoleService
 from cluster.services.tokens.passkeys import Passkeys
-from cluster.services.users.people import PeopleService
+from cluster.services.users.user_details import PeopleService
 from cluster.state.apply import State
 from cluster.state.challenges.commands import ReturnLease
 from cluster.state.clients.reads import is_revoked, list_leases

@@ -197,7 +197,7 @@ async def accepted(operator: Administrator, node: DirectNode, code: str, user_id
     return result.decision == 1
 
 
-async def test_a_retry_of_an_enrolment_gets_the_first_answer(operator: Administrator, node: DirectNode) -> None:
+async def test_a_retry_of_an_enrollment_gets_the_first_answer(operator: Administrator, node: DirectNode) -> None:
     """The retry draws another secret, which is not used. The token's counter has moved on meanwhile."""
     await operator("AddUser", user_id="alice")
     enrolment = {"user_id": "alice", "type": HOTP, "counter": 5, "request_id": "same"}
@@ -227,7 +227,7 @@ async def test_a_pending_token_is_confirmed_by_its_code(operator: Administrator)
     assert reason_of(await error_of(operator("ConfirmToken", token_id=token_id, code=hotp_code(1)))) == "TOKEN_STATE"
 
 
-async def test_a_token_is_resynchronised_by_two_codes(operator: Administrator) -> None:
+async def test_a_token_is_resynchronized_by_two_codes(operator: Administrator) -> None:
     await operator("AddUser", user_id="alice")
     token_id = (await operator("AddToken", user_id="alice", type=HOTP, secret=SECRET)).token_id
     far = {"token_id": token_id, "first_code": hotp_code(500), "second_code": hotp_code(501)}

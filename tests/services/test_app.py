@@ -382,7 +382,7 @@ async def test_who_prefers_the_app_is_asked_there_once_it_is_set_up(people: Peop
     assert (await people.begin(method=0)).decision == authentication_pb2.DECISION_PENDING
 
 
-async def test_staff_and_the_person_see_the_app(people: People) -> None:
+async def test_staff_and_the_user_see_the_app(people: People) -> None:
     phone = await people.phone(name="Pixel")
     shown = await people.ask(people.administration.GetUser, administration_pb2.GetUserRequest, user_id="anna")
     assert people_pb2.METHOD_APP in shown.user.methods
@@ -395,7 +395,7 @@ async def test_staff_and_the_person_see_the_app(people: People) -> None:
     )
 
 
-async def test_an_approval_opens_the_portal_where_people_activate_further_phones(
+async def test_an_approval_opens_the_portal_where_users_activate_further_phones(
     people: People, server: RunningServer
 ) -> None:
     phone = await people.phone()

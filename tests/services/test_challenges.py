@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 import grpc
 import pytest
 
-from cluster.services.challenges import jobs as errands_module
+from cluster.services.challenges import jobs as jobs_module
 from tests.services.direct_node import DirectNode
 from tests.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import administration_pb2 as administration
@@ -174,7 +174,7 @@ async def test_an_answered_text_has_code_and_pin_in_any_order(phones: RunningSer
         assert await report(phones, lease, errand, "REPLIED", answer.format(code=errand.text_code)) == "NEXT_VERIFIED"
 
 
-async def test_a_person_with_a_pin_who_is_not_reached_has_a_backup_phone(phones: RunningServer) -> None:
+async def test_a_user_with_a_pin_who_is_not_reached_has_a_backup_phone(phones: RunningServer) -> None:
     operator = AdministrationStub(phones.channel("operator"))
     settings = settings_pb2.Settings(oath_pin=settings_pb2.OATH_PIN_REQUIRED)
     await operator.SetSettings(settings_pb2.SetSettingsRequest(request_id=request_id(), settings=settings))
@@ -187,11 +187,11 @@ async def test_a_person_with_a_pin_who_is_not_reached_has_a_backup_phone(phones:
 async def test_everybody_who_waits_is_told_when_the_connector_dies(
     phones: RunningServer, node: DirectNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(errands_module, "RENEWAL_S", 0.05)
+    monkeypatch.setattr(jobs_module, "RENEWAL_S", 0.05)
     lease = await acquire(phones, "voice")
     begun = await begin(phones)
     call = ErrandsStub(phones.channel("caller")).Attend(errands.AttendRequest(lease=lease))
-    async for _errand in call:
+    async for _job in call:
         break
     waiting = asyncio.ensure_future(
         ChallengesStub(phones.channel("frontend")).Await(
@@ -222,7 +222,7 @@ async def test_others_get_nothing_from_a_challenge(phones: RunningServer) -> Non
     assert reason_of(denied.value) == "NOT_ALLOWED"
 
 
-async def test_a_person_with_codes_is_asked_for_one(phones: RunningServer) -> None:
+async def test_a_user_with_codes_is_asked_for_one(phones: RunningServer) -> None:
     """So is a name that does not exist."""
     await AdministrationStub(phones.channel("operator")).AddUser(
         administration.AddUserRequest(request_id=request_id(), user_id="ben")
@@ -314,7 +314,7 @@ async def test_operators_see_tests_countries_and_blocks(phones: RunningServer) -
     assert not (await admin.GetUser(administration.GetUserRequest(user_id="anna"))).user.HasField("block")
 
 
-async def test_an_exempted_person_has_all_groups(phones: RunningServer) -> None:
+async def test_an_exempted_user_has_all_groups(phones: RunningServer) -> None:
     change = people_pb2.PersonChange(user_id="anna", person=people_pb2.Person(further_groups="admins"))
     asked = people_pb2.PutPeopleRequest(request_id=request_id(), changes=[change])
     await PeopleStub(phones.channel("operator")).PutPeople(asked)

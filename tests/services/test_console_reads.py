@@ -67,7 +67,7 @@ async def console(server: RunningServer, node: DirectNode) -> Console:
     return made
 
 
-async def test_people_are_found_with_what_a_list_shows(console: Console) -> None:
+async def test_users_are_found_with_what_a_list_shows(console: Console) -> None:
     found = await console.ask("FindPeople", console_pb2.FindPeopleRequest(text="030 2312"), "helpdesk")
     (anna,) = found.people
     assert (anna.user_id, anna.mail, anna.phone, anna.group) == ("anna", "anna@example.org", "+493023125001", "sales")
@@ -196,7 +196,7 @@ async def test_who_has_which_factors_and_who_has_none(console: Console) -> None:
     assert (without["user"], without["mail"]) == ("ben", "ben@example.org")
 
 
-async def test_staff_are_persons_and_certificates(console: Console) -> None:
+async def test_staff_are_users_and_certificates(console: Console) -> None:
     role = console_pb2.SetUserRoleRequest(request_id="role", user_id="anna", role=administration_pb2.ROLE_HELPDESK)
     await console.ask("SetUserRole", role, "operator")
     rows = await report(console, console_pb2.REPORT_KIND_STAFF)
@@ -209,7 +209,7 @@ async def test_staff_are_persons_and_certificates(console: Console) -> None:
     assert {row["kind"] for row in rows[1:]} == {"certificate"}
 
 
-async def test_reports_from_the_trail_name_present_and_former_people(console: Console) -> None:
+async def test_reports_from_the_trail_name_present_and_former_users(console: Console) -> None:
     anna = console.node.state.pseudonyms.of("anna")
     gone = console.node.state.pseudonyms.of("gone")
     await console.put("gone")

@@ -145,7 +145,7 @@ async def test_a_search_for_a_user_uses_the_pseudonym(server: RunningServer, tra
     assert trail.asked == [(wanted, 7, False)]
 
 
-async def test_a_person_in_the_console_is_named_while_the_user_exists(
+async def test_a_user_in_the_console_is_named_while_the_user_exists(
     server: RunningServer, trail: Trail, node: DirectNode
 ) -> None:
     anna, gone = node.state.pseudonyms.of("anna"), "0" * 32

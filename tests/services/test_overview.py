@@ -5,7 +5,7 @@ from cluster.state.challenges.records import HOUR_MS
 from cluster.state.clients.commands import AddClient, ApproveConnector, PutConnector
 from cluster.state.core.records import Role
 from tests.console.fake import a_memory
-from tests.services.test_people_index import done
+from tests.services.test_user_index import done
 from tests.state.fixtures import Driver
 from tests.state.test_sign_in_problems import CONNECTOR, Directory
 from watchword.v1 import cluster_pb2

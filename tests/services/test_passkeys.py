@@ -119,7 +119,7 @@ async def test_an_operator_may_change_the_domain_and_lose_the_passkeys(
     assert await set_domain() == 0
 
 
-async def test_a_person_may_prefer_a_passkey(people: People, server: RunningServer) -> None:
+async def test_a_user_may_prefer_a_passkey(people: People, server: RunningServer) -> None:
     session, _ = await enrolled(people)
     begin = challenges_pb2_grpc.ChallengesStub(server.channel("frontend")).Begin
     passkey, code = people_pb2.METHOD_PASSKEY, people_pb2.METHOD_OATH_TOKEN

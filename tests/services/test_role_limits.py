@@ -25,7 +25,7 @@ def methods_of(role):
 def test_only_an_operators_certificate_gets_secrets_or_changes_the_cluster(method):
     """The one exception is that an operator can also change settings in the console."""
     assert roles.ALLOWED[f"/watchword.v1.{method}"] == {Role.OPERATOR}
-    assert (f"/watchword.v1.{method}" in roles.FOR_PERSONS) is (method == "Administration/SetSettings")
+    assert (f"/watchword.v1.{method}" in roles.FOR_STAFF) is (method == "Administration/SetSettings")
 
 
 def test_only_staff_roles_and_connectors_read_user_records():

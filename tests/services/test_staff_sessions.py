@@ -44,7 +44,7 @@ class Desk:
         self.node, self.server, self.requests = node, server, 0
         self.operator = administration_pb2_grpc.AdministrationStub(server.channel("operator"))
         self.console = console_pb2_grpc.ConsoleStub(server.channel("console"))
-        self.as_person = administration_pb2_grpc.AdministrationStub(server.channel("console"))
+        self.as_user = administration_pb2_grpc.AdministrationStub(server.channel("console"))
 
     def id(self) -> str:
         self.requests += 1
@@ -75,7 +75,7 @@ class Desk:
 
     async def unlock(self, user_id: str, session: bytes, **more: str) -> Any:
         request = administration_pb2.UnlockUserRequest(request_id=self.id(), user_id=user_id)
-        return await self.as_person.UnlockUser(request, metadata=[(SESSION_KEY, session), *more.items()])
+        return await self.as_user.UnlockUser(request, metadata=[(SESSION_KEY, session), *more.items()])
 
 
 @pytest.fixture
@@ -83,7 +83,7 @@ def desk(server: RunningServer, node: DirectNode) -> Desk:
     return Desk(server, node)
 
 
-async def test_a_person_signs_in_and_works_with_the_own_role(desk: Desk) -> None:
+async def test_a_user_signs_in_and_works_with_the_own_role(desk: Desk) -> None:
     await desk.hire()
     await desk.add("ben")
     opened = await desk.sign_in()
@@ -95,15 +95,15 @@ async def test_a_person_signs_in_and_works_with_the_own_role(desk: Desk) -> None
     await desk.unlock("ben", opened.session)
     assert await refused(desk.unlock("anna", opened.session)) == "NOT_ALLOWED"
     deletion = administration_pb2.DeleteUserRequest(request_id=desk.id(), user_id="ben")
-    assert await refused(desk.as_person.DeleteUser(deletion, metadata=[(SESSION_KEY, opened.session)])) == "NOT_ALLOWED"
+    assert await refused(desk.as_user.DeleteUser(deletion, metadata=[(SESSION_KEY, opened.session)])) == "NOT_ALLOWED"
 
 
-async def test_a_refusal_does_not_name_the_person(desk: Desk) -> None:
+async def test_a_refusal_does_not_name_the_user(desk: Desk) -> None:
     await desk.hire()
     opened = await desk.sign_in()
     deletion = administration_pb2.DeleteUserRequest(request_id=desk.id(), user_id="ben")
     with pytest.raises(grpc.aio.AioRpcError) as raised:
-        await desk.as_person.DeleteUser(deletion, metadata=[(SESSION_KEY, opened.session)])
+        await desk.as_user.DeleteUser(deletion, metadata=[(SESSION_KEY, opened.session)])
     assert "this user has the role helpdesk" in (raised.value.details() or "")
     assert "anna" not in str(desk.server.log)
 
@@ -128,9 +128,9 @@ async def test_only_a_console_may_pass_a_session_on(desk: Desk) -> None:
     assert await refused(portal.GetSelf(self_service_pb2.GetSelfRequest(session=session))) == "SESSION_OVER"
 
 
-async def test_without_a_session_a_console_can_only_sign_people_in(desk: Desk) -> None:
+async def test_without_a_session_a_console_can_only_sign_users_in(desk: Desk) -> None:
     await desk.hire()
-    assert await refused(desk.as_person.GetUser(administration_pb2.GetUserRequest(user_id="anna"))) == "NOT_ALLOWED"
+    assert await refused(desk.as_user.GetUser(administration_pb2.GetUserRequest(user_id="anna"))) == "NOT_ALLOWED"
     assert await refused(desk.unlock("anna", b"x" * 32)) == "SESSION_OVER"
     portal = self_service_pb2_grpc.SelfServiceStub(desk.server.channel("console"))
     begin = self_service_pb2.BeginPasswordRequest(request_id=desk.id(), user_id="anna")
@@ -141,7 +141,7 @@ async def test_what_lasts_is_refused_whatever_the_role(desk: Desk) -> None:
     await desk.hire(administration_pb2.ROLE_OPERATOR)
     session = [(SESSION_KEY, (await desk.sign_in()).session)]
     token = administration_pb2.AddTokenRequest(request_id=desk.id(), user_id="anna", type=1)
-    assert await refused(desk.as_person.AddToken(token, metadata=session)) == "CERTIFICATE_NEEDED"
+    assert await refused(desk.as_user.AddToken(token, metadata=session)) == "CERTIFICATE_NEEDED"
     role = console_pb2.SetUserRoleRequest(request_id=desk.id(), user_id="anna", role=1)
     assert await refused(desk.console.SetUserRole(role, metadata=session)) == "CERTIFICATE_NEEDED"
 
@@ -181,7 +181,7 @@ async def test_who_loses_the_role_is_out_at_once(desk: Desk) -> None:
     assert await refused(desk.unlock("ben", session)) == "SESSION_OVER"
 
 
-async def test_an_approval_is_recorded_under_the_persons_name(desk: Desk) -> None:
+async def test_an_approval_is_recorded_under_the_users_name(desk: Desk) -> None:
     await desk.hire(administration_pb2.ROLE_OPERATOR)
     session = [(SESSION_KEY, (await desk.sign_in()).session)]
     people = people_pb2_grpc.PeopleStub(desk.server.channel("console"))

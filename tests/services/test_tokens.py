@@ -59,7 +59,7 @@ async def test_tokens_are_put_checked_given_and_listed(operator: Administrator) 
     assert (await operator("GetUser", user_id="anna")).user.had_token
 
 
-async def test_errors_name_the_serial_number_and_no_person(operator: Administrator) -> None:
+async def test_errors_name_the_serial_number_and_no_user(operator: Administrator) -> None:
     await operator("AddUser", user_id="anna")
     await operator("PutTokens", tokens=[token(1, "anna")])
     missing = await error_of(operator("AssignToken", serial="s-7", user_id="anna"))

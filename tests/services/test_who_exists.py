@@ -52,7 +52,7 @@ def work(monkeypatch: pytest.MonkeyPatch) -> dict[str, int]:
     return counted
 
 
-async def add_people(people: People) -> None:
+async def add_users(people: People) -> None:
     for name in PEOPLE[1:]:
         await people.add(name)
         for digits in {"new": (), "eight": (8,), "both": (6, 8)}.get(name, (6,)):
@@ -69,7 +69,7 @@ async def add_people(people: People) -> None:
 
 @pytest.mark.parametrize("pins_are", [settings_pb2.OATH_PIN_OFF, settings_pb2.OATH_PIN_REQUIRED])
 async def test_wrong_codes_are_the_same_work_for_each_name(people: People, work: dict[str, int], pins_are: int) -> None:
-    await add_people(people)
+    await add_users(people)
     settings = {"oath_pin": pins_are}
     await people.ask(people.administration.SetSettings, settings_pb2.SetSettingsRequest, settings=settings)
     for number in range(5):
@@ -90,7 +90,7 @@ async def test_wrong_codes_are_the_same_work_for_each_name(people: People, work:
 
 
 async def test_impossible_calls_are_the_same_work_for_each_name(people: People, work: dict[str, int]) -> None:
-    await add_people(people)
+    await add_users(people)
     await people.add("phone", phone="+493012345678", method=people_pb2.METHOD_PHONE_CALL, pin_mode=True)
     begin = challenges_pb2_grpc.ChallengesStub(people.server.channel("frontend")).Begin
     done = {}

@@ -21,7 +21,7 @@ def opened(data, passphrase=PASSPHRASE):
     return kit_file.opened("kit", kit_file.body_of("kit", data), passphrase)
 
 
-def test_a_kit_opens_as_people_store_and_type_it():
+def test_a_kit_opens_as_users_store_and_type_it():
     data = kit_file.sealed(KIT, PASSPHRASE, os.urandom)
     text = data.decode()
     saved = [data, text.replace("\n", "\r\n").encode("utf-16"), text.replace("\n", " ").encode()]

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from cluster.state.core.results import ACCEPTANCES, Code, Reason
 from cluster.state.sign_in.commands import Verify
 from tests.simulation.clients import Call, Client
-from tests.simulation.people import Person, new_pin
 from tests.simulation.requests import ChangePinRequest, SignInRequest
+from tests.simulation.user_details import Person, new_pin
 
 if TYPE_CHECKING:
     from tests.simulation.workload import Workload

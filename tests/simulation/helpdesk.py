@@ -25,8 +25,8 @@ from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, Enabl
 from factors.otp import SECRET_BYTES, Algorithm, Otp
 from tests.simulation.clients import Call, Client
 from tests.simulation.clocks import EPOCH_MS
-from tests.simulation.people import PERIOD_S, Authenticator, Person, new_pin
 from tests.simulation.requests import IssueRequest, PlainRequest, SetPinRequest
+from tests.simulation.user_details import PERIOD_S, Authenticator, Person, new_pin
 
 if TYPE_CHECKING:
     from tests.simulation.workload import Workload
@@ -47,8 +47,8 @@ class Helpdesk:
         self._guests: dict[str, Client] = {}  # clients that were added, by name
         self.choices: list[tuple[int, Callable[[Client, Person], None]]] = [
             (5, self._unlock),
-            (4, self._resynchronise),
-            (3, self._enrol),
+            (4, self._resynchronize),
+            (3, self._enroll),
             (3, self._switch_token),
             (1, self._delete_token),
             (2, self._switch_user),
@@ -69,7 +69,7 @@ class Helpdesk:
 
             def set_(again: Call) -> None:
                 self._pin_set(person, request, again)
-                self._enrol(client, person)
+                self._enroll(client, person)
 
             client.ask(request, set_)
 
@@ -90,7 +90,7 @@ class Helpdesk:
         self._workload.send(client, EnableUser(person.user_id) if on else DisableUser(person.user_id))
 
     # -- tokens ------------------------------------------------------------------------------------------------------
-    def _enrol(self, client: Client, person: Person) -> None:
+    def _enroll(self, client: Client, person: Person) -> None:
         hotp = self._random.random() < 0.6
         algorithm = self._random.choice(list(Algorithm))
         # Eight digits: codes that are equal by chance would be taken for codes that were used twice.
@@ -112,7 +112,7 @@ class Helpdesk:
         size = add_token_random_bytes(algorithm)
         self._workload.send(client, PlainRequest(command, lambda random: random.randbytes(size)), done)
 
-    def _resynchronise(self, client: Client, person: Person) -> None:
+    def _resynchronize(self, client: Client, person: Person) -> None:
         device = self._random.choice(person.authenticators)
         world = self._workload.world
         first = device.show(world)

@@ -13,15 +13,15 @@ from cluster.state.challenges.commands import (
     BeginChallenge,
     BeginFacts,
     CountryRule,
-    ReportErrand,
     ReportFacts,
+    ReportJob,
     SetCountries,
 )
 from cluster.state.challenges.reads import open_for
 from cluster.state.challenges.records import CHALLENGES, RANDOM_BYTES, SESSION_BYTES
 from cluster.state.clients.commands import AcquireLease, RenewLease
 from cluster.state.core.results import Code, Next
-from cluster.state.users.commands import PutPerson
+from cluster.state.users.commands import PutUser
 from factors.challenge import Outcome, State
 from tests.simulation.clients import Call, Client
 from tests.simulation.faults import CALLERS
@@ -125,7 +125,7 @@ class Caller(Actor):
         def report() -> None:
             if outcome is Outcome.PRESSED:
                 self.telephones.pressed.add(challenge_id)
-            command = ReportErrand(LEASE, epoch, challenge_id, attempt, outcome)
+            command = ReportJob(LEASE, epoch, challenge_id, attempt, outcome)
             self.client.ask(PlainRequest(command, _encode(ReportFacts(answer_right=True))), told)
 
         def told(call: Call) -> None:
@@ -143,7 +143,7 @@ class FrontEnd(Actor):
         self.client.ask(rule, lambda _call: None)
         for user, number in zip(USERS, NUMBERS, strict=True):
             values = (("backup_phone", f"{number}9"), ("method", "2"), ("phone", number))
-            self.client.ask(PutPerson(user, values=values), lambda _call: None)
+            self.client.ask(PutUser(user, values=values), lambda _call: None)
         self.after(1.0, self._begin)
 
     def _begin(self) -> None:

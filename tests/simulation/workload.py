@@ -14,8 +14,8 @@ from tests.simulation.clients import Call, CallBook, Client
 from tests.simulation.faults import Odds
 from tests.simulation.front_ends import FrontEnds
 from tests.simulation.helpdesk import Helpdesk
-from tests.simulation.people import Person
 from tests.simulation.requests import Request
+from tests.simulation.user_details import Person
 from tests.simulation.world import Violation, World
 
 if TYPE_CHECKING:

@@ -184,7 +184,7 @@ def _value_of(name):
         "prompts": msgspec.msgpack.encode({"README": b"None yet."}),
         "logo.svg": b"<svg></svg>",
         "dictionary": b"ATTRIBUTE Site-Attribute 200 string\n",
-        "people": ",".join(import_module("frontends.entra.people").HEADER).encode(),
+        "people": ",".join(import_module("frontends.entra.users").HEADER).encode(),
     }.get(name, f"the-test-value-of-the-secret-{name}".encode())
 
 

@@ -21,7 +21,7 @@ from tools.agent.plans import plans_of
 from tools.agent.probes import probe
 from tools.agent.program_files import OPTIONS_FILE
 from tools.site.check import rows_of
-from tools.telephones.message_centre import MessageCentre
+from tools.telephones.message_center import MessageCenter
 from watchword.v1.site_pb2 import ConnectionReport, DeliveredSecret, Delivery, Machine, MachineReport
 
 __all__ = ["start"]
@@ -102,7 +102,7 @@ async def test_sms_providers_are_reached_and_get_no_text(prober: Prober, closed:
         writer.write(b"HTTP/1.1 404 x\r\nContent-Length: 0\r\n\r\n")
         writer.close()
 
-    async with MessageCentre.open("127.0.0.1", lambda *text: texts.append(text)) as center:
+    async with MessageCenter.open("127.0.0.1", lambda *text: texts.append(text)) as center:
         hosts = f'["127.0.0.1:{center.port}", "127.0.0.1:{closed}"]'
         site = f'[texts]\nsender = "Corp"\nsmpp = {{host = {hosts}, system_id = "a", password = "secret:password"}}'
         assert await prober.states(site, password=b"smpp-pw") == ["ok", "failed"]

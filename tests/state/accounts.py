@@ -20,7 +20,7 @@ from cluster.state.staff import console as staff_console
 from cluster.state.staff.commands import OpenConsoleByPasskey, SetUserRole
 from cluster.state.tokens import passkeys
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users.commands import PutPerson
+from cluster.state.users.commands import PutUser
 from cluster.state.users.records import USERS, Method
 from tests.state.fixtures import CLUSTER_ID, Driver, hotp, new_state
 from tests.state.phones import Network
@@ -66,7 +66,7 @@ class Accounts(Driver):
 
     def user(self, user_id, role=None, **values):
         """Add a user with an HOTP token, and return the token's id."""
-        self.ok(PutPerson(user_id, values=tuple(values.items())))
+        self.ok(PutUser(user_id, values=tuple(values.items())))
         token_id = self.add_hotp(user_id, user_id.encode().ljust(20))
         if role:
             self.ok(SetUserRole(user_id, role))
@@ -75,7 +75,7 @@ class Accounts(Driver):
     def from_directory(self, user_id, former="", **values):
         epoch = self.network.epochs["directory"]
         source_id = "id-" + (former or user_id)
-        command = PutPerson(user_id, 0, tuple(values.items()), "directory", epoch, source_id, former_user_id=former)
+        command = PutUser(user_id, 0, tuple(values.items()), "directory", epoch, source_id, former_user_id=former)
         return self.ok(command, client=CLIENTS[Role.CONNECTOR])
 
     def code(self, user_id, token_id=""):

@@ -39,7 +39,7 @@ from cluster.state.staff.records import STAFF
 from cluster.state.tokens.commands import DeleteToken, DisableToken, EnableToken, PutToken, ReportLost
 from cluster.state.tokens.records import TOKENS, TokenType
 from cluster.state.users.commands import BlockUser, DisableUser, EnableUser, InitialPin, Presence, UnblockUser
-from cluster.state.users.records import PEOPLE, USERS, Method
+from cluster.state.users.records import USER_DETAILS, USERS, Method
 from factors.challenge import Outcome
 from factors.otp import code_at
 from factors.passcode import LETTERED
@@ -60,7 +60,7 @@ OWN_PROOFS = {
 STOLEN_PROOFS = ("token", "token", "token", "recovery code", "phone", "pin", "password", "mailbox")
 NAMES = ("anna", "paul", "olga")
 OWN_PHONE, OWN_MAIL, SPARE, SALT = "+493023125999", "intruder@example.net", "SPARE1", b"salt of 16 bytes"
-PERSON_VALUES = (("phone", OWN_PHONE), ("phone", ""), ("mail", OWN_MAIL), ("method", "2"), ("pin_mode", "1"))
+USER_VALUES = (("phone", OWN_PHONE), ("phone", ""), ("mail", OWN_MAIL), ("method", "2"), ("pin_mode", "1"))
 PUBLIC = {Role.PORTAL: PORTAL, Role.CONSOLE: CONSOLE, Role.RELAY: RELAY}
 # Half of all calls are among those that can lead further from where the intruder is.
 OUTSIDE = [
@@ -179,11 +179,11 @@ class Intrusion(Accounts):
         if is_open or (field.name == "token_id" and "passcode" in CURRENT.rows[kind].command.__struct_fields__):
             return ""
         makers = {
-            "user_id": lambda: "intruder" if kind == Kind.PUT_PERSON and self.random.random() < 0.1 else name,
+            "user_id": lambda: "intruder" if kind == Kind.PUT_USER and self.random.random() < 0.1 else name,
             "former_user_id": lambda: choice(("", "", name)),
             "source_id": lambda: f"id-{name}",
             "presence": lambda: choice((Presence.ANY,) * 8 + tuple(Presence)),
-            "values": lambda: tuple(dict(self.random.sample(PERSON_VALUES, self.random.randint(1, 2))).items()),
+            "values": lambda: tuple(dict(self.random.sample(USER_VALUES, self.random.randint(1, 2))).items()),
             "session": lambda: self.draw(16) if "BEGIN" in Kind(kind).name else self._recent(self.sessions, b""),
             "token_id": lambda: choice((self._recent(self.devices, "x"),) * 3 + (user.token_ids if user else ())),
             "passcode": self._passcode,
@@ -264,7 +264,7 @@ class Intrusion(Accounts):
             return encode(TypedGenerated(version, self.new_pin, False, self.draw(8)))
         if isinstance(command, VerifyPasskey | AnswerQuestion) or kind in (Kind.OPEN_VISIT, Kind.ANSWER_BY_KEY):
             return self.signed(command.token_id) if command.token_id in self.devices else encode(PasskeyFacts(False))
-        if kind == Kind.REPORT_ERRAND:
+        if kind == Kind.REPORT_JOB:
             return encode(ReportFacts(True, self.pin_version(self.name), self._knows_pin(self.name)))
         if kind in (Kind.BEGIN_CHALLENGE, Kind.BEGIN_BY_LINK, Kind.TRY_OWN_PHONE, Kind.TELL_FORMER_PHONE):
             random_bytes, countries, *_ = msgspec.msgpack.decode(self.network.facts(user_id))
@@ -272,7 +272,7 @@ class Intrusion(Accounts):
         return {
             Kind.CONFIRM_BY_PIN: encode(PinCheck(version, knows)),
             Kind.SET_OWN_PIN: encode(OwnPinFacts(version, knows, False, self.new_pin)),
-            Kind.PUT_PERSON: encode(InitialPin("4711", self.new_pin)),
+            Kind.PUT_USER: encode(InitialPin("4711", self.new_pin)),
             Kind.ISSUE_BYPASS: SALT + fingerprint(self.new_code, SALT),
             Kind.ISSUE_OPEN_BYPASS: SALT + fingerprint(self.new_code, SALT),
             Kind.ISSUE_OWN_RECOVERY_CODES: SALT + 10 * fingerprint(self.new_code, SALT),
@@ -288,7 +288,7 @@ class Intrusion(Accounts):
         if kind.name.startswith("OPEN_") and kind != Kind.OPEN_VISIT and result.token_id:
             self.sessions.append(bytes.fromhex(result.token_id))
             assert self._user_of(self.sessions[-1]) not in self.lost, "a session after revocation, by the lost phone"
-        elif kind in (Kind.ADD_PASSKEY, Kind.ADD_OWN_APP, Kind.ACTIVATE, Kind.ENROL_STORE_APP):
+        elif kind in (Kind.ADD_PASSKEY, Kind.ADD_OWN_APP, Kind.ACTIVATE, Kind.ENROLL_STORE_APP):
             self.devices.append(result.token_id)
             self._try_passkeys()
         elif kind in (Kind.BEGIN_CHALLENGE, Kind.BEGIN_BY_LINK, Kind.TRY_OWN_PHONE) and result.token_id:
@@ -302,7 +302,7 @@ class Intrusion(Accounts):
             self.pins.add(self.new_pin.salt)
         elif kind == Kind.COUNT_PASSWORD:
             self.counted.append(f"request-{self.requests}")
-        if kind in (Kind.MAIL_CONFIRMATION, Kind.SEND_ENROLMENT, Kind.PUT_PERSON, Kind.TAKE_MAIL):
+        if kind in (Kind.MAIL_CONFIRMATION, Kind.SEND_ENROLLMENT, Kind.PUT_USER, Kind.TAKE_MAIL):
             self._read_mail()
 
     def _ring(self, challenge_id):
@@ -390,7 +390,7 @@ class Intrusion(Accounts):
                 assert not session.confirmed, "a session with two proofs"
                 assert session.proof is not Proof.LINK, "an enrollment link"
         if self.state.read(USERS, b"olga") and self.state.read(STAFF, b"olga") and self.role is Role.CONNECTOR:
-            assert self.state.read(PEOPLE, b"olga").mail == "olga@example.org", "another email address of staff"
+            assert self.state.read(USER_DETAILS, b"olga").mail == "olga@example.org", "another email address of staff"
 
 
 def intrude(seed, steps=200):

@@ -11,8 +11,8 @@ from cluster.state.challenges.commands import (
     BeginFacts,
     CancelChallenge,
     CountryRule,
-    ReportErrand,
     ReportFacts,
+    ReportJob,
     SetCountries,
 )
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Challenge
@@ -22,8 +22,8 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Next, Result
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.records import PINS
-from cluster.state.users.commands import PutPerson
-from cluster.state.users.reads import get_person
+from cluster.state.users.commands import PutUser
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
@@ -76,11 +76,11 @@ class Network:
 
     def person(self, user_id: str, method: Method = Method.PHONE_CALL, phone: str = PHONE, **values: str) -> None:
         given = {"phone": phone, "method": str(int(method)), **values}
-        assert self.driver.run(PutPerson(user_id, values=tuple(given.items()))).code is Code.OK
+        assert self.driver.run(PutUser(user_id, values=tuple(given.items()))).code is Code.OK
 
     def facts(self, user_id: str, *, pin: bytes = b"", pin_right: bool = False) -> bytes:
         self.drawn += 1
-        person = get_person(self.driver.state, user_id)
+        person = get_details(self.driver.state, user_id)
         countries = tuple(
             (number, "" if "000" in number else "DE" if number.startswith("+49") else "XX")
             for number in (*person.phones, *person.phones_before)
@@ -122,7 +122,7 @@ class Network:
     ) -> Next | Result:
         challenge = self.driver.state.read(CHALLENGES, bytes.fromhex(challenge_id))
         name = LEASE_OF[challenge.method if challenge else Method.PHONE_CALL]
-        command = ReportErrand(
+        command = ReportJob(
             name,
             self.epochs[name] if epoch is None else epoch,
             bytes.fromhex(challenge_id),

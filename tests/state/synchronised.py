@@ -8,9 +8,9 @@ from cluster.state.core.results import Code, Result
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users import reads as user_reads
-from cluster.state.users.commands import InitialPin, Presence, PutPerson
+from cluster.state.users.commands import InitialPin, Presence, PutUser
 from cluster.state.users.reads import UserView, get_user
-from cluster.state.users.records import Person
+from cluster.state.users.records import UserDetails
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
 
 DIRECTORY = f"watchword://{CLUSTER_ID}/client/directory"
@@ -37,17 +37,17 @@ def put(
 ) -> Result:
     """As an operator."""
     generated = msgspec.msgpack.encode(PIN)
-    return driver.run(PutPerson(user, presence, tuple(sorted(values.items())), welcome=welcome), generated=generated)
+    return driver.run(PutUser(user, presence, tuple(sorted(values.items())), welcome=welcome), generated=generated)
 
 
 def sync(driver: Driver, user: str = "anna", presence: Presence = Presence.ANY, **values: str) -> Result:
     """As the directory's connector."""
-    command = PutPerson(user, presence, tuple(sorted(values.items())), "directory", 1, f"id-{user}")
+    command = PutUser(user, presence, tuple(sorted(values.items())), "directory", 1, f"id-{user}")
     return driver.run(command, client=DIRECTORY)
 
 
-def person(driver: Driver, user: str = "anna") -> Person:
-    return user_reads.get_person(driver.state, user)
+def person(driver: Driver, user: str = "anna") -> UserDetails:
+    return user_reads.get_details(driver.state, user)
 
 
 def user(driver: Driver, name: str = "anna") -> UserView:

@@ -234,7 +234,7 @@ def test_deleting_a_token_leaves_the_others(driver: Driver) -> None:
     assert driver.verify("anna", hotp(0)).reason is Reason.WRONG
 
 
-def test_hotp_is_resynchronised_over_a_thousand_counters(driver: Driver) -> None:
+def test_hotp_is_resynchronized_over_a_thousand_counters(driver: Driver) -> None:
     token_id = driver.add_hotp("anna")
     assert driver.verify("anna", hotp(990)).reason is Reason.WRONG
     assert driver.run(ResyncToken(token_id, hotp(990), hotp(991))).code is Code.OK
@@ -244,7 +244,7 @@ def test_hotp_is_resynchronised_over_a_thousand_counters(driver: Driver) -> None
 
 
 @pytest.mark.parametrize("pair", [(5, 7), (6, 5), (1000, 1001)])
-def test_hotp_is_not_resynchronised_by_anything_else(driver: Driver, pair: tuple[int, int]) -> None:
+def test_hotp_is_not_resynchronized_by_anything_else(driver: Driver, pair: tuple[int, int]) -> None:
     token_id = driver.add_hotp("anna")
     result = driver.run(ResyncToken(token_id, hotp(pair[0]), hotp(pair[1])))
     assert answer(result) == (Code.FAILED_PRECONDITION, "first_code")
@@ -252,7 +252,7 @@ def test_hotp_is_not_resynchronised_by_anything_else(driver: Driver, pair: tuple
 
 
 @pytest.mark.parametrize("offset", [-900, -3, 3, 900])
-def test_totp_is_resynchronised_on_both_sides(driver: Driver, offset: int) -> None:
+def test_totp_is_resynchronized_on_both_sides(driver: Driver, offset: int) -> None:
     token_id = driver.add_totp("anna")
     assert driver.run(ResyncToken(token_id, driver.totp(offset), driver.totp(offset + 1))).code is Code.OK
     view = get_token(driver.state, token_id)
@@ -262,7 +262,7 @@ def test_totp_is_resynchronised_on_both_sides(driver: Driver, offset: int) -> No
     assert driver.verify("anna", driver.totp(offset + 2)).decision is Decision.ACCEPT
 
 
-def test_totp_is_not_resynchronised_by_codes_that_are_spent(driver: Driver) -> None:
+def test_totp_is_not_resynchronized_by_codes_that_are_spent(driver: Driver) -> None:
     token_id = driver.add_totp("anna")
     assert driver.verify("anna", driver.totp()).decision is Decision.ACCEPT
     result = driver.run(ResyncToken(token_id, driver.totp(), driver.totp(1)))

@@ -13,7 +13,7 @@ from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes, SetP
 from cluster.state.staff.commands import OpenConsoleByCode, SetUserRole
 from cluster.state.tokens.commands import AddToken, DeleteToken, add_token_random_bytes
 from cluster.state.tokens.records import TokenType
-from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, PutPerson
+from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, PutUser
 from factors.otp import Algorithm, Otp, code_at
 from tests.state.accounts import CONSOLE, HOUR_MS, Accounts
 from tests.state.fixtures import CLUSTER_ID
@@ -69,8 +69,8 @@ def test_a_key_changes_no_staff_account():
             AddToken(name, TokenType.TOTP),
             SetPin(name),
             IssueBypass(name, 600, "ticket"),
-            PutPerson(name, values=(("language", "de"),)),
-            PutPerson("other", former_user_id=name),
+            PutUser(name, values=(("language", "de"),)),
+            PutUser("other", former_user_id=name),
             DeleteToken(token_id),
         ):
             assert cluster.run(command, client=KEY).field == "staff_by_key", "a key changed staff"

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from cluster.state.app.commands import Activate, OpenVisit
 from cluster.state.app.records import ACTIVATIONS, ACTIVATIONS_OF_A_USER_MAX, APP_DEVICES, Answer, Answered, is_listed
-from cluster.state.challenges.commands import ReportErrand
+from cluster.state.challenges.commands import ReportJob
 from cluster.state.challenges.reads import get_challenge, paused_until_ms, standing
 from cluster.state.challenges.records import Expected
 from cluster.state.clients.commands import AcquireLease
@@ -22,7 +22,7 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import Exempt
 from cluster.state.sign_in.reads import list_attempts
 from cluster.state.tokens.commands import DeleteToken, DisableToken, EnableToken
-from cluster.state.users.commands import DeleteUser, DisableUser, PutPerson, UnlockUser
+from cluster.state.users.commands import DeleteUser, DisableUser, PutUser, UnlockUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from tests.state.app_phones import CALLER, OTHER, PORTAL, PUSH, RELAY, App
@@ -66,7 +66,7 @@ def test_a_code_works_for_ten_minutes() -> None:
     assert (app.state.count(ACTIVATIONS), app.state.count(OWN_ACCESS)) == (0, 0)
 
 
-def test_a_person_has_five_open_codes_at_most() -> None:
+def test_a_user_has_five_open_codes_at_most() -> None:
     app = App()
     codes = [app.issue()[1] for _ in range(ACTIVATIONS_OF_A_USER_MAX + 1)]
     assert app.activate(codes[0]).reason is Reason.EXPIRED
@@ -168,7 +168,7 @@ def test_a_copy_of_a_passkey_that_counts_its_signatures_is_refused() -> None:
     assert app.open_visit(device).reason is Reason.REPLAYED
 
 
-def test_a_device_answers_for_its_own_person_only() -> None:
+def test_a_device_answers_for_its_own_user_only() -> None:
     app = App()
     app.device()
     stranger, question = app.device("ben"), app.begin("anna").token_id
@@ -188,7 +188,7 @@ def test_who_declined_may_say_that_it_was_somebody_else() -> None:
     assert app.verify("anna", "123456").reason is Reason.BLOCKED
 
 
-def test_approval_looks_at_the_person_again() -> None:
+def test_approval_looks_at_the_user_again() -> None:
     app = App()
     device, question = app.device(), app.begin().token_id
     app.run(DisableUser("anna"))
@@ -234,7 +234,7 @@ def test_a_connector_cannot_answer() -> None:
     epoch = int(app.run(AcquireLease("push", 10_000), client=CALLER).token_id)
     question = app.begin().token_id
     for outcome in (Outcome.APPROVED, Outcome.DENIED, Outcome.FRAUD, Outcome.NO_LINE):
-        command = ReportErrand("push", epoch, bytes.fromhex(question), 1, outcome)
+        command = ReportJob("push", epoch, bytes.fromhex(question), 1, outcome)
         assert app.run(command, client=CALLER).field == "outcome"
     assert decision(app, question) is Decision.PENDING
 
@@ -396,7 +396,7 @@ def test_who_has_the_app_and_no_codes_is_asked_there() -> None:
 def test_a_pin_that_is_required_comes_first() -> None:
     app = App()
     app.device()
-    app.run(PutPerson("anna", values=(("pin_mode", "1"),)))
+    app.run(PutUser("anna", values=(("pin_mode", "1"),)))
     assert app.begin().reason is Reason.NO_PIN
 
 
@@ -417,7 +417,7 @@ STEPS: Final = (
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from(STEPS), st.sampled_from(("anna", "ben"))), max_size=30))
-def test_the_invariants_hold_whatever_people_do(steps: list[tuple[str, str]]) -> None:
+def test_the_invariants_hold_whatever_users_do(steps: list[tuple[str, str]]) -> None:
     app = App()
     codes, devices, questions = {"anna": b"", "ben": b""}, {"anna": "", "ben": ""}, {"anna": "", "ben": ""}
     for step, who in steps:

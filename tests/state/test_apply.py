@@ -17,7 +17,7 @@ from cluster.state.handlers import CURRENT, command_cost
 from cluster.state.sign_in.authentication import Context
 from cluster.state.sign_in.commands import PutContinuation, Verify
 from cluster.state.tokens.commands import ResyncToken
-from cluster.state.users.commands import AddUser, DeleteUser, PutPerson
+from cluster.state.users.commands import AddUser, DeleteUser, PutUser
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import USERS, User
 from tests.state.fixtures import FRONTEND, OPERATOR, STRANGER, Driver, new_state
@@ -318,11 +318,11 @@ def test_a_packed_command_comes_back_as_it_was() -> None:
     assert "anna" not in repr(command)
 
 
-def test_a_resynchronisation_costs_a_thousand_times_a_verification() -> None:
+def test_a_resynchronization_costs_a_thousand_times_a_verification() -> None:
     assert command_cost(pack(Verify("anna", "1"), request_id="r", client=FRONTEND)) == 1
     assert command_cost(pack(ResyncToken("t", "1", "2"), request_id="r", client=OPERATOR)) == 1000
     assert command_cost(pack(PutContinuation("anna", b"x", 1), request_id="r", client=FRONTEND)) == 4
-    assert command_cost(pack(PutPerson("anna"), request_id="r", client=OPERATOR)) == 4
+    assert command_cost(pack(PutUser("anna"), request_id="r", client=OPERATOR)) == 4
     assert command_cost(pack(Barrier())) == 1
     assert command_cost(b"") == 1
     assert command_cost(b"\x96\x01") == 1

@@ -13,14 +13,14 @@ from cluster.state.core.results import Code, Decision, Next, Reason, Result
 from cluster.state.mail.records import MAILS
 from cluster.state.sign_in.reads import list_attempts
 from cluster.state.users.blocks import is_blocked
-from cluster.state.users.commands import BlockUser, DeleteUser, DisableUser, PutPerson, SetGroupMethods, UnblockUser
-from cluster.state.users.reads import get_person
+from cluster.state.users.commands import BlockUser, DeleteUser, DisableUser, PutUser, SetGroupMethods, UnblockUser
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import PHONE_DELAY_MS, Method
 from factors.challenge import Outcome, State
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
-from tests.state.people import Desk
 from tests.state.phones import BACKUP, CALLER, CONNECTOR, ONE, OTHER, PHONE, ROLES, Network, ready, settings
 from tests.state.restored import restore
+from tests.state.user_details import Desk
 
 
 def decision(network: Network, challenge_id: str, client: str = FRONTEND) -> tuple[Decision, Reason]:
@@ -130,9 +130,9 @@ def test_nobody_but_callers_gets_their_leases_and_reports() -> None:
 
 
 @pytest.mark.parametrize(
-    "change", [DisableUser("anna"), BlockUser("anna", 0, "lost"), PutPerson("anna", values=(("phone", BACKUP),))]
+    "change", [DisableUser("anna"), BlockUser("anna", 0, "lost"), PutUser("anna", values=(("phone", BACKUP),))]
 )
-def test_acceptance_looks_at_the_person_again(change: DisableUser | BlockUser | PutPerson) -> None:
+def test_acceptance_looks_at_the_user_again(change: DisableUser | BlockUser | PutUser) -> None:
     network = ready(command_version=6)  # from version 7 on, these changes end the call at once
     call = network.begin("anna").token_id
     assert network.driver.run(change).code is Code.OK
@@ -297,21 +297,21 @@ def test_methods_of_a_group() -> None:
 def test_a_directorys_number_counts_after_a_day_and_is_told_at_once() -> None:
     network = ready()
     lease = network.driver.run(AcquireLease("directory", 3_600_000), client=CONNECTOR).token_id
-    managed = PutPerson(
+    managed = PutUser(
         "ben",
         values=(("phone", PHONE), ("method", "2"), ("mail", "ben@example.org")),
         lease="directory",
         epoch=int(lease),
     )
     assert network.driver.run(managed, client=CONNECTOR).code is Code.OK
-    changed = PutPerson("ben", values=(("phone", BACKUP),), lease="directory", epoch=int(lease))
+    changed = PutUser("ben", values=(("phone", BACKUP),), lease="directory", epoch=int(lease))
     assert network.driver.run(changed, client=CONNECTOR).code is Code.OK
     assert network.driver.state.count(MAILS) == 1
     assert network.challenge(network.begin("ben").token_id).phone.number == PHONE
     network.driver.pass_time(PHONE_DELAY_MS // 1000)
     network.connect(Method.PHONE_CALL)
     assert network.challenge(network.begin("ben", OTHER).token_id).phone.number == BACKUP
-    assert network.driver.run(PutPerson("ben", values=(("phone", PHONE),))).code is Code.OK
+    assert network.driver.run(PutUser("ben", values=(("phone", PHONE),))).code is Code.OK
     network.cancel(network.begin("ben", OTHER).token_id)
     assert network.challenge(network.begin("ben", b"3" * 16).token_id).phone.number == PHONE, "an operator's: at once"
 
@@ -347,14 +347,14 @@ def test_a_cluster_of_the_first_release_answers_as_it_did() -> None:
     driver = Driver(new_state(settings(), ROLES, command_version=5))
     later = (("allowed", "3"), ("further_groups", "staff"), ("phone", f"{PHONE}x,12#"), ("method", "5"))
     for name, text in later:
-        refused = driver.run(PutPerson("anna", values=((name, text),)))
+        refused = driver.run(PutUser("anna", values=((name, text),)))
         assert (refused.code, refused.field) == (
             Code.INVALID_ARGUMENT,
             name if name in {"phone", "method"} else "person",
         )
     epoch = int(driver.run(AcquireLease("voice", 3_600_000), client=CONNECTOR).token_id)
     for phone in (PHONE, BACKUP):
-        command = PutPerson("anna", values=(("phone", phone), ("mail", "a@b")), lease="voice", epoch=epoch)
+        command = PutUser("anna", values=(("phone", phone), ("mail", "a@b")), lease="voice", epoch=epoch)
         assert driver.run(command, client=CONNECTOR).code is Code.OK
-    assert get_person(driver.state, "anna").phones_at(driver.now_ms) == (BACKUP,)
+    assert get_details(driver.state, "anna").phones_at(driver.now_ms) == (BACKUP,)
     assert driver.state.count(MAILS) == 0

@@ -84,7 +84,7 @@ def test_one_front_end_cannot_use_up_the_room_of_others(monkeypatch: pytest.Monk
     assert put(driver).code is Code.OK, "some are over"
 
 
-def test_a_persons_next_record_replaces_the_first() -> None:
+def test_a_users_next_record_replaces_the_first() -> None:
     driver = new_driver()
     put(driver, "bob")
     kept = []

@@ -10,7 +10,7 @@ from cluster.state.sessions.commands import OpenByCall, OpenByCode, OpenByLink
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import VerifyPasskey
 from cluster.state.staff.commands import OpenConsoleByCode
-from cluster.state.users.commands import MovePerson, PutPerson
+from cluster.state.users.commands import MoveUser, PutUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from tests.state import phones, test_portal, test_staff
@@ -75,9 +75,9 @@ def test_a_lockout_has_the_address_of_the_last_attempt(version: int, address: st
 
 def test_a_change_names_its_fields_and_not_their_values() -> None:
     driver = Driver()
-    driver.run(PutPerson("anna", values=(("group", "sales"), ("phone", "+493023125001"))))
+    driver.run(PutUser("anna", values=(("group", "sales"), ("phone", "+493023125001"))))
     values = (("phone", "+493023125002"), ("group", "sales"), ("mail", "new@example.org"))
-    result = driver.run(PutPerson("anna", values=values))
+    result = driver.run(PutUser("anna", values=values))
     assert changes(result) == [("mail", "phone")]
     packed = msgspec.msgpack.encode(result.events)
     assert not any(value in packed for value in (b"3023125", b"example.org"))
@@ -86,7 +86,7 @@ def test_a_change_names_its_fields_and_not_their_values() -> None:
 def test_changes_by_a_directory_name_their_fields() -> None:
     driver = Driver(new_state(roles={OPERATOR: [Role.CONNECTOR]}))
     epoch = int(driver.run(AcquireLease("directory", 60_000)).token_id)
-    driver.run(PutPerson("anna", lease="directory", epoch=epoch, source_id="1"))
+    driver.run(PutUser("anna", lease="directory", epoch=epoch, source_id="1"))
     values = (("phone", "+493023125002"),)
-    moved = MovePerson("anna", values=values, lease="directory", epoch=epoch, source_id="2", former_source_id="1")
+    moved = MoveUser("anna", values=values, lease="directory", epoch=epoch, source_id="2", former_source_id="1")
     assert changes(driver.run(moved)) == [("source_id",), ("phone",)]

@@ -6,7 +6,7 @@ from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.invariants import violations
-from cluster.state.users.commands import BindAccount, DeleteUser, Presence, PutPerson, ReleaseAccount
+from cluster.state.users.commands import BindAccount, DeleteUser, Presence, PutUser, ReleaseAccount
 from cluster.state.users.identities import SIGNED_IN_WITHIN_MS, permanent_id, user_of
 from cluster.state.users.records import PERMANENT_IDS
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
@@ -27,7 +27,7 @@ class Site(Driver):
             self.put(name, source_id=name)
 
     def put(self, name: str, source_id: str, former: str = "") -> None:
-        command = PutPerson(name, Presence.ANY, (), "directory", 1, source_id, former_user_id=former)
+        command = PutUser(name, Presence.ANY, (), "directory", 1, source_id, former_user_id=former)
         assert self.run(command, client=DIRECTORY).code is Code.OK
 
     def sign_in(self, name: str, client: str = FRONTEND) -> None:

@@ -16,7 +16,7 @@ def test_an_intruder_gains_nothing_in_a_few_histories():
 def test_an_intruder_gains_nothing_beyond_one_proof():
     succeeded = sum(map(intrude, range(140)), Counter())
     reached = {Kind.OPEN_BY_CODE, Kind.OPEN_BY_CALL, Kind.ADD_OWN_APP, Kind.ADD_PASSKEY, Kind.ACTIVATE}
-    reached |= {Kind.MAIL_CONFIRMATION, Kind.ISSUE_BYPASS, Kind.PUT_PERSON, Kind.OPEN_CONSOLE_BY_CODE}
+    reached |= {Kind.MAIL_CONFIRMATION, Kind.ISSUE_BYPASS, Kind.PUT_USER, Kind.OPEN_CONSOLE_BY_CODE}
     assert not reached - succeeded.keys(), "the histories are too shallow to show anything"
 
 

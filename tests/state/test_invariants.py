@@ -20,7 +20,7 @@ from cluster.state.tokens.records import TOKENS, Token
 from cluster.state.users.commands import DeleteUser
 from cluster.state.users.records import USERS, User
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
-from tests.state.people import Desk
+from tests.state.user_details import Desk
 
 encode = msgspec.msgpack.encode
 

@@ -15,7 +15,7 @@ from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
 from cluster.state.mail.reads import begun_by, list_mails
 from cluster.state.mail.records import Mail
 from cluster.state.sign_in.records import PinHash
-from cluster.state.users.commands import DeleteUser, InitialPin, Presence, PutPerson
+from cluster.state.users.commands import DeleteUser, InitialPin, Presence, PutUser
 from tests.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state, reloaded
 
 CONNECTOR = f"watchword://{CLUSTER_ID}/client/connector"
@@ -46,7 +46,7 @@ class Directory:
     ) -> Result:
         address = f"{person}@b" if address is None else address
         values = (("mail", address), ("method", "2"), ("phone", "+493012345678"), ("pin_mode", "1"))
-        command = PutPerson(name, presence, values, "directory", 1, f"id-{person}", True, former_user_id=former)
+        command = PutUser(name, presence, values, "directory", 1, f"id-{person}", True, former_user_id=former)
         pin = InitialPin(f"{person:06d}", PinHash(person.to_bytes(16, "big"), bytes(32), 8, 1, 1))
         return self.driver.run(command, client=CONNECTOR, generated=msgspec.msgpack.encode(pin))
 
@@ -115,7 +115,7 @@ steps = st.tuples(
 
 @settings(max_examples=80, deadline=None)
 @given(st.lists(steps, max_size=25))
-def test_each_mail_reaches_its_person(history: list[tuple[str, str, str]]) -> None:
+def test_each_mail_reaches_its_user(history: list[tuple[str, str, str]]) -> None:
     play = Directory()
     for step, name, other in history:
         getattr(play, f"do_{step}")(name, other)

@@ -15,7 +15,7 @@ from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser, UnlockUser
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
-from tests.state.people import SALT, Desk
+from tests.state.user_details import SALT, Desk
 
 PIN = "2468"
 encode = msgspec.msgpack.encode

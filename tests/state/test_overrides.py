@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.state.users.commands import AddUser, DisableUser, EnableUser, Presence, PutPerson
+from cluster.state.users.commands import AddUser, DisableUser, EnableUser, Presence, PutUser
 from tests.state.fixtures import Driver
 from tests.state.synchronised import OTHER_PHONE, PHONE, directory_driver, person, put, sync, user
 
@@ -19,7 +19,7 @@ def test_an_override_stays_until_it_is_given_back(driver: Driver) -> None:
     assert person(driver).overrides == ("enabled", "phone")
     sync(driver, phone=PHONE, group="sales", enabled="1")
     assert (person(driver).phone, person(driver).group, user(driver).enabled) == (OTHER_PHONE, "sales", False)
-    driver.run(PutPerson("anna", follow_source=True))
+    driver.run(PutUser("anna", follow_source=True))
     sync(driver, phone=PHONE, enabled="1")
     assert (person(driver).phone, user(driver).enabled) == (PHONE, True)
 

@@ -14,10 +14,10 @@ from cluster.state.sign_in.records import PINS
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users import reads as user_reads
-from cluster.state.users.commands import DeleteUser, PutPerson
+from cluster.state.users.commands import DeleteUser, PutUser
 from factors.otp import Algorithm, Otp, code_at
 from tests.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state, reloaded
-from tests.state.people import Desk
+from tests.state.user_details import Desk
 
 PIN = "2468"
 OTHER_SECRET = b"abcdefghijklmnopqrst"
@@ -274,7 +274,7 @@ def test_a_changed_pin_is_notified_without_the_pin(desk: Desk) -> None:
         return [(mail.kind, mail.to, mail.changed, mail.pin) for _, mail in found]
 
     for value in (("mail", "anna@example.org"), ("notify", "1")):  # separately, so that the first is not notified
-        desk.driver.run(PutPerson("anna", values=(value,)))
+        desk.driver.run(PutUser("anna", values=(value,)))
     once = (MailKind.UPDATED_USER, "anna@example.org", ("pin",), "")
     assert desk.set_pin("anna", "1357").code is Code.OK
     assert told() == [once], "by an operator"

@@ -22,7 +22,7 @@ from cluster.state.sessions.commands import (
     OpenForPin,
     OwnPinFacts,
     RemoveDevice,
-    SendEnrolment,
+    SendEnrollment,
     SetOwnPin,
 )
 from cluster.state.sessions.links import RANDOM_BYTES
@@ -31,7 +31,7 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import ImportPin, PinGenerated, RehashPin, SetPin
 from cluster.state.sign_in.records import PinHash
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users.commands import PutPerson
+from cluster.state.users.commands import PutUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from factors.otp import code_at
@@ -54,7 +54,7 @@ class Portal(Driver):
         super().__init__(new_state(roles=roles))
         self.epoch = int(self.run(AcquireLease("mail", 3_600_000), client=MAILER).token_id)
         for name in ("anna", "ben"):
-            self.run(PutPerson(name, values=(("mail", f"{name}@example.org"),), welcome=True))
+            self.run(PutUser(name, values=(("mail", f"{name}@example.org"),), welcome=True))
         self.take()
 
     def take(self) -> None:
@@ -85,7 +85,7 @@ STEPS: Final = (
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from(STEPS), st.sampled_from(("anna", "ben"))), max_size=30))
-def test_the_invariants_hold_whatever_people_do(steps: list[tuple[str, str]]) -> None:
+def test_the_invariants_hold_whatever_users_do(steps: list[tuple[str, str]]) -> None:
     portal = Portal()
     session, app = dict.fromkeys(("anna", "ben"), b""), dict.fromkeys(("anna", "ben"), "")
     for step, who in steps:
@@ -108,7 +108,7 @@ def test_the_invariants_hold_whatever_people_do(steps: list[tuple[str, str]]) ->
             case "password":
                 portal.run(CountPassword(session[who], who), client=PORTAL)
             case "send":
-                portal.run(SendEnrolment(who))
+                portal.run(SendEnrollment(who))
                 portal.take()
             case "require":
                 portal.run(SetSettings((("oath_pin", 1),)))
@@ -132,7 +132,7 @@ def test_a_link_for_a_pin_ends_when_an_operator_sets_it() -> None:
     app = portal.add_app(session).token_id
     portal.run(ConfirmOwnApp(session, app, portal.code_of(app)), client=PORTAL)
     portal.run(SetSettings((("oath_pin", 1),)))
-    assert portal.run(SendEnrolment("anna")).code is Code.OK
+    assert portal.run(SendEnrollment("anna")).code is Code.OK
     portal.take()
     assert portal.link_of("anna")
     assert portal.run(SetPin("anna", must_change=False), generated=encode(PinGenerated(b"", PIN))).code is Code.OK
@@ -148,7 +148,7 @@ def test_a_link_replaces_an_imported_pin_until_its_first_use(was_used: bool) -> 
     portal.run(SetSettings((("oath_pin", 1),)))
     imported = PinHash(b"i" * 16, b"h" * 32, 64, 3, 4)
     assert portal.run(ImportPin("anna", imported)).code is Code.OK
-    assert portal.run(SendEnrolment("anna")).code is Code.OK
+    assert portal.run(SendEnrollment("anna")).code is Code.OK
     portal.take()
     portal.pass_time(31)
     opened = portal.run(
@@ -159,10 +159,10 @@ def test_a_link_replaces_an_imported_pin_until_its_first_use(was_used: bool) -> 
     facts = encode(OwnPinFacts(imported.salt, False, False, PIN))
     result = portal.run(SetOwnPin(bytes.fromhex(opened.token_id)), client=PORTAL, generated=facts)
     assert (result.reason is Reason.ACCEPTED) != was_used
-    assert portal.run(SendEnrolment("anna")).field == "has_factor"
+    assert portal.run(SendEnrollment("anna")).field == "has_factor"
 
 
-def test_a_person_has_eight_sessions_at_most() -> None:
+def test_a_user_has_eight_sessions_at_most() -> None:
     portal = Portal()
     opened = [portal.press(portal.link_of("anna")) for _ in range(SESSIONS_OF_A_USER_MAX + 2)]
     assert [portal.state.read(SESSIONS, each) is not None for each in opened] == [False] * 2 + [True] * 8
@@ -193,7 +193,7 @@ def test_only_a_portal_opens_sessions(client: str) -> None:
     assert portal.run(OpenByLink(portal.link_of("anna"), BROWSER), client=client).code is Code.PERMISSION_DENIED
 
 
-def test_a_portal_calls_a_person_three_times_in_fifteen_minutes() -> None:
+def test_a_portal_calls_a_user_three_times_in_fifteen_minutes() -> None:
     network = phones.Network(Driver(new_state(phones.settings(), phones.ROLES | {FRONTEND: [Role.PORTAL]})))
     network.open("DE")
     network.connect(Method.PHONE_CALL)

@@ -43,7 +43,7 @@ def test_ignored_calls_pause_and_never_lock() -> None:
     assert call(network, "anna", 4) is Reason.NONE
 
 
-def test_a_failed_trunk_is_not_the_persons_doing() -> None:
+def test_a_failed_trunk_is_not_the_users_doing() -> None:
     network = ready()
     network.person("ben")
     for number in range(5):

@@ -20,8 +20,8 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import UnlockUser
 from factors.otp import Algorithm, Otp, code_at
 from tests.state.fixtures import Driver, new_state, reloaded
-from tests.state.people import Desk
 from tests.state.restored import restore
+from tests.state.user_details import Desk
 
 HOTP_SECRET, TOTP_SECRET = b"12345678901234567890", b"abcdefghijklmnopqrst"
 PERIOD_S = 30
@@ -59,7 +59,7 @@ class Person:
             self.used.append(code)
 
 
-def new_person(clock_ahead_ms: int) -> Person:
+def new_user(clock_ahead_ms: int) -> Person:
     driver = Driver(new_state(Settings(lockout_failures=100)))
     driver.add_user(USER)
     hotp_id = driver.add(AddToken(USER, TokenType.HOTP, period_s=0, secret=HOTP_SECRET, digits=8))
@@ -126,7 +126,7 @@ def accepted_again(backup: State, person: Person, now_ms: int, waits: list[int],
 def test_no_code_that_was_ever_accepted_is_accepted_again(
     clock_ahead_ms: int, before: list[tuple[str, int]], lost: list[tuple[str, int]], later_s: int, waits: list[int]
 ) -> None:
-    person = new_person(clock_ahead_ms)
+    person = new_user(clock_ahead_ms)
     for action in before:
         act(person, action)
     backup, counter = reloaded(person.driver.state), person.counter
@@ -156,7 +156,7 @@ def works_again(person: Person, again: Driver) -> None:
 
 def test_it_would_be_seen_if_a_restore_closed_nothing() -> None:
     """The property would fail otherwise: without the jump, and with one-time codes kept, used codes work again."""
-    person = new_person(0)
+    person = new_user(0)
     backup = reloaded(person.driver.state)
     act(person, ("hotp", 0))
     act(person, ("recovery", 3))
@@ -166,7 +166,7 @@ def test_it_would_be_seen_if_a_restore_closed_nothing() -> None:
 
 
 def test_a_clock_between_two_steps_ahead_is_covered_though_it_was_never_seen_before_the_backup() -> None:
-    person = new_person(55_000)
+    person = new_user(55_000)
     person.driver.now_ms = (person.driver.now_ms // 30_000 + 1) * 30_000
     backup = reloaded(person.driver.state)
     for wait_s in (2, 8):  # first one step ahead, which is within the window, and then two
@@ -178,7 +178,7 @@ def test_a_clock_between_two_steps_ahead_is_covered_though_it_was_never_seen_bef
 @pytest.mark.parametrize("lost", range(COUNTER_JUMP + 1))
 def test_who_presses_five_times_between_tries_gets_in_without_a_failure(lost: int) -> None:
     """What docs/restore.md tells people, however many of their sign-ins were lost."""
-    person = new_person(0)
+    person = new_user(0)
     backup = reloaded(person.driver.state)
     for _ in range(lost):
         person.show(person.hotp())

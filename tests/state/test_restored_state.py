@@ -21,8 +21,8 @@ from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
 from cluster.state.tokens.commands import EnableToken, ResyncToken
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, START_MS, Driver, hotp, new_state, reloaded
-from tests.state.people import Desk
 from tests.state.restored import INCARNATION_ID, MEMBER, MEMBER_ID, restore, successor
+from tests.state.user_details import Desk
 
 OLD_MEMBER = "0a" * 16
 NODE = f"watchword://{CLUSTER_ID}/node/{OLD_MEMBER}"
@@ -94,7 +94,7 @@ def test_no_rotation_of_keys_is_under_way(driver: Driver) -> None:
     assert rotation(state).number == 0
 
 
-def test_a_counter_jumps_and_what_is_before_it_is_too_old_also_for_resynchronisation(driver: Driver) -> None:
+def test_a_counter_jumps_and_what_is_before_it_is_too_old_also_for_resynchronization(driver: Driver) -> None:
     token_id = driver.add_hotp("anna", counter=7)
     restored = restore(driver.state, driver.now_ms)
     assert restored.closed.jumped == [("anna", token_id)]

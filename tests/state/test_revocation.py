@@ -6,7 +6,7 @@ from cluster.state import invariants
 from cluster.state.core import expiring
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Next, Reason
-from cluster.state.sessions.commands import OpenByCall, OpenByLink, RemoveDevice, SendEnrolment
+from cluster.state.sessions.commands import OpenByCall, OpenByLink, RemoveDevice, SendEnrollment
 from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.tokens.commands import (
@@ -20,7 +20,7 @@ from cluster.state.tokens.commands import (
 )
 from cluster.state.tokens.records import DELETED_TOKENS, TokenType
 from cluster.state.users import reads as user_reads
-from cluster.state.users.commands import BlockUser, DisableUser, EnableUser, PutPerson, UnblockUser
+from cluster.state.users.commands import BlockUser, DisableUser, EnableUser, PutUser, UnblockUser
 from cluster.state.users.records import USERS
 from factors.challenge import Outcome
 from factors.recovery import draw, fingerprint
@@ -31,13 +31,13 @@ FRONTEND = CLIENTS[Role.FRONTEND]
 BOTH = pytest.mark.parametrize(("version", "is_weak"), [(6, True), (7, False)])
 REVOCATIONS = {
     "disable": lambda _: (DisableUser("olga"), EnableUser("olga")),
-    "disable by import": lambda _: (PutPerson("olga", values=(("enabled", "0"),)), EnableUser("olga")),
+    "disable by import": lambda _: (PutUser("olga", values=(("enabled", "0"),)), EnableUser("olga")),
     "block": lambda _: (BlockUser("olga", 0, "stolen"), UnblockUser("olga")),
     "reset the PIN": lambda _: (),
     "delete a token": lambda token_id: (DeleteToken(token_id),),
     "disable a token": lambda token_id: (DisableToken(token_id), EnableToken(token_id)),
     "take a token back": lambda _: (UnassignToken("S1"),),
-    "remove the phone": lambda _: (PutPerson("olga", values=(("phone", ""),)),),
+    "remove the phone": lambda _: (PutUser("olga", values=(("phone", ""),)),),
 }
 
 
@@ -62,8 +62,8 @@ def test_a_revocation_ends_sessions_and_activation_codes_for_good(version, is_we
 @BOTH
 def test_a_link_does_not_come_back_with_its_user(version, is_weak):
     cluster = Accounts(version)
-    cluster.ok(PutPerson("anna", values=(("mail", "anna@example.org"),)))
-    cluster.ok(SendEnrolment("anna"))
+    cluster.ok(PutUser("anna", values=(("mail", "anna@example.org"),)))
+    cluster.ok(SendEnrollment("anna"))
     (mail,) = cluster.mails()
     cluster.set_pin("anna")  # a first PIN takes nothing away
     link = OpenByLink(expiring.key_of(mail.link), bytes(16))
@@ -139,12 +139,12 @@ def test_a_mistyped_exception_revokes_nothing():
     assert cluster.by_code("anna")
 
 
-@pytest.mark.parametrize("change", [ReportLost("anna"), PutPerson("anna", values=(("method", "1"), ("phone", "")))])
+@pytest.mark.parametrize("change", [ReportLost("anna"), PutUser("anna", values=(("method", "1"), ("phone", "")))])
 def test_a_phone_marks_its_user_as_enrolled_for_good(change):
     cluster = Accounts()
-    cluster.ok(PutPerson("anna", values=(("phone", PHONE),)))
+    cluster.ok(PutUser("anna", values=(("phone", PHONE),)))
     assert not user_reads.get_user(cluster.state, "anna", 0).had_token, "a number that is never called is no factor"
-    cluster.ok(PutPerson("anna", values=(("method", "2"),)))
+    cluster.ok(PutUser("anna", values=(("method", "2"),)))
     assert user_reads.get_user(cluster.state, "anna", 0).had_token
     cluster.ok(change)
     assert cluster.state.read(USERS, b"anna").had_token, "the user counts as unenrolled again"
@@ -154,8 +154,8 @@ def test_a_phone_marks_its_user_as_enrolled_for_good(change):
 @pytest.mark.parametrize("is_taken", [False, True])
 def test_an_unsent_link_ends_with_a_revocation(version, is_weak, is_taken):
     cluster = Accounts(version)
-    cluster.ok(PutPerson("anna", values=(("mail", "anna@example.org"),)))
-    cluster.ok(SendEnrolment("anna"))
+    cluster.ok(PutUser("anna", values=(("mail", "anna@example.org"),)))
+    cluster.ok(SendEnrollment("anna"))
     if is_taken:
         cluster.mails()
     cluster.ok(BlockUser("anna", 0, "stolen"))
@@ -167,10 +167,10 @@ def test_an_unsent_link_ends_with_a_revocation(version, is_weak, is_taken):
 @BOTH
 def test_a_new_link_ends_the_session_of_the_former_one(version, is_weak):
     cluster = Accounts(version)
-    cluster.ok(PutPerson("anna", values=(("mail", "anna@example.org"),)))
-    cluster.ok(SendEnrolment("anna"))
+    cluster.ok(PutUser("anna", values=(("mail", "anna@example.org"),)))
+    cluster.ok(SendEnrollment("anna"))
     (mail,) = cluster.mails()
     stolen = bytes.fromhex(cluster.ok(OpenByLink(expiring.key_of(mail.link), bytes(16)), client=PORTAL).token_id)
-    cluster.ok(SendEnrolment("anna"))
+    cluster.ok(SendEnrollment("anna"))
     cluster.mails()
     assert cluster.is_open(stolen) is is_weak, "the former link's session survived"

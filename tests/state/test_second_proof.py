@@ -32,7 +32,7 @@ from cluster.state.staff.approvals import unapproved
 from cluster.state.staff.commands import ApproveDevices, OpenConsoleByCode, SetUserRole
 from cluster.state.tokens.commands import AssignToken, PutToken
 from cluster.state.tokens.records import TOKENS, AddedBy, TokenType
-from cluster.state.users.commands import PutPerson, UnlockUser
+from cluster.state.users.commands import PutUser, UnlockUser
 from factors.recovery import fingerprint
 from tests.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts
 from tests.state.fixtures import OPERATOR
@@ -190,7 +190,7 @@ def test_a_spare_token_from_the_helpdesk_is_one_proof(version, is_weak):
 
 def test_a_bypass_needs_a_second_proof_whatever_the_settings_say():
     cluster = Accounts(self_code_alone=1)
-    cluster.ok(PutPerson("anna", values=(("mail", MAIL),)))
+    cluster.ok(PutUser("anna", values=(("mail", MAIL),)))
     salt = bytes(16)
     cluster.ok(IssueBypass("anna", 600, "lost"), client=HELPDESK, generated=salt + fingerprint("ABCDEFGH", salt))
     session = cluster.by_code("anna", code="ABCDEFGH")

@@ -13,7 +13,7 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import UnlockUser
 from factors.otp import Algorithm, Otp, code_at
 from tests.state.fixtures import Driver, new_state, reloaded
-from tests.state.people import Desk
+from tests.state.user_details import Desk
 
 USER = "anna"
 PINS = ["2468", "9753", "135790", "97531357"]

@@ -24,7 +24,7 @@ from cluster.state.users.commands import (
     DisableUser,
     EnableUser,
     Presence,
-    PutPerson,
+    PutUser,
     UnblockUser,
     UnlockUser,
 )
@@ -59,7 +59,7 @@ def driver() -> Driver:
     return made
 
 
-def test_who_can_sign_in_has_no_hindrance(driver: Driver) -> None:
+def test_who_can_sign_in_has_no_problem(driver: Driver) -> None:
     assert found(driver) == Explained((), (Method.OATH_TOKEN,))
 
 
@@ -76,7 +76,7 @@ def test_the_reason_of_a_lock_says_where_the_wrong_codes_came_from(driver: Drive
     assert kinds(driver) == []
 
 
-def test_what_bars_a_person_comes_before_what_hinders_one_way(driver: Driver) -> None:
+def test_what_bars_a_user_comes_before_what_hinders_one_way(driver: Driver) -> None:
     driver.fail("anna", 5)
     driver.run(BlockUser("anna", 3600, "lost phone"))
     driver.run(DisableUser("anna"))
@@ -115,7 +115,7 @@ CASES: dict[Kind, Callable[[Driver], object]] = {
     Kind.NO_PIN: lambda driver: driver.run(SetSettings((("oath_pin", 1),))),
     Kind.TOKEN_DISABLED: lambda driver: driver.run(DisableToken(driver.add_totp("anna", b"another secret, too"))),
     Kind.TOKEN_PENDING: lambda driver: driver.add_totp("anna", b"another secret, too", pending=True),
-    Kind.NO_PHONE: lambda driver: driver.run(PutPerson("anna", values=(("method", "2"),))),
+    Kind.NO_PHONE: lambda driver: driver.run(PutUser("anna", values=(("method", "2"),))),
     Kind.NOT_SEEN: lambda driver: driver.pass_time(3600),
 }
 
@@ -169,7 +169,7 @@ def test_a_bypass_that_is_typed_again(driver: Driver) -> None:
 def test_calls_that_were_never_set_up() -> None:
     driver = Driver()
     driver.add_user("anna")
-    driver.run(PutPerson("anna", values=(("phone", PHONE), ("method", "2"), ("mail", "anna@example.org"))))
+    driver.run(PutUser("anna", values=(("phone", PHONE), ("method", "2"), ("mail", "anna@example.org"))))
     never, *_ = found(driver).problems
     assert (never.kind, never.since_ms, never.remedies[0]) == (Kind.NO_CONNECTOR, 0, Remedy.SEND_LINK)
 
@@ -189,7 +189,7 @@ def test_nothing_to_sign_in_with_and_nowhere_to_send_a_link() -> None:
     driver = Driver()
     driver.add_user("anna")
     assert kinds(driver) == [Kind.NO_FACTOR, Kind.NO_MAIL]
-    driver.run(PutPerson("anna", values=(("mail", "anna@example.org"),)))
+    driver.run(PutUser("anna", values=(("mail", "anna@example.org"),)))
     assert kinds(driver) == [Kind.NO_FACTOR, Kind.LINK_OVER]
     assert found(driver).problems[0].remedies[0] is Remedy.SEND_LINK
 
@@ -261,7 +261,7 @@ class Directory(Driver):
         return int(self.run(AcquireLease(name, 3_600_000), client=CONNECTOR).token_id)
 
     def put(self, presence: Presence = Presence.ANY, **values: str) -> None:
-        change = PutPerson(
+        change = PutUser(
             "anna", presence, tuple(values.items()), "ldap", self.epochs["ldap"], source_id="1", welcome=True
         )
         assert self.run(change, client=CONNECTOR).code is Code.OK
@@ -315,7 +315,7 @@ def test_a_number_that_the_directory_changed_counts_a_day_later() -> None:
 def test_a_phone_that_may_be_neither_called_nor_texted_is_no_factor() -> None:
     """As after a group has lost its texts."""
     driver = Driver(new_state(roles=ROLES))
-    driver.run(PutPerson("anna", values=(("phone", PHONE), ("mail", "anna@example.org"), ("group", "sales"))))
+    driver.run(PutUser("anna", values=(("phone", PHONE), ("mail", "anna@example.org"), ("group", "sales"))))
     first, *_ = found(driver).problems
     assert (first.kind, first.detail, first.total) == (Kind.NO_FACTOR, "phone", True)
     assert first.remedies[0] is Remedy.SEND_LINK
@@ -329,7 +329,7 @@ def test_wrong_codes_of_a_device_that_was_right_before(driver: Driver) -> None:
     assert (wrong.kind, wrong.detail, wrong.remedies[0]) == (Kind.CODE_WRONG, "again", Remedy.RESYNC_TOKEN)
 
 
-def test_a_deleted_person_is_not_taken_for_a_mistyped_name(driver: Driver) -> None:
+def test_a_deleted_user_is_not_taken_for_a_mistyped_name(driver: Driver) -> None:
     driver.run(DeleteUser("anna"))
     (deleted,) = found(driver).problems
     assert (deleted.kind, deleted.since_ms, deleted.by) == (Kind.DELETED, driver.now_ms, "client/operator")
@@ -347,7 +347,7 @@ def test_bringing_a_device_into_step_mends_a_clock_that_is_far_off(driver: Drive
     assert found(driver).problems == ()
 
 
-def test_a_person_who_types_a_pin_on_the_phone_and_has_none() -> None:
+def test_a_user_who_types_a_pin_on_the_phone_and_has_none() -> None:
     network = ready()
     network.person("anna", pin_mode="1", mail="anna@example.org")
     assert network.begin("anna").reason is Reason.NO_PIN
@@ -380,7 +380,7 @@ def test_a_link_ends_when_its_mail_went_to_a_wrong_address() -> None:
     assert (directory.state.count(LINKS), kinds(directory)) == (0, [Kind.NO_FACTOR, Kind.LINK_OVER])
 
 
-def test_a_wrong_code_of_a_person_without_a_device_was_that_of_a_text() -> None:
+def test_a_wrong_code_of_a_user_without_a_device_was_that_of_a_text() -> None:
     network = ready()
     assert network.begin("anna", method=Method.TEXT_MESSAGE).token_id
     assert network.driver.verify("anna", "000000").reason is Reason.WRONG

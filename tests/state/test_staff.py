@@ -24,7 +24,7 @@ from cluster.state.users.commands import (
     DeleteUser,
     DisableUser,
     EnableUser,
-    PutPerson,
+    PutUser,
     UnblockUser,
     UnlockUser,
 )
@@ -70,7 +70,7 @@ class Desk(Driver):
         return self.run(command, client=person(name), generated=generated).code
 
 
-def test_a_person_has_rights_in_an_open_session_only() -> None:
+def test_a_user_has_rights_in_an_open_session_only() -> None:
     desk = Desk()
     assert desk.by("anna", UnlockUser("user")) is Code.PERMISSION_DENIED
     session = desk.session("anna")
@@ -87,7 +87,7 @@ def test_a_person_has_rights_in_an_open_session_only() -> None:
         BlockUser("anna", 3600, "lost the phone"),
         SetUserRole("anna", None),
         SetUserRole("anna", Role.AUDITOR),
-        PutPerson("anna", former_user_id="", values=(("enabled", "0"),)),
+        PutUser("anna", former_user_id="", values=(("enabled", "0"),)),
     ],
     ids=["disabled", "blocked", "without a role", "another role", "disabled by the directory"],
 )
@@ -209,7 +209,7 @@ def test_an_operator_does_nothing_for_himself_in_the_console() -> None:
     desk.session("olga")
     assert desk.by("olga", EnableUser("anna")) is Code.OK
     assert desk.by("olga", EnableUser("olga")) is Code.PERMISSION_DENIED
-    assert desk.by("olga", PutPerson("olga", values=(("phone", "+493012345678"),))) is Code.PERMISSION_DENIED
+    assert desk.by("olga", PutUser("olga", values=(("phone", "+493012345678"),))) is Code.PERMISSION_DENIED
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,8 @@ from cluster.state.sign_in.records import PinHash
 from cluster.state.staff.commands import DecideChange, OpenConsoleByCode, SetUserRole
 from cluster.state.staff.records import WAITING_CHANGES, WaitingChange
 from cluster.state.tokens.commands import DeleteToken, DisableToken, EnableToken, ReportLost
-from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser, InitialPin, PutPerson
-from cluster.state.users.reads import get_person
+from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser, InitialPin, PutUser
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import USERS
 from tests.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts, person
 from tests.state.phones import BACKUP, PHONE
@@ -36,16 +36,16 @@ def with_staff(version=7, **settings):
 @BOTH
 def test_an_operator_in_the_console_cannot_take_over_another(version, is_weak):
     cluster, token_id = with_staff(version)
-    for command in (PutPerson("ben", values=OTHER_MAIL), DeleteToken(token_id), DeleteUser("ben")):
+    for command in (PutUser("ben", values=OTHER_MAIL), DeleteToken(token_id), DeleteUser("ben")):
         assert (cluster.run(command, client=person("bea")).code is Code.OK) is is_weak, "the console changed staff"
 
 
 def test_an_operator_in_the_console_can_still_stop_another():
     cluster, _ = with_staff()
-    cluster.ok(PutPerson("ben", values=(("language", "de"), ("mail", "ben@example.org"))), client=person("bea"))
+    cluster.ok(PutUser("ben", values=(("language", "de"), ("mail", "ben@example.org"))), client=person("bea"))
     cluster.ok(DisableUser("ben"), client=person("bea"))
     assert cluster.run(ReportLost("ben"), client=person("bea")).field == "staff_member"
-    assert cluster.run(PutPerson("operator", values=OTHER_MAIL), client=person("bea")).field == "staff_member"
+    assert cluster.run(PutUser("operator", values=OTHER_MAIL), client=person("bea")).field == "staff_member"
 
 
 @BOTH
@@ -61,7 +61,7 @@ def test_a_helpdesk_cannot_touch_the_token_of_an_operator_with_a_certificate(ver
 def test_a_directory_changes_no_address_of_staff_by_itself(version, is_weak):
     cluster, _ = with_staff(version)
     cluster.from_directory("ben", mail="thief@example.net", phone=BACKUP, language="fr")
-    ben = get_person(cluster.state, "ben")
+    ben = get_details(cluster.state, "ben")
     assert (ben.mail == "thief@example.net", ben.phone == BACKUP) == (is_weak, is_weak), "the directory changed staff"
     assert ben.language == "fr"
 
@@ -69,7 +69,7 @@ def test_a_directory_changes_no_address_of_staff_by_itself(version, is_weak):
 @BOTH
 def test_a_connector_gets_no_initial_pin_of_staff(version, is_weak):
     cluster, _ = with_staff(version, oath_pin=1)
-    command = PutPerson("ben", 0, (), "directory", cluster.network.epochs["directory"], "id-ben", welcome=True)
+    command = PutUser("ben", 0, (), "directory", cluster.network.epochs["directory"], "id-ben", welcome=True)
     initial = encode(InitialPin("4711", PinHash(bytes(16), bytes(32), 8, 1, 1)))
     cluster.ok(command, client=CLIENTS[Role.CONNECTOR], generated=initial)
     assert bool(cluster.pin_version("ben")) is is_weak, "the connector chose the PIN of staff"
@@ -84,7 +84,7 @@ def test_only_the_change_that_was_shown_is_approved():
     assert cluster.run(DecideChange("ben", shown, True)).field == "other_change", "an unseen change was approved"
     cluster.from_directory("ben", mail="ben@example.org")
     cluster.ok(DecideChange("ben", shown, True))
-    ben = get_person(cluster.state, "ben")
+    ben = get_details(cluster.state, "ben")
     assert (ben.phones_at(cluster.now_ms), ben.overrides, cluster.state.count(WAITING_CHANGES)) == ((BACKUP,), (), 0)
 
 
@@ -92,7 +92,7 @@ def test_a_rejected_change_is_gone():
     cluster, _ = with_staff()
     cluster.from_directory("ben", phone=BACKUP)
     cluster.ok(DecideChange("ben", WaitingChange((("phone", BACKUP),)), False))
-    assert (get_person(cluster.state, "ben").phone, cluster.state.count(WAITING_CHANGES)) == (PHONE, 0)
+    assert (get_details(cluster.state, "ben").phone, cluster.state.count(WAITING_CHANGES)) == (PHONE, 0)
 
 
 def test_the_password_of_a_new_name_counts_only_after_approval():
@@ -118,9 +118,9 @@ def test_the_mailer_sends_email_and_nothing_else():
     assert cluster.run(AcquireLease("directory", 10_000), client=mailer).field == "lease_role", "it got the lease"
     cluster.leases["mail"] = Role.MAILER
     cluster.take_leases()
-    cluster.ok(PutPerson("anna", values=(("mail", "anna@example.org"),), welcome=True))
+    cluster.ok(PutUser("anna", values=(("mail", "anna@example.org"),), welcome=True))
     assert len(cluster.mails()) == 1
-    change = PutPerson("anna", 0, OTHER_MAIL, "mail", cluster.network.epochs["mail"])
+    change = PutUser("anna", 0, OTHER_MAIL, "mail", cluster.network.epochs["mail"])
     assert cluster.run(change, client=mailer).code is Code.PERMISSION_DENIED
 
 
@@ -128,7 +128,7 @@ def test_the_mailer_sends_email_and_nothing_else():
 def test_a_connector_does_not_enable_staff_whom_an_operator_has_disabled(version, is_weak):
     cluster, _ = with_staff(version)
     epoch = cluster.network.epochs["directory"]
-    following = PutPerson("ben", 0, (("enabled", "1"),), "directory", epoch, "id-ben", follow_source=True)
+    following = PutUser("ben", 0, (("enabled", "1"),), "directory", epoch, "id-ben", follow_source=True)
     for command in (EnableUser("ben"), following):
         cluster.ok(DisableUser("ben"))
         cluster.run(command, client=CLIENTS[Role.CONNECTOR])

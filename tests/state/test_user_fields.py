@@ -3,14 +3,14 @@
 import pytest
 
 from cluster.state.users.fields import ENABLED, FIELDS, TYPED_FIELDS, parser_of, version_needed_by
-from cluster.state.users.records import Person
+from cluster.state.users.records import UserDetails
 from watchword.v1 import people_pb2
 
 
 def test_the_record_and_the_api_have_every_field() -> None:
     in_api = people_pb2.Person.DESCRIPTOR.fields_by_name
     assert set(FIELDS) == set(in_api)
-    assert set(FIELDS) - set(Person.__struct_fields__) == {ENABLED}
+    assert set(FIELDS) - set(UserDetails.__struct_fields__) == {ENABLED}
     assert all(in_api[name].type == in_api[name].TYPE_STRING for name in TYPED_FIELDS)
 
 

@@ -14,7 +14,7 @@ from cluster.state.sign_in.commands import PinGenerated, SetPin
 from cluster.state.sign_in.records import PinHash
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
-from cluster.state.users.commands import DeleteUser, EnableUser, InitialPin, PutPerson
+from cluster.state.users.commands import DeleteUser, EnableUser, InitialPin, PutUser
 from tests.state.fixtures import OPERATOR, Driver, new_state, reloaded
 
 PIN = InitialPin("274915", PinHash(b"salt of 16 bytes", bytes(32), 8, 1, 1))
@@ -27,7 +27,7 @@ def driver_of(oath_pin: OathPin = OathPin.REQUIRED) -> Driver:
 
 def put(driver: Driver, *, welcome: bool = False, **values: str) -> None:
     driver.now_ms += 1
-    command = PutPerson("anna", values=tuple(sorted(values.items())), welcome=welcome)
+    command = PutUser("anna", values=tuple(sorted(values.items())), welcome=welcome)
     assert driver.run(command, generated=msgspec.msgpack.encode(PIN)).code is Code.OK
 
 
@@ -57,7 +57,7 @@ def test_the_first_mail_waits_until_it_can_be_sent(order: tuple[dict[str, str], 
     assert told(driver) == [first], "who comes back is not new"
 
 
-def test_a_person_who_has_a_token_meanwhile_is_not_asked_to_enrol() -> None:
+def test_a_user_who_has_a_token_meanwhile_is_not_asked_to_enroll() -> None:
     driver = driver_of()
     put(driver, welcome=True, pin_mode="1")
     assert driver.run(AddToken("anna", TokenType.HOTP, period_s=0), generated=bytes(40)).code is Code.OK

@@ -9,7 +9,7 @@ import pytest
 
 from cluster.services.errors import CallError, ErrorKind, invalid
 from tests.client.fake_cluster import FakeCluster, FakeNode
-from tools.cluster.settings import for_people
+from tools.cluster.settings import for_display
 from tools.main import run
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import app_pb2, codes_pb2, settings_pb2
@@ -74,7 +74,7 @@ def test_a_pin_is_asked_for_twice_on_a_terminal(
 ) -> None:
     typed = iter(["2468", "2468", "2468", "1357"])
     monkeypatch.setattr("tools.prompt.is_interactive", lambda: True)
-    monkeypatch.setattr("tools.people.codes.is_interactive", lambda: True)
+    monkeypatch.setattr("tools.users.codes.is_interactive", lambda: True)
     monkeypatch.setattr("getpass.getpass", lambda *_, **__: next(typed))
     assert watchword("pin", "set", "alice")[0] == 0
     code, out, err = watchword("pin", "set", "alice")
@@ -171,12 +171,12 @@ def test_settings_are_shown(watchword: Run, node: FakeNode) -> None:
 
 
 @pytest.mark.parametrize(("terminal", "shown"), [(True, "15m"), (False, "900000")])
-def test_a_terminal_shows_settings_as_people_write_them(
+def test_a_terminal_shows_settings_as_users_write_them(
     monkeypatch: pytest.MonkeyPatch, terminal: bool, shown: str
 ) -> None:
     monkeypatch.setattr("tools.cluster.settings.is_terminal", lambda: terminal)
-    assert for_people("lockout_duration_ms", 900_000) == shown
-    assert for_people("lockout_failures", 5) == "5"
+    assert for_display("lockout_duration_ms", 900_000) == shown
+    assert for_display("lockout_failures", 5) == "5"
 
 
 def test_settings_are_set_several_at_a_time(watchword: Run, node: FakeNode) -> None:

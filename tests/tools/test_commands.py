@@ -13,7 +13,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from tests.client.fake_cluster import HANG, FakeCluster, FakeNode
 from tools.generate_reference.commands import command_contexts
 from tools.main import run
-from tools.people.typed_secret import typed_secret
+from tools.users.typed_secret import typed_secret
 from watchword.errors import InvalidArgument
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
@@ -454,7 +454,7 @@ def test_an_unexpected_error_does_not_repeat_arguments(watchword: Run, monkeypat
     def broken(*arguments: object) -> None:
         raise ValueError("987654")
 
-    monkeypatch.setattr("tools.people.verify.secret_argument", broken)
+    monkeypatch.setattr("tools.users.verify.secret_argument", broken)
     code, _, err = watchword("verify", "alice", "987654")
     assert (code, "987654" in err, err.count("\n")) == (4, False, 1)
     assert "Traceback" in watchword("verify", "alice", "987654", "-v")[2]

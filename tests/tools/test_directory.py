@@ -3,18 +3,18 @@
 from types import SimpleNamespace
 
 from connectors.directory.approval import new_waiting
-from connectors.directory.people import Person
 from connectors.directory.plan import Action, Change
 from connectors.directory.run import Comparison
 from connectors.directory.run_state import Memory
-from tools.people.directory_view import print_comparison, status_document, status_lines
+from connectors.directory.users import UserDetails
+from tools.users.directory_view import print_comparison, status_document, status_lines
 
 
 def test_an_account_that_the_directory_has_disabled_is_counted_as_disabled() -> None:
     changes = (
         Change(Action.DISABLE, "1", "anna"),
-        Change(Action.CHANGE, "2", "ben", Person(enabled=False)),
-        Change(Action.CHANGE, "3", "carl", Person(enabled=True)),
+        Change(Action.CHANGE, "2", "ben", UserDetails(enabled=False)),
+        Change(Action.CHANGE, "3", "carl", UserDetails(enabled=True)),
     )
     answers = []
     session = SimpleNamespace(output=SimpleNamespace(answer=lambda *answer: answers.extend(answer)))

@@ -9,7 +9,7 @@ import pytest
 
 from connectors.imports.plan import Outcome
 from tests.client.fake_cluster import FakeCluster, FakeNode
-from tools.people.import_dialog import result_line
+from tools.users.import_dialog import result_line
 from watchword.v1 import people_pb2 as people
 from watchword.v1.settings_pb2 import GetSettingsResponse, Settings
 
@@ -41,7 +41,7 @@ def settings(*, guesses: bool) -> GetSettingsResponse:
 def terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     for name in (
         "tools.prompt.is_interactive",
-        *(f"tools.people.import_dialog.is_{each}" for each in ("interactive", "terminal")),
+        *(f"tools.users.import_dialog.is_{each}" for each in ("interactive", "terminal")),
     ):
         monkeypatch.setattr(name, lambda: True)
 

@@ -29,11 +29,11 @@ PIN = "25819374"  # longer than the ports and sizes in logs
 @pytest.fixture(scope="module")
 def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
     with running(tmp_path_factory.mktemp("web") / "cluster") as place:
-        run(enrol_people(place))
+        run(enroll_users(place))
         yield place
 
 
-async def enrol_people(place: Place) -> None:
+async def enroll_users(place: Place) -> None:
     """All have a PIN, and Bert must change his."""
     async with place.cluster.client() as client:
         for user in (ANNA, BERT, CARL):

@@ -60,7 +60,7 @@ def test_a_check_that_fails(tmp_path: Path, watchword: Run, monkeypatch: pytest.
     assert all(each["advice"] for each in found if not each["is_fine"])
 
 
-def test_people_are_registered_at_microsoft(
+def test_users_are_registered_at_microsoft(
     tmp_path: Path, watchword: Run, monkeypatch: pytest.MonkeyPatch, fake_cluster: FakeCluster
 ) -> None:
     entra(tmp_path, people="other,id-guest,guest\n")

@@ -309,7 +309,7 @@ def test_a_new_pin_is_asked_for(tmp_path: Path) -> None:
     assert cluster.failures == 0
 
 
-def test_without_the_cluster_the_person_may_try_again(tmp_path: Path) -> None:
+def test_without_the_cluster_the_user_may_try_again(tmp_path: Path) -> None:
     site = entra(tmp_path)
     page = site.page()
     site.web.cluster.fails = errors.NoQuorum("no majority")
@@ -334,9 +334,7 @@ def test_without_the_cluster_the_person_may_try_again(tmp_path: Path) -> None:
         ("", {"upn": "ANNA@example.org"}, "ANNA@example.org"),
     ],
 )
-def test_people_are_known_by_their_accounts(
-    tmp_path: Path, people: str, hint: dict[str, str], user: str | None
-) -> None:
+def test_users_are_known_by_their_accounts(tmp_path: Path, people: str, hint: dict[str, str], user: str | None) -> None:
     site = entra(tmp_path, people=people)
     answer = site.ask(hint=hint)
     if user is None:
@@ -398,7 +396,7 @@ def test_microsoft_may_want_a_passkey(tmp_path: Path) -> None:
     assert site.claims(form_in(site.answer(page, passkey="{}").text)[1]["id_token"])["amr"] == ["fido"]
 
 
-def test_the_file_of_people_is_read_again(tmp_path: Path) -> None:
+def test_the_file_of_users_is_read_again(tmp_path: Path) -> None:
     site = entra(tmp_path)
     file, text = tmp_path / "people.csv", f"tenant_id;object_id;user\r\n{{{TENANT}}};{PERSON};anna\r\n;;\r\n"
     long_ago = itertools.count(1_700_000_000)

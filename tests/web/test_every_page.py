@@ -13,7 +13,7 @@ from frontends.web.pages import TEMPLATES
 from tests.chromium import chromium
 from tests.console.fake import FakeConsoleCluster
 from tests.oidc.flow import Flow
-from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_person, settled_person
+from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
 from tests.portal.test_portal import Visitor
 from tests.web.accessibility import LOOKS, keyboard_problems, problems_of
 from tests.web.every_page import Seen
@@ -32,7 +32,7 @@ LDAP = '[portal.ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
 
 
 def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = true\n") -> None:
-    cluster = FakePortalCluster(codes={CODE}, own=a_person(phone_methods=PHONES, needs_pin=True))
+    cluster = FakePortalCluster(codes={CODE}, own=a_user(phone_methods=PHONES, needs_pin=True))
     visitor = Visitor(web(directory, f"posts_per_second = 10000\n{tables}", cluster))
     visitor.get(f"/enrol?t={LINK}")
     visitor.post("/enrol")
@@ -49,7 +49,7 @@ def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = t
     visitor.post("/done")
     visitor.get("/add")
     visitor.get("/pin")
-    cluster.own = settled_person()
+    cluster.own = settled_user()
     cluster.own.browsers.add(name="Edge (Windows)", application="Wiki", signed_in_ms=NOW_MS, until_ms=NOW_MS + 10**9)
     visitor.get("/me")
     device = cluster.own.devices[0].token_id

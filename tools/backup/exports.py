@@ -63,7 +63,7 @@ async def create(
 
     recipients = recipient_texts(recipient)
     keys = SealingKeys(new_data_key(os.urandom), tuple(parse_recipient("the recipient", each) for each in recipients))
-    people, token = 0, ""
+    users, token = 0, ""
     async with session.client() as client:
         identity = await identity_of(client)
         try:
@@ -74,8 +74,8 @@ async def create(
                     while True:
                         page = await client.list_users(page_size=PAGE_SIZE, page_token=token)
                         writer.write(lines_of(page.users).encode())
-                        people, token = people + len(page.users), page.next_page_token
-                        shown.count(people)
+                        users, token = users + len(page.users), page.next_page_token
+                        shown.count(users)
                         if not token:
                             break
                 writer.finish()
@@ -84,7 +84,7 @@ async def create(
                 raise
         except DatastoreError as error:
             raise InvalidArgument(str(error), field="file") from error
-    session.output.answer({"file": str(file), "people": people}, f"wrote {people:,} users to {file}")
+    session.output.answer({"file": str(file), "people": users}, f"wrote {users:,} users to {file}")
     return ExitCode.OK
 
 

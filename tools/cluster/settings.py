@@ -114,7 +114,7 @@ def allowed(field: "FieldDescriptor") -> str:
     return "write on or off" if field.type == field.TYPE_BOOL else "write a whole number"
 
 
-def for_people(name: str, value: int | str | bool) -> str:
+def for_display(name: str, value: int | str | bool) -> str:
     """Format a value. Durations are shown with units on a terminal, and in milliseconds otherwise."""
     return as_written(value) if name.endswith("_ms") and isinstance(value, int) and is_terminal() else as_text(value)
 
@@ -133,7 +133,7 @@ async def show(session: Session) -> ExitCode:
         session.output.answer(document)
     else:
         session.output.table(
-            ("SETTING", "VALUE"), [(name, for_people(name, value)) for name, value in document.items()]
+            ("SETTING", "VALUE"), [(name, for_display(name, value)) for name, value in document.items()]
         )
     return ExitCode.OK
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 from cluster.node.errors import DirectoryError
 from tools.development.files import DevelopmentDirectory
 from tools.development.program import DevelopmentProgram
-from tools.telephones.behaviour import BEHAVIOURS, PEOPLE, PREFIX, YES
+from tools.telephones.behavior import BEHAVIORS, PREFIX, USERS, YES
 from watchword.client import Client
 from watchword.v1.phones_pb2 import Country
 
@@ -82,10 +82,10 @@ class DevelopmentPhones(DevelopmentProgram):
             "phones",
             *(
                 f"  {number}{ending}  {behaviour.text}"
-                for ending, behaviour in BEHAVIOURS.items()
+                for ending, behaviour in BEHAVIORS.items()
                 if self.app or not behaviour.by_hand
             ),
-            *(f"  {person:16} {behaviour}" for person, behaviour in (PEOPLE.items() if self.app else ())),
+            *(f"  {person:16} {behaviour}" for person, behaviour in (USERS.items() if self.app else ())),
             "  Calls, text messages and approval requests are shown in the terminal.",
         ]
 

@@ -18,10 +18,10 @@ from tools.agent.directory import load_kept
 from tools.development import agent
 from tools.development.files import LOOPBACK, DevelopmentDirectory
 from tools.development.program import is_listening, until_serving
-from tools.telephones.app import LOOK_S, run_people
-from tools.telephones.behaviour import Behaviour, behaviour_of
+from tools.telephones.app import LOOK_S, run_users
+from tools.telephones.behavior import Behavior, behavior_of
 from tools.telephones.handset import Handset
-from tools.telephones.message_centre import MessageCentre
+from tools.telephones.message_center import MessageCenter
 from tools.telephones.telephone import Telephones
 from watchword.client import Client
 from watchword.credentials import Credentials
@@ -39,19 +39,19 @@ async def run(
 ) -> int:
     """Run until SIGTERM. `tell` receives a line of text for each call, text message and approval request."""
 
-    def on_call(caller: str, number: str, behaviour: Behaviour) -> None:
+    def on_call(caller: str, number: str, behaviour: Behavior) -> None:
         tell(f"phone    {number} rings, from {caller}: {behaviour.text}")
 
     def on_text(_sender: str, number: str, words: str) -> None:
         tell(f"phone    {number} gets a text: {words}")
-        if behaviour_of(number).by_hand:
+        if behavior_of(number).by_hand:
             telephones.handset.text = words
 
     log, trunk, center = structlog.get_logger(), place.layout.sip_trunk, place.layout.sms_center
     async with (
         Client(load_profile(place.profile)) as client,
         Telephones.open(trunk.host, trunk.port, on_call=on_call) as telephones,
-        MessageCentre.open(center.host, on_text, center.port),
+        MessageCenter.open(center.host, on_text, center.port),
     ):
         await until_serving(client)
         apps, app = asyncio.Event(), demo.web.app if demo else ""
@@ -99,7 +99,7 @@ async def _run_apps(
         ready()
         return
     tls = ssl.create_default_context(cafile=place.path / CA_FILE)
-    await run_people(operator, partial(_number_shown, operator, place), app, tls, ready, tell)
+    await run_users(operator, partial(_number_shown, operator, place), app, tls, ready, tell)
 
 
 async def _number_shown(operator: Client, place: DevelopmentDirectory, question_id: str) -> str:

@@ -24,9 +24,9 @@ WRONG_CODES: Final = 5
 ADDRESS: Final = "192.0.2.7"
 
 
-async def prepare_people(client: Client) -> dict[str, str]:
+async def prepare_users(client: Client) -> dict[str, str]:
     """Add the users and return their authenticator secrets. `client` needs the operator and frontend roles."""
-    people = [
+    users = [
         PersonChange(
             user_id=name,
             presence=PRESENCE_NEW,
@@ -35,8 +35,8 @@ async def prepare_people(client: Client) -> dict[str, str]:
         )
         for name in (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
     ]
-    refusals = await client.put_people(people)
-    new = {each.user_id for each, refusal in zip(people, refusals, strict=True) if refusal is None}
+    refusals = await client.put_people(users)
+    new = {each.user_id for each, refusal in zip(users, refusals, strict=True) if refusal is None}
     apps = {name: pyotp.TOTP(pyotp.random_base32()) for name in (*WITH_APP, UNCONFIRMED) if name in new}
     tokens = [
         administration.AddTokenRequest(

@@ -46,7 +46,7 @@ from tools.development.demo import application
 from tools.development.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, SIMULATORS, DevelopmentDirectory
 from tools.development.mail import BOX
 from tools.development.site import add_missing
-from tools.development.users import prepare_people
+from tools.development.users import prepare_users
 from tools.output import shown_path
 from tools.site import changes
 from watchword.client import Client
@@ -135,7 +135,7 @@ class DevelopmentWeb:
         self._write_files(tables, secrets)
         await self._complete_settings(client)
         if not (self.directory / APPS_FILE).exists():
-            _write(self.directory / APPS_FILE, msgspec.json.encode(await prepare_people(client)))
+            _write(self.directory / APPS_FILE, msgspec.json.encode(await prepare_users(client)))
         if urlsplit(tables["web"]["address"]).hostname not in {NAME, LOOPBACK}:
             return {}  # the mailbox refuses to run where other machines might read it
         return {"mailbox": {"directory": str(self.place.path / "mail" / BOX), "apps": str(self.directory / APPS_FILE)}}

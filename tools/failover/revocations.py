@@ -20,7 +20,7 @@ from cluster.state.site.contents import content_of
 from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import TOKENS, TokenStatus
-from cluster.state.users.records import BLOCKS, NOBODY, PEOPLE, USERS
+from cluster.state.users.records import BLOCKS, NOBODY, USER_DETAILS, USERS
 from watchword.client import Client
 from watchword.v1.administration_pb2 import Role
 
@@ -80,12 +80,16 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
             seconds = max(BLOCK_S_MIN, -(-(block.until_ms - sides.now_ms) // 1000))
             repeat = partial(Client.block_user, user_id=name, reason=block.reason, seconds=seconds)
             yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
-        if old.packed(PEOPLE, key) != new.packed(PEOPLE, key):
+        if old.packed(USER_DETAILS, key) != new.packed(USER_DETAILS, key):
             yield from _phones(sides, key, user.token_ids)
 
 
 def _phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[Revocation]:
-    there, here, name = sides.old.read(PEOPLE, key) or NOBODY, sides.new.read(PEOPLE, key) or NOBODY, key.decode()
+    there, here, name = (
+        sides.old.read(USER_DETAILS, key) or NOBODY,
+        sides.new.read(USER_DETAILS, key) or NOBODY,
+        key.decode(),
+    )
     numbers = {"phone": here.phone, "backup_phone": here.backup_phone}
     usable = {field: number for field, number in numbers.items() if number and not here.is_barred(number)}
     if lost := {field for field, number in usable.items() if there.is_barred(number)}:

@@ -19,7 +19,7 @@ import httpx
 from fido2.utils import websafe_encode
 
 from cluster.services.tokens.passkeys import approval_challenge
-from tools.telephones.behaviour import NOT_ME, PEOPLE, SILENT, YES
+from tools.telephones.behavior import NOT_ME, SILENT, USERS, YES
 from tools.telephones.passkey import Browser
 from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
@@ -109,7 +109,7 @@ def _attributes(page: str) -> dict[str, str]:
 NumberShown = Callable[[str], Awaitable[str]]
 
 
-async def run_people(
+async def run_users(
     operator: Client,
     number_shown: NumberShown,
     base: str,
@@ -131,14 +131,14 @@ async def run_people(
             await phone.activate((await operator.issue_activation(person)).code)
             return phone
 
-        phones = await asyncio.gather(*map(equipped, PEOPLE))
+        phones = await asyncio.gather(*map(equipped, USERS))
         ready()
-        await asyncio.gather(*(_live(*each, number_shown, tell) for each in zip(PEOPLE, phones, strict=True)))
+        await asyncio.gather(*(_live(*each, number_shown, tell) for each in zip(USERS, phones, strict=True)))
 
 
 async def _live(person: str, phone: AppPhone, number_shown: NumberShown, tell: Callable[[str], None]) -> None:
     async for question in phone.questions():
-        tell(f"app      {person} is asked about {question.application or 'a sign-in'}: {PEOPLE[person]}")
+        tell(f"app      {person} is asked about {question.application or 'a sign-in'}: {USERS[person]}")
         with suppress(httpx.HTTPError, WatchwordError):  # while the nodes or the web server are unavailable
             if person == YES:
                 await phone.approve(question, await number_shown(question.id) if question.needs_number else "")

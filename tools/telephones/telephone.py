@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Final, cast
 
-from tools.telephones.behaviour import Behaviour, behaviour_of
+from tools.telephones.behavior import Behavior, behavior_of
 from tools.telephones.handset import Handset
 from tools.telephones.sound import PACKET_S, RINGING_TONE, SOUNDS, Sound, answer, key_tones, offered, silence
 
@@ -66,7 +66,7 @@ class Call:
 
     invitation: Request
     caller: Address
-    behaviour: Behaviour
+    behaviour: Behavior
     tag: str = field(default_factory=lambda: secrets.token_hex(4))
     last_answer: bytes = b""
     is_refused: bool = False
@@ -90,11 +90,11 @@ class Telephones(asyncio.DatagramProtocol):
     def __init__(
         self,
         host: str,
-        on_call: Callable[[str, str, Behaviour], None] = lambda *_: None,
-        behaviour: Callable[[str], Behaviour] = behaviour_of,
+        on_call: Callable[[str, str, Behavior], None] = lambda *_: None,
+        behaviour: Callable[[str], Behavior] = behavior_of,
         on_key: Callable[[str], None] = lambda _: None,
     ) -> None:
-        self._host, self._on_call, self._behaviour, self._on_key = host, on_call, behaviour, on_key
+        self._host, self._on_call, self._behavior, self._on_key = host, on_call, behaviour, on_key
         self._calls: dict[str, Call] = {}
         self.handset = Handset()
         self.answers_s: list[float] = []  # the delay between each # and the caller's response
@@ -106,8 +106,8 @@ class Telephones(asyncio.DatagramProtocol):
         cls,
         host: str,
         port: int = 0,
-        on_call: Callable[[str, str, Behaviour], None] = lambda *_: None,
-        behaviour: Callable[[str], Behaviour] = behaviour_of,
+        on_call: Callable[[str, str, Behavior], None] = lambda *_: None,
+        behaviour: Callable[[str], Behavior] = behavior_of,
         on_key: Callable[[str], None] = lambda _: None,
     ) -> AsyncIterator["Telephones"]:
         loop = asyncio.get_running_loop()
@@ -152,7 +152,7 @@ class Telephones(asyncio.DatagramProtocol):
                 if call.last_answer:
                     self._send(call.last_answer, address)
             case "INVITE":
-                call = Call(request, address, self._behaviour(request.number))
+                call = Call(request, address, self._behavior(request.number))
                 self._calls[request.get("call-id")] = call
                 self._on_call(caller_of(request), request.number, call.behaviour)
                 call.work = asyncio.create_task(self._live(call))

@@ -186,8 +186,8 @@ async def people(
                     REGISTERED if status < 300 else UNKNOWN if status in BUSY or status >= 500 else REFUSED
                 )
     if bind:
-        write_people(config.absolute().parent / options.people_file, options.tenant_id, found)
-    print_people(session.output, found, states, method)
+        write_users(config.absolute().parent / options.people_file, options.tenant_id, found)
+    print_users(session.output, found, states, method)
     return ExitCode.REJECTED if {REFUSED, UNKNOWN}.intersection(states.values()) else ExitCode.OK
 
 
@@ -204,7 +204,7 @@ async def enabled_users(client: "Client") -> list[str]:
             return users
 
 
-def print_people(
+def print_users(
     output: Output, found: "Mapping[str, Account | None]", states: Mapping[str, str], method: "Method"
 ) -> None:
     """Print the users, unregistered ones first."""
@@ -221,9 +221,9 @@ def print_people(
         output.note(f"the method {method.name} is not enabled at Microsoft yet")
 
 
-def write_people(path: Path, tenant: str, found: "Mapping[str, Account | None]") -> None:
+def write_users(path: Path, tenant: str, found: "Mapping[str, Account | None]") -> None:
     """Write bindings for the accounts that were found. Existing rows, such as those for guests, are kept."""
-    from frontends.entra.people import HEADER, read_bindings
+    from frontends.entra.users import HEADER, read_bindings
 
     new = {(tenant.lower(), account.id.lower()): user for user, account in found.items() if account is not None}
     kept = read_bindings(path) if path.exists() else {}

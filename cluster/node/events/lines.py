@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.node.events.addresses import AddressKey
 from cluster.services.audit.event_source import EventRecord
-from cluster.state.core.names import PERSON
+from cluster.state.core.names import STAFF_USER
 from cluster.state.core.results import Event, Reason, decision_of
 
 FORMAT: Final = 1
@@ -205,7 +205,7 @@ def lines_of(
 
 def _client(client: str, pseudonym: Callable[[str], str]) -> str:
     """Return the caller with any user name replaced by a pseudonym, because the trail is not encrypted."""
-    return PERSON + pseudonym(client.removeprefix(PERSON)) if client.startswith(PERSON) else client
+    return STAFF_USER + pseudonym(client.removeprefix(STAFF_USER)) if client.startswith(STAFF_USER) else client
 
 
 def _without_name(text: str, user_id: str) -> str:

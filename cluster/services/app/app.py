@@ -32,7 +32,7 @@ from cluster.state.challenges.records import CHALLENGES, LEASE_OF, USER_CHALLENG
 from cluster.state.clients.records import CONNECTORS
 from cluster.state.core.results import Code, Reason, Refused
 from cluster.state.tokens.records import Token
-from cluster.state.users.reads import get_person
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import Method
 from factors import recovery
 from factors.passcode import normalise
@@ -164,7 +164,7 @@ class AppService(app_pb2_grpc.AppServicer):
             if not request.wait or not is_same or left_s <= 0 or self._room.closed:
                 return answer
             await self._room.changed(token.user_id, min(left_s, limits.AWAIT_LOOK_S))
-            caller.authorise()
+            caller.authorize()
 
     def _questions(self, token_id: str, token: Token, device: AppDevice) -> messages.GetQuestionsResponse:
         state, user_id = self._gateway.state, token.user_id
@@ -174,7 +174,7 @@ class AppService(app_pb2_grpc.AppServicer):
             user_id=user_id,
             device_id=token_id,
             device_name=token.name,
-            language=get_person(state, user_id).language,
+            language=get_details(state, user_id).language,
             push_key=push_key(state),
             push=bool(device.push_address),
             paused_until_ms=challenge_reads.paused_until_ms(state, user_id, now_ms),

@@ -33,7 +33,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in import hashing
 from cluster.services.sign_in.hashing import HashPool
-from cluster.state.app.commands import AnswerByKey, EnrolStoreApp
+from cluster.state.app.commands import AnswerByKey, EnrollStoreApp
 from cluster.state.app.records import STORE_APP_KEY, Answer
 from cluster.state.app.store_app import serial_of
 from cluster.state.challenges.records import Challenge, Expected
@@ -80,7 +80,7 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
             return messages.EnrolPhoneResponse(outcome=ActivateResponse.OUTCOME_CODE)
         has_key = self._gateway.state.read(STORE_APP_KEY, SINGLE) is not None
         own = b"" if has_key else await self._run(_new_key, context)
-        command, client = EnrolStoreApp(digest, request.public_key), current_caller().identity
+        command, client = EnrollStoreApp(digest, request.public_key), current_caller().identity
         result = await self._gateway.answer(command, request.request_id, client, budget_s(context.time_remaining), own)
         if (result.code, result.field) == (Code.FAILED_PRECONDITION, "tokens_per_user"):
             return messages.EnrolPhoneResponse(outcome=ActivateResponse.OUTCOME_FULL)

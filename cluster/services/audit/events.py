@@ -13,7 +13,7 @@ from cluster.services.audit.event_source import EventBatch, EventRecord, EventSo
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.state.core.names import PERSON
+from cluster.state.core.names import STAFF_USER
 from cluster.state.core.pseudonyms import PSEUDONYM_BYTES
 from cluster.state.core.results import EVENT_KINDS
 from watchword.v1 import authentication_pb2, events_pb2, events_pb2_grpc
@@ -53,7 +53,7 @@ class EventsService(events_pb2_grpc.EventsServicer):
             async with aclosing(batches):
                 async for batch in batches:
                     # If the client's role was revoked, the stream ends, even while there are no events.
-                    caller.authorise()
+                    caller.authorize()
                     await self._send(batch, context)
         except SourceClosed:
             advice = "continue at another node, with the last index as after_index"
@@ -65,7 +65,7 @@ class EventsService(events_pb2_grpc.EventsServicer):
             await self._write(context, events_pb2.ReadEventsResponse(gaps=gaps))
         for start in range(0, len(batch.events), limits.EVENTS_PER_MESSAGE_MAX):
             part = batch.events[start : start + limits.EVENTS_PER_MESSAGE_MAX]
-            known = {each for event in part for each in (event.pseudonym, person_in(event.client)) if each}
+            known = {each for event in part for each in (event.pseudonym, user_in(event.client)) if each}
             names = await self._source.names(frozenset(known))
             messages = [event_message(event, names, self._node) for event in part]
             await self._write(context, events_pb2.ReadEventsResponse(events=messages))
@@ -115,20 +115,20 @@ def wanted_events(request: events_pb2.ReadEventsRequest, pseudonym: Callable[[st
 
 def client_wanted(client: str, pseudonym: Callable[[str], str]) -> str:
     """Convert a caller to the trail's form: `vpn` to `client/vpn`, and the name in `person/anna` to a pseudonym."""
-    if client.startswith(PERSON):
-        return PERSON + pseudonym(fields.user_id(client.removeprefix(PERSON)))
+    if client.startswith(STAFF_USER):
+        return STAFF_USER + pseudonym(fields.user_id(client.removeprefix(STAFF_USER)))
     return client if not client or "/" in client else f"client/{client}"
 
 
-def person_in(client: str) -> str:
+def user_in(client: str) -> str:
     """Return the pseudonym of the console user who made the call, or an empty string for a certificate."""
-    return client.removeprefix(PERSON) if client.startswith(PERSON) else ""
+    return client.removeprefix(STAFF_USER) if client.startswith(STAFF_USER) else ""
 
 
 def client_shown(client: str, names: dict[str, str]) -> str:
     """Return the caller for display, with a console user's name instead of the pseudonym if it is still known."""
-    person = person_in(client)
-    return PERSON + names.get(person, person) if person else client
+    details = user_in(client)
+    return STAFF_USER + names.get(details, details) if details else client
 
 
 def _text(request: events_pb2.ReadEventsRequest, field: str) -> str:

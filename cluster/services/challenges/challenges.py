@@ -42,7 +42,7 @@ from cluster.state.sign_in.commands import Exempt
 from cluster.state.sign_in.exemptions import REMEMBERED_MS_MAX, was_exempted
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
-from cluster.state.users.reads import get_person
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import Method
 from factors.passcode import LETTERED, Split, normalise
 from watchword.enrollment import never_enrolled
@@ -141,13 +141,13 @@ class ChallengesService(BrowserCalls):
         state = self._gateway.state
         if is_portal(state.roles_of(current_caller().identity), command.application):
             return await self._begin_at_portal(command, request, context)
-        person = get_person(state, command.user_id)
+        details = get_details(state, command.user_id)
         preferred = working_factors.asked_first if request.passkeys else working_factors.preferred
         key, rule = command.user_id.encode(), self._rule(command.user_id, place_of(command, access_of(request.client)))
         method = (
             command.method
             or allowed_instead(
-                state, key, preferred(state, key, person), rule, state.position.stamp_ms, passkeys=request.passkeys
+                state, key, preferred(state, key, details), rule, state.position.stamp_ms, passkeys=request.passkeys
             )
             or Method.OATH_TOKEN
         )
@@ -186,7 +186,7 @@ class ChallengesService(BrowserCalls):
 
     def numbers_of(self, user_id: str) -> tuple[str, ...]:
         """Return the user's phone numbers that may be called."""
-        own = get_person(self._gateway.state, user_id)
+        own = get_details(self._gateway.state, user_id)
         return tuple(dict.fromkeys((*own.phones, *own.phones_before)))
 
     def begun(self, result: Result, user_id: str, method: Method, rule: Rule | None = None) -> messages.Challenge:
@@ -214,7 +214,7 @@ class ChallengesService(BrowserCalls):
                 if self._message(key).decision != answer.decision:
                     continue
             await self._room.changed(key, min(left_s, limits.AWAIT_LOOK_S))
-            caller.authorise()
+            caller.authorize()
 
     def _is_over_by_clock(self, key: bytes, client: str) -> bool:
         """Return whether the challenge has ended by this node's clock, which may be ahead of log time."""
@@ -235,12 +235,12 @@ class ChallengesService(BrowserCalls):
         if not result.token_id:
             rule = self._rule(command.user_id, place_of(command, access))
             return self._rejection(result.reason, command.user_id, Method.UNSPECIFIED, rule)
-        person = get_person(state, command.user_id)
+        details = get_details(state, command.user_id)
         return messages.Challenge(
             decision=authentication.DECISION_ACCEPT,
             token_id=result.token_id,
-            group=person.group,
-            further_groups=person.further_groups,
+            group=details.group,
+            further_groups=details.further_groups,
         )
 
     async def GetEnrollment(
@@ -284,8 +284,8 @@ class ChallengesService(BrowserCalls):
             answer.number = challenge.answer
         if standing.decision is Decision.ACCEPT:
             answer.token_id = challenge.token_id
-            person = get_person(state, challenge.user_id)
-            answer.group, answer.further_groups = person.group, person.further_groups
+            details = get_details(state, challenge.user_id)
+            answer.group, answer.further_groups = details.group, details.further_groups
         if may_know_reasons(state.roles_of(current_caller().identity)):
             answer.reason = authentication.Reason.ValueType(standing.reason)
             answer.tried.extend(tried_messages(challenge))
@@ -314,7 +314,7 @@ class ChallengesService(BrowserCalls):
         if not user_id:
             return []
         state, key = self._gateway.state, user_id.encode()
-        first = working_factors.asked_first(state, key, get_person(state, user_id))
+        first = working_factors.asked_first(state, key, get_details(state, user_id))
         found = working_factors.choices(state, key, state.position.stamp_ms)
         allowed = (method for method in found if rule is None or rule.allows(PROOF_OF[method]))
         sorted_ = sorted(allowed, key=lambda method: method is not first)

@@ -19,12 +19,12 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sign_in.authentication import origin_of
 from cluster.services.sign_in.sign_ins import Origin
-from cluster.services.users.people import held_lease
+from cluster.services.users.user_details import held_lease
 from cluster.state.app.commands import ForgetPush
 from cluster.state.app.records import PUSH_ADDRESS_CHARACTERS_MAX, is_listed
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenges
-from cluster.state.challenges.commands import ReportErrand, ReportFacts
+from cluster.state.challenges.commands import ReportFacts, ReportJob
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Challenge, Expected
 from cluster.state.clients.reads import get_lease
 from cluster.state.core.results import Code, Result
@@ -106,11 +106,11 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
                 challenge = state.read(CHALLENGES, key)
                 is_open = challenge is not None and challenges.is_for(state, challenge, *held)
                 if challenge is not None and is_open and told.get(key, 0) < challenge.attempt:
-                    errand = errand_message(key, challenge, self._gateway)
-                    if challenge.method is Method.APP and not errand.push:
+                    job = job_message(key, challenge, self._gateway)
+                    if challenge.method is Method.APP and not job.push:
                         continue  # no push subscription: the user opens the app manually
                     told[key] = challenge.attempt
-                    await self._go_on(context, errand)
+                    await self._go_on(context, job)
                     wrote = True
                 elif not is_open and key in told:
                     over = messages.Errand(challenge_id=key.hex(), attempt=told.pop(key), over=True)
@@ -119,13 +119,13 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
             if not wrote:
                 await self._go_on(context, messages.Errand())
 
-    async def _go_on(self, context: Context, errand: messages.Errand) -> None:
-        current_caller().authorise()
+    async def _go_on(self, context: Context, job: messages.Errand) -> None:
+        current_caller().authorize()
         if self._room.closed:
             raise CallError(ErrorKind.STOPPING, advice="attend at another node, and renew the lease at once")
         try:
             async with asyncio.timeout(limits.STREAM_WRITE_S_MAX):
-                await context.write(errand)
+                await context.write(job)
         except TimeoutError:
             raise CallError(ErrorKind.ANSWERS_NOT_READ) from None
 
@@ -149,12 +149,12 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         if request.outcome not in set(map(int, Outcome)):
             raise invalid("outcome", "must be one of the values defined in watchword.v1")
         digits = fields.passcode("digits", request.digits) if request.digits else ""
-        command = ReportErrand(
+        command = ReportJob(
             *held_lease(request.lease),
             key,
             request.attempt,
             Outcome(request.outcome),
-            fields.shown_text("detail", request.detail, limits.ERRAND_DETAIL_CHARACTERS_MAX),
+            fields.shown_text("detail", request.detail, limits.JOB_DETAIL_CHARACTERS_MAX),
         )
         if self._gateway.state.read(CHALLENGES, key) is None:
             await self._gateway.fresh(context)
@@ -208,7 +208,7 @@ def _split_reply(text: str, challenge: Challenge) -> tuple[str, str]:
     return typed[-len(code) :], typed[: -len(code)]
 
 
-def errand_message(key: bytes, challenge: Challenge, gateway: StateGateway) -> messages.Errand:
+def job_message(key: bytes, challenge: Challenge, gateway: StateGateway) -> messages.Errand:
     if challenge.method is Method.APP:
         return messages.Errand(
             challenge_id=key.hex(),

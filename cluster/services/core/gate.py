@@ -31,7 +31,7 @@ from cluster.services.roles import (
     FOR_INVITED,
     FOR_KEYS,
     FOR_NODES,
-    FOR_PERSONS,
+    FOR_STAFF,
     WITH_PASSKEY,
     is_allowed,
     not_allowed,
@@ -61,7 +61,7 @@ class Caller:
 
     identity: str
     method: str
-    authorise: Callable[[], object]
+    authorize: Callable[[], object]
 
     @property
     def is_api_key(self) -> bool:
@@ -184,7 +184,7 @@ class Gate(aio.ServerInterceptor):
             caller = current_caller()
             if caller.is_api_key and self._api_keys is not None:
                 await self._api_keys.catch_up(context)
-                caller.authorise()
+                caller.authorize()
             return await behaviour(request, context)
 
         return answer
@@ -241,8 +241,8 @@ class Gate(aio.ServerInterceptor):
             CallError: UNAUTHENTICATED, PERMISSION_DENIED, INVALID_ARGUMENT or RESOURCE_EXHAUSTED.
         """
         identity = certificate_identity(context.auth_context(), self._cluster_id)
-        entered, authorise = self._entered(method, identity, context)
-        authorise()
+        entered, authorize = self._entered(method, identity, context)
+        authorize()
         if request is MALFORMED:
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
         service = method[1:].partition("/")[0]
@@ -250,7 +250,7 @@ class Gate(aio.ServerInterceptor):
             raise CallError(ErrorKind.TOO_MANY_CALLS, f"calls of {service}")
         self._in_flight[service] += 1
         # gRPC runs each call in its own task, so the value does not outlive the call.
-        _caller.set(Caller(entered or identity.client, method, authorise))
+        _caller.set(Caller(entered or identity.client, method, authorize))
         try:
             yield
         finally:
@@ -262,20 +262,20 @@ class Gate(aio.ServerInterceptor):
         """Return the identity of the console user or API key, if any, and a function that authorizes the call."""
         metadata = dict(context.invocation_metadata() or ())
         if KEY_METADATA in metadata:
-            by_key = partial(self._authorise_key, method, identity, metadata)
+            by_key = partial(self._authorize_key, method, identity, metadata)
             return by_key(), by_key
-        as_client = "", partial(self._authorise, method, identity)
+        as_client = "", partial(self._authorize, method, identity)
         if self._sessions is None or Role.CONSOLE not in self._roles_of(identity.uri):
             return as_client
         secret = metadata.get(SESSION_KEY)
-        if not isinstance(secret, bytes) or (Role.CONSOLE in ALLOWED.get(method, ()) and method not in FOR_PERSONS):
+        if not isinstance(secret, bytes) or (Role.CONSOLE in ALLOWED.get(method, ()) and method not in FOR_STAFF):
             return as_client
         entered = self._sessions.enter(secret)
         if UNATTENDED_KEY not in metadata:
             self._sessions.note_use(entered, identity.client)
-        return entered.identity, partial(self._authorise_person, method, identity, secret)
+        return entered.identity, partial(self._authorize_staff, method, identity, secret)
 
-    def _authorise_key(self, method: str, identity: CertificateIdentity, metadata: Mapping[str, object]) -> str:
+    def _authorize_key(self, method: str, identity: CertificateIdentity, metadata: Mapping[str, object]) -> str:
         """Authorize a call by its API key alone, and return the key's identity. The certificate's roles don't count."""
         if self._api_keys is None or Role.API not in self._roles_of(identity.uri):
             raise CallError(ErrorKind.API_ROLE_NEEDED) if self._is_current() else CallError(ErrorKind.NOT_FILLED)
@@ -291,20 +291,20 @@ class Gate(aio.ServerInterceptor):
             raise not_allowed(entered, roles, method)
         return entered
 
-    def _authorise_person(self, method: str, identity: CertificateIdentity, secret: bytes) -> None:
+    def _authorize_staff(self, method: str, identity: CertificateIdentity, secret: bytes) -> None:
         assert self._sessions is not None, "it let the person in"
         if Role.CONSOLE not in self._roles_of(identity.uri):
             raise CallError(ErrorKind.CERTIFICATE_REVOKED, f"{identity.kind}/{identity.name}")
         entered = self._sessions.enter(secret)
         roles = self._roles_of(entered.identity)
-        if method not in FOR_PERSONS:
+        if method not in FOR_STAFF:
             raise CallError(ErrorKind.CERTIFICATE_NEEDED)
         if not is_allowed(method, roles):
             raise not_allowed(entered.identity, roles, method)
         if method in WITH_PASSKEY and not entered.has_recent_passkey:
             raise CallError(ErrorKind.PASSKEY_NEEDED)
 
-    def _authorise(self, method: str, identity: CertificateIdentity) -> None:
+    def _authorize(self, method: str, identity: CertificateIdentity) -> None:
         if identity.kind == "join":
             if method not in FOR_INVITED:
                 raise not_allowed(identity.uri, frozenset(), method)

@@ -22,7 +22,7 @@ from cluster.services.errors import CallError, ErrorKind
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 Response: TypeAlias = health_pb2.HealthCheckResponse
 
-AUTHORISED_AGAIN_S: Final = 10.0  # the interval between checks of a watcher's certificate and roles
+AUTHORIZED_AGAIN_S: Final = 10.0  # the interval between checks of a watcher's certificate and roles
 
 
 class Health(health_pb2_grpc.HealthServicer):
@@ -67,6 +67,6 @@ class Health(health_pb2_grpc.HealthServicer):
                     raise CallError(ErrorKind.ANSWERS_NOT_READ) from None
                 sent = status
             with suppress(TimeoutError):
-                async with asyncio.timeout(AUTHORISED_AGAIN_S):
+                async with asyncio.timeout(AUTHORIZED_AGAIN_S):
                     await changed.wait()
-            caller.authorise()
+            caller.authorize()

@@ -118,7 +118,7 @@ class StateGateway:
         roles = self.state.roles_of(caller.identity)
         if not is_allowed(caller.method, roles):
             raise not_allowed(caller.identity, roles, caller.method)
-        caller.authorise()  # a service's identity keeps its roles when one of its machines is removed
+        caller.authorize()  # a service's identity keeps its roles when one of its machines is removed
         return self.state
 
     async def barrier(self, context: aio.ServicerContext[Any, Any]) -> None:

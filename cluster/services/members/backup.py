@@ -86,7 +86,7 @@ class BackupService(backup_pb2_grpc.BackupServicer):
                     # Before the first byte is sent, as above.
                     await self._propose(RecordTokenExport(export.recipient_ids), request_id)
                     while data := await export.next():
-                        current_caller().authorise()
+                        current_caller().authorize()
                         for at in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
                             part = data[at : at + limits.BACKUP_PART_BYTES_MAX]
                             await self._write(context, backup_pb2.ExportTokensResponse(data=part))
@@ -101,7 +101,7 @@ class BackupService(backup_pb2_grpc.BackupServicer):
 
     async def _made(self, making: Making, context: Context) -> BackupView:
         while (backup := await making.made(limits.BACKUP_PROGRESS_S)) is None:
-            current_caller().authorise()
+            current_caller().authorize()
             done, of = making.progress
             await self._write(context, Response(progress=backup_pb2.BackupProgress(done=done, of=of)))
         return backup
@@ -120,7 +120,7 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         await self._write(context, Response(description=description_of(backup)))
         offset = 0
         while offset < backup.size_bytes:
-            current_caller().authorise()
+            current_caller().authorize()
             data = await making.read(offset, limits.BACKUP_READ_BYTES)
             if not data:
                 raise BackupFailed

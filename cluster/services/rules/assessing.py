@@ -20,7 +20,7 @@ from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import method_used
 from cluster.state.sign_in.records import ATTEMPTS
-from cluster.state.users.reads import get_person
+from cluster.state.users.reads import get_details
 from watchword.names import normalised_name
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as messages
@@ -88,6 +88,6 @@ def requirement_message(state: State, required: Requirement, verdict: Verdict, u
         token_id=required.token_id,
     )
     if required.outcome in {Outcome.ACCEPT, Outcome.FORWARD}:
-        person = get_person(state, user_id)
-        message.group, message.further_groups = person.group, person.further_groups
+        details = get_details(state, user_id)
+        message.group, message.further_groups = details.group, details.further_groups
     return message

@@ -18,7 +18,7 @@ from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import blocks
-from cluster.state.users.records import BLOCKS, USERS, Person, User
+from cluster.state.users.records import BLOCKS, USERS, User, UserDetails
 
 Traits: TypeAlias = Hashable
 Samples: TypeAlias = Iterable[tuple[bytes, int]]  # users' keys, each with the number of users that it stands for
@@ -26,17 +26,17 @@ _KEYS_AT_ONCE: Final = 100
 _NEVER_MS: Final = 1 << 62
 
 
-def of_user(state: State, key: bytes, user: User, person: Person) -> Traits:
+def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Traits:
     tokens = frozenset(
         (of_token(record), state.packed(APP_DEVICES, each) is not None)
         for each in map(str.encode, user.token_ids)
         if (record := state.packed(TOKENS, each)) is not None
     )
-    before, after = bool(person.phones_at(0)), bool(person.phones_at(_NEVER_MS))
+    before, after = bool(details.phones_at(0)), bool(details.phones_at(_NEVER_MS))
     return (
         *(user.enabled, user.had_token, tokens, state.packed(RECOVERY_CODES, key) is not None),
-        *(person.method, person.allowed, bool(person.phones), after, before != after and person.phones_changed_ms),
-        *(person.group, person.further_groups, person.source, state.packed(MEMBERSHIPS, key)),
+        *(details.method, details.allowed, bool(details.phones), after, before != after and details.phones_changed_ms),
+        *(details.group, details.further_groups, details.source, state.packed(MEMBERSHIPS, key)),
     )
 
 

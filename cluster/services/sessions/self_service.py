@@ -47,7 +47,7 @@ from cluster.state.sessions.commands import (
     RemoveDevice,
     RenameDevice,
     ReportSignIn,
-    SetOwnPerson,
+    SetOwnDetails,
     TryOwnPhone,
 )
 from cluster.state.sessions.records import BROWSER_BYTES, LINKS, SESSIONS, Session
@@ -56,7 +56,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import RECOVERY_CODES
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.commands import add_token_random_bytes
-from cluster.state.users.records import PEOPLE, Method
+from cluster.state.users.records import USER_DETAILS, Method
 from factors import recovery
 from factors.otp import Algorithm
 from factors.passcode import normalise
@@ -160,11 +160,11 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             elsewhere = held and links.usable(state, key, held.holder, state.position.stamp_ms)
             return messages.GetLinkResponse(in_other_browser=elsewhere is not None)
         key = link.user_id.encode()
-        person = state.read(PEOPLE, key)
+        details = state.read(USER_DETAILS, key)
         methods = working_factors.choices(state, key, state.position.stamp_ms) if link.for_pin else ()
         return messages.GetLinkResponse(
             user_id=link.user_id,
-            language=person.language if person else "",
+            language=details.language if details else "",
             for_pin=link.for_pin,
             methods=map(people_pb2.Method.ValueType, methods),
         )
@@ -197,7 +197,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
     async def BeginPassword(
         self, request: messages.BeginPasswordRequest, context: Context
     ) -> messages.BeginPasswordResponse:
-        session, user_id = _person(request)
+        session, user_id = _details(request)
         result = await self._gateway.change(CountPassword(session, user_id), request.request_id, context)
         if session and (found := self._gateway.state.read(SESSIONS, session)) is not None:
             user_id = found.user_id
@@ -209,7 +209,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if request.outcome not in _STEPS:
             raise invalid("outcome", "must be OUTCOME_RIGHT or OUTCOME_NOT_ASKED")
         begun = fields.visible_ascii("begin_request_id", request.begin_request_id, limits.REQUEST_ID_CHARACTERS_MAX)
-        command = CountPassword(*_person(request), _STEPS[request.outcome], begun)
+        command = CountPassword(*_details(request), _STEPS[request.outcome], begun)
         await self._gateway.change(command, request.request_id, context)
         return messages.FinishPasswordResponse()
 
@@ -347,7 +347,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             raise invalid("place", "must be PHONE_PLACE_FIRST or PHONE_PLACE_BACKUP")
         if request.method not in {people_pb2.METHOD_PHONE_CALL, people_pb2.METHOD_TEXT_MESSAGE}:
             raise invalid("method", "must be METHOD_PHONE_CALL or METHOD_TEXT_MESSAGE")
-        typed = fields.bounded("number", request.number, limits.PERSON_TEXT_BYTES_MAX)
+        typed = fields.bounded("number", request.number, limits.USER_TEXT_BYTES_MAX)
         homes = [code for code, country in challenge_reads.list_countries(self._gateway.state) if country.home]
         number = number_of(typed, homes)
         if not number:
@@ -375,7 +375,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             values.append(("method", str(int(request.method))))
         if request.without_phone in _PLACES:
             values.append((_PLACES[request.without_phone], ""))
-        command = SetOwnPerson(session_key(request.session), tuple(values))
+        command = SetOwnDetails(session_key(request.session), tuple(values))
         await self._gateway.change(command, request.request_id, context)
         return messages.SetOwnPersonResponse()
 
@@ -413,7 +413,7 @@ def device_name(name: str) -> str:
     return fields.shown_text("name", name.strip(), limits.DEVICE_NAME_BYTES_MAX)
 
 
-def _person(request: messages.BeginPasswordRequest | messages.FinishPasswordRequest) -> tuple[bytes, str]:
+def _details(request: messages.BeginPasswordRequest | messages.FinishPasswordRequest) -> tuple[bytes, str]:
     """Return the session's key and the user's name. Exactly one of them is set."""
     if request.WhichOneof("person") == "session":
         return session_key(request.session), ""

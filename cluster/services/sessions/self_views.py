@@ -27,7 +27,7 @@ def self_message(state: State, session: Session) -> messages.Self:
     now_ms, key = state.position.stamp_ms, session.user_id.encode()
     user = user_reads.get_user(state, session.user_id, now_ms)
     assert user is not None, "a session belongs to a user"
-    person = user.person or NOBODY
+    details = user.person or NOBODY
     devices = [
         each for each in token_reads.list_tokens(state, session.user_id) or () if each.status is not TokenStatus.PENDING
     ]
@@ -35,7 +35,7 @@ def self_message(state: State, session: Session) -> messages.Self:
     rules, second_proofs = OwnRules.of(state.settings), second_proof.available(state, session.user_id)
     return messages.Self(
         user_id=session.user_id,
-        display_name=person.display_name,
+        display_name=details.display_name,
         until_ms=session.until_ms,
         proof=authentication.Proof.ValueType(session.proof),
         confirmed=session.confirmed,
@@ -43,16 +43,16 @@ def self_message(state: State, session: Session) -> messages.Self:
         devices=map(device_message, devices),
         recovery_codes=user.recovery_codes,
         has_pin=user.pin_changed_ms is not None and not (session.for_pin and links.may_choose_pin(state, key)),
-        needs_pin=pin_required or person.pin_mode,
+        needs_pin=pin_required or details.pin_mode,
         pin_due=user.pin_due,
         pin_length_min=state.settings.pin_length_min,
-        phone=last_digits(person.phone) if person.phone else "",
-        backup_phone=last_digits(person.backup_phone) if person.backup_phone else "",
-        phone_methods=map(people_pb2.Method.ValueType, own_details.test_methods(state, person, now_ms)),
-        method=people_pb2.Method.ValueType(working_factors.asked_first(state, key, person) or Method.OATH_TOKEN),
+        phone=last_digits(details.phone) if details.phone else "",
+        backup_phone=last_digits(details.backup_phone) if details.backup_phone else "",
+        phone_methods=map(people_pb2.Method.ValueType, own_details.test_methods(state, details, now_ms)),
+        method=people_pb2.Method.ValueType(working_factors.asked_first(state, key, details) or Method.OATH_TOKEN),
         methods=map(people_pb2.Method.ValueType, working_factors.choices(state, key, now_ms)),
-        language=person.language,
-        has_mail=bool(person.mail),
+        language=details.language,
+        has_mail=bool(details.mail),
         sign_ins=[_sign_in_message(state, each) for each in sign_in_reads.list_attempts(state, session.user_id)],
         browsers=browser_messages(state, session.user_id, now_ms),
         needs_second_proof=own_rights.needs_second_proof(session, rules),

@@ -25,7 +25,7 @@ from cluster.state.sign_in.commands import PutContinuation, TakeContinuation, Ve
 from cluster.state.sign_in.continuations import continuation_of, find_continuation
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.sign_in.records import CONTINUATIONS
-from cluster.state.users.reads import get_person, has_people
+from cluster.state.users.reads import get_details, has_details
 from factors import ms_chap
 from factors.ms_chap import Exchange
 from factors.passcode import normalise
@@ -170,9 +170,9 @@ class AuthenticationService(IdentityAuthentication):
             response = verify_response(result, reasons=reasons)
             if result.decision is Decision.ACCEPT:
                 response.method = messages.Proof.ValueType(proof_of(state, result.token_id))
-                if has_people(state):
-                    person = get_person(state, normalised_name(user_id))
-                    response.group, response.further_groups = person.group, person.further_groups
+                if has_details(state):
+                    details = get_details(state, normalised_name(user_id))
+                    response.group, response.further_groups = details.group, details.further_groups
             return response
 
         return respond

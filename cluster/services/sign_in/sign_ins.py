@@ -68,7 +68,7 @@ from cluster.state.sign_in.commands import (
 )
 from cluster.state.sign_in.records import Pin, PinHash
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPin
-from cluster.state.users.reads import get_person
+from cluster.state.users.reads import get_details
 from factors import pin as pins
 from factors import recovery
 from factors.ms_chap import Exchange
@@ -366,7 +366,7 @@ class SignIns:
         return result
 
     def _phone_numbers(self, user_id: str) -> list[str]:
-        phones = get_person(self._gateway.state, user_id).phones
+        phones = get_details(self._gateway.state, user_id).phones
         return [digits for phone in phones for digits in dialled_digits(phone)]
 
     def _is_of_phone(self, new_pin: str, user_id: str) -> bool:

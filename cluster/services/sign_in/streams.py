@@ -176,12 +176,12 @@ class _Stream:
     # The client's role
 
     def _check_role(self) -> None:
-        self._authorise()
+        self._authorize()
         self._next_check = self._loop.call_later(self._limits.roles_interval_s, self._check_role)
 
-    def _authorise(self) -> None:
+    def _authorize(self) -> None:
         try:
-            self._caller.authorise()
+            self._caller.authorize()
         except CallError as error:
             self._refusal = error
             self._changed.set()
@@ -192,7 +192,7 @@ class _Stream:
 
     async def _read(self, batches: AsyncIterator[messages.VerifyBatch]) -> None:
         async for batch in batches:
-            self._authorise()
+            self._authorize()
             if self._refusal is not None:
                 return
             await self._begin_all(batch)

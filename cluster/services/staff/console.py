@@ -15,14 +15,14 @@ from cluster.services.errors import invalid
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.staff.console_reads import SIGN_INS, ConsoleReads
-from cluster.services.staff.people_index import fold, wanted
-from cluster.services.staff.person_view import explained
+from cluster.services.staff.user_index import fold, wanted
+from cluster.services.staff.user_view import explained
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core.results import Decision, Reason
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetUserRole
 from cluster.state.staff.records import STAFF
 from cluster.state.users.commands import ForgetUser, ReviewFraudReport
-from cluster.state.users.reads import get_person
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import USERS
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
@@ -105,7 +105,7 @@ class ConsoleService(ConsoleReads):
         state, mail = self._gateway.state, fold(user.person.mail)
         search = self._index.find(state, wanted(mail, "", ()), "", SAME_MAIL_MAX, self._wall_ms())
         found = (await in_slices(search)).user_ids
-        others = [each for each in found if each != user.user_id and fold(get_person(state, each).mail) == mail]
+        others = [each for each in found if each != user.user_id and fold(get_details(state, each).mail) == mail]
         return [messages.Hindrance(kind=messages.HINDRANCE_KIND_SAME_MAIL, detail=each) for each in others[:1]]
 
     async def _name_in_vain(self, user: administration.User) -> str:
@@ -121,7 +121,7 @@ class ConsoleService(ConsoleReads):
         return next((sought[each.pseudonym] for each in unknown if each.pseudonym in sought), "")
 
 
-def _may_be_another(hindrance: messages.Hindrance) -> bool:
+def _may_be_another(problem: messages.Hindrance) -> bool:
     """Return whether the problem suggests that the user normally signs in with another account."""
     no_device = {messages.HINDRANCE_KIND_NO_FACTOR, messages.HINDRANCE_KIND_NOT_SEEN}
-    return hindrance.kind in no_device or hindrance.detail == "unused"
+    return problem.kind in no_device or problem.detail == "unused"

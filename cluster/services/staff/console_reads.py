@@ -9,7 +9,7 @@ from grpc import aio
 
 from cluster.services import limits
 from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, PagedEvents, Wanted
-from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, client_shown, person_in
+from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, client_shown, user_in
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
@@ -20,7 +20,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import traits
 from cluster.services.staff import overview, reports
-from cluster.services.staff.people_index import NO_PIN, STATES, Found, PeopleIndex, signed_in_ms, wanted
+from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.records import Role
@@ -28,7 +28,7 @@ from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
-from cluster.state.users.reads import get_person
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import FRAUD_REPORTS
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as messages
@@ -60,7 +60,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         self._source = source
         self._trail = trail
         self._wall_ms = wall_ms
-        self._index = PeopleIndex()
+        self._index = UserIndex()
         self._hours = overview.Hours()
         self._refreshing: asyncio.Task[None] | None = None
         self._waiting = 0  # calls that wait for the index
@@ -108,7 +108,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         if not set(request.states) <= set(STATES):
             raise invalid("states", "must be values defined in watchword.v1")
         text = fields.bounded("text", request.text, limits.USER_ID_BYTES_MAX)
-        group = fields.bounded("group", request.group, limits.PERSON_TEXT_BYTES_MAX)
+        group = fields.bounded("group", request.group, limits.USER_TEXT_BYTES_MAX)
         search = wanted(text, group, request.states)
         limit = _page_size(request.page_size, 50)
         after = decode_page_token(request.page_token)
@@ -118,29 +118,29 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         if not found.total and not group and not request.states:
             token = token_reads.find_token(state, "".join(text.split()))
             found = Found((token.user_id,), True, 1) if token is not None and token.user_id else found
-        people = await in_slices(self._shown(state, found.user_ids, now_ms))
+        users = await in_slices(self._shown(state, found.user_ids, now_ms))
         following = "" if found.is_last else encode_page_token(found.user_ids[-1])
-        return messages.FindPeopleResponse(people=people, next_page_token=following, total=found.total)
+        return messages.FindPeopleResponse(people=users, next_page_token=following, total=found.total)
 
     def _shown(
         self, state: State, user_ids: tuple[str, ...], now_ms: int
     ) -> Generator[None, None, list[messages.FoundPerson]]:
-        people = []
+        users = []
         for user_id in user_ids:
-            person = get_person(state, user_id)
-            people.append(
+            details = get_details(state, user_id)
+            users.append(
                 messages.FoundPerson(
                     user_id=user_id,
-                    display_name=person.display_name,
-                    mail=person.mail,
-                    phone=person.phone,
-                    group=person.group,
+                    display_name=details.display_name,
+                    mail=details.mail,
+                    phone=details.phone,
+                    group=details.group,
                     states=map(messages.PersonState.ValueType, self._index.states_of(state, user_id, now_ms)),
                     signed_in_ms=signed_in_ms(state, user_id.encode()),
                 )
             )
             yield
-        return people
+        return users
 
     async def GetOverview(self, request: messages.GetOverviewRequest, context: Context) -> messages.GetOverviewResponse:
         """Return the overview. User counts are refreshed in the background after COUNTED_AGAIN_S.
@@ -215,7 +215,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     async def _names(self, events: Sequence[EventRecord]) -> dict[str, str]:
         """The names of users who exist, by pseudonym."""
-        known = {each for event in events for each in (event.pseudonym, person_in(event.client)) if each}
+        known = {each for event in events for each in (event.pseudonym, user_in(event.client)) if each}
         if not known:
             return {}
         await self._refresh()
@@ -254,7 +254,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             of_events.row(event, names.get(event.pseudonym, f"~{event.pseudonym}"), client_shown(event.client, names))
             for event in found.events
         ]
-        rows = [(*row, get_person(state, row[1]).display_name) for row in rows]
+        rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
         return _report((*of_events.columns, "display_name"), rows, _token(found.older), found.complete_since_ms)
 
 
@@ -292,7 +292,7 @@ def _rows(
                 number=event.number,
                 at_ms=event.at_ms,
                 user_id=user_id,
-                display_name=get_person(state, user_id).display_name,
+                display_name=get_details(state, user_id).display_name,
                 decision=_DECISIONS.get(event.decision, authentication.DECISION_UNSPECIFIED),
                 reason=_REASONS.get(event.reason, authentication.REASON_UNSPECIFIED),
                 method=authentication.Proof.ValueType(proof),

@@ -13,7 +13,7 @@ from cluster.services.core.refusals import refusal
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind
 from cluster.state.core import expiring
-from cluster.state.core.names import PERSON, client_prefix
+from cluster.state.core.names import STAFF_USER, client_prefix
 from cluster.state.core.results import Refused
 from cluster.state.staff import console as staff_console
 from cluster.state.staff.commands import UseSession
@@ -42,7 +42,7 @@ class ConsoleSessions:
             raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
         if not session.confirmed:
             raise CallError(ErrorKind.PASSWORD_NEEDED)
-        identity = f"{client_prefix(state.identity.cluster_id)}{PERSON}{session.user_id}"
+        identity = f"{client_prefix(state.identity.cluster_id)}{STAFF_USER}{session.user_id}"
         return Entered(identity, key, session, staff_console.has_recent_passkey(session, now_ms))
 
     def note_use(self, entered: Entered, client: str) -> None:

@@ -20,7 +20,7 @@ from cluster.state.sign_in import failure_budget, tallies
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.users.blocks import is_blocked
-from cluster.state.users.reads import get_person
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import FRAUD_REPORTS
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import cluster_pb2
@@ -80,7 +80,7 @@ def fraud_reports(state: State, now_ms: int) -> list[messages.FraudReport]:
     found = [
         messages.FraudReport(
             user_id=key.decode(),
-            display_name=get_person(state, key.decode()).display_name,
+            display_name=get_details(state, key.decode()).display_name,
             at_ms=report.at_ms,
             client=authentication.ClientInfo(application=report.application, address=report.address),
             blocked=is_blocked(state, key, now_ms),

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from cluster.services.audit.event_source import EventRecord
 from cluster.services.challenges.phones import last_digits
-from cluster.services.staff.people_index import signed_in_ms
+from cluster.services.staff.user_index import signed_in_ms
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.sessions import sessions
@@ -23,7 +23,7 @@ from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users import blocks
 from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import UserView
-from cluster.state.users.records import USERS, Person
+from cluster.state.users.records import USERS, UserDetails
 from factors.lockout import is_locked
 from watchword.v1 import console_pb2 as console
 
@@ -67,17 +67,17 @@ class OfEvents(NamedTuple):
 
 def _factors(state: State, user: UserView, now_ms: int) -> Cells:
     tokens = token_reads.list_tokens(state, user.user_id) or ()
-    person = user.person
+    details = user.person
     active = [token for token in tokens if token.status is TokenStatus.ACTIVE]
     return (
         user.user_id,
-        *_about(user, person),
+        *_about(user, details),
         ", ".join(map(_device, active)),
-        ", ".join(map(last_digits, person.phones)),
+        ", ".join(map(last_digits, details.phones)),
         "yes" if user.pin_changed_ms is not None else "no",
         str(user.recovery_codes),
         str(_signed_in_ms(state, user.user_id, tokens)),
-        person.display_name,
+        details.display_name,
         _status(state, user, now_ms),
         ", ".join(map(_method, active)),
     )
@@ -108,8 +108,8 @@ def _device(token: TokenView) -> str:
     return f"{kind} ({token.name})" if token.name else kind
 
 
-def _about(user: UserView, person: Person) -> Cells:
-    return person.mail, person.group, "enabled" if user.enabled else "disabled"
+def _about(user: UserView, details: UserDetails) -> Cells:
+    return details.mail, details.group, "enabled" if user.enabled else "disabled"
 
 
 def _signed_in_ms(state: State, user_id: str, tokens: tuple[TokenView, ...]) -> int:
@@ -181,7 +181,7 @@ def of_staff(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:
         staff, user = state.read(STAFF, key), state.read(USERS, key)
         if staff is not None and user is not None:
             status = "enabled" if user.enabled else "disabled"
-            name = user_reads.get_person(state, key.decode()).display_name
+            name = user_reads.get_details(state, key.decode()).display_name
             rows.append((key.decode(), "person", staff.role, str(staff.since_ms), staff.by, "0", status, name))
         yield
     after: str | None = ""

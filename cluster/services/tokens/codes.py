@@ -16,7 +16,7 @@ from cluster.services.sign_in.authentication import origin_of
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.state.app.commands import IssueActivation
 from cluster.state.apply import State
-from cluster.state.sessions.commands import SendEnrolment
+from cluster.state.sessions.commands import SendEnrollment
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.commands import ImportPin, IssueBypass, IssueOpenBypass, IssueRecoveryCodes
 from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES, PinHash
@@ -101,7 +101,7 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
     async def SendEnrolment(
         self, request: messages.SendEnrolmentRequest, context: Context
     ) -> messages.SendEnrolmentResponse:
-        await self._gateway.change(SendEnrolment(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.change(SendEnrollment(fields.user_id(request.user_id)), request.request_id, context)
         return messages.SendEnrolmentResponse()
 
     async def IssueActivation(

@@ -88,7 +88,7 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
     ) -> messages.DecideChangeResponse:
         given = request.change.values
         values = tuple(
-            (name, fields.bounded("change", given[name], limits.PERSON_TEXT_BYTES_MAX))
+            (name, fields.bounded("change", given[name], limits.USER_TEXT_BYTES_MAX))
             for name in _names("change", list(given))
         )
         change = WaitingChange(values, request.change.renamed)

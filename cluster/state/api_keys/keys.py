@@ -23,7 +23,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.sessions.commands import SendEnrolment
+from cluster.state.sessions.commands import SendEnrollment
 from cluster.state.sign_in import commands as sign_in
 from cluster.state.staff import protection
 from cluster.state.tokens import commands as tokens
@@ -33,11 +33,11 @@ from cluster.state.users import commands as users
 _SIGN_INS: Final = (sign_in.Verify, sign_in.WithPin, sign_in.VerifyPasskey, BeginChallenge, CancelChallenge)
 PROPOSED: Final = (
     *_SIGN_INS,
-    *(users.AddUser, users.EnableUser, users.DisableUser, users.DeleteUser, users.UnlockUser, users.PutPerson),
+    *(users.AddUser, users.EnableUser, users.DisableUser, users.DeleteUser, users.UnlockUser, users.PutUser),
     *(users.BlockUser, users.UnblockUser, users.ReleaseAccount),
     *(tokens.AddToken, tokens.ConfirmToken, tokens.ResyncToken, tokens.EnableToken, tokens.DisableToken),
     *(tokens.DeleteToken, tokens.AssignToken, tokens.UnassignToken, tokens.ReportLost, tokens.ReleasePhones),
-    *(sign_in.SetPin, sign_in.IssueRecoveryCodes, sign_in.IssueBypass, SendEnrolment, IssueActivation, TryPhone),
+    *(sign_in.SetPin, sign_in.IssueRecoveryCodes, sign_in.IssueBypass, SendEnrollment, IssueActivation, TryPhone),
 )
 
 

@@ -50,7 +50,7 @@ class OpenVisit(Command, frozen=True):
     challenge: bytes
 
 
-class EnrolStoreApp(Command, frozen=True):
+class EnrollStoreApp(Command, frozen=True):
     """Registers a phone that runs a store app. `digest` is that of the activation code.
 
     `public_key` is the phone's key. `generated` is a private key, which the cluster adopts if it has none yet. Both are

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.state.app import app_devices, approvals
 from cluster.state.app.approvals import Given
-from cluster.state.app.commands import AnswerByKey, EnrolStoreApp
+from cluster.state.app.commands import AnswerByKey, EnrollStoreApp
 from cluster.state.app.records import (
     ACTIVATIONS,
     APP_DEVICES,
@@ -43,8 +43,8 @@ def serial_of(code: bytes) -> str:
     return b32encode(digest).decode("ascii").lower()
 
 
-@handles(EnrolStoreApp)
-def enrol(transaction: Transaction, command: EnrolStoreApp, context: Context) -> Result:
+@handles(EnrollStoreApp)
+def enroll(transaction: Transaction, command: EnrollStoreApp, context: Context) -> Result:
     """Register a phone with its activation code. The reason is ACCEPTED, or why the code does not work."""
     if not 0 < len(command.public_key) <= KEY_BYTES_MAX or len(context.generated) > KEY_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "public_key")

@@ -74,7 +74,7 @@ from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_M
 from cluster.state.users import blocks
 from cluster.state.users.fields import LANGUAGE_CHARACTERS_MAX, PHONE_CHARACTERS_MAX
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import NOBODY, PEOPLE, USERS, Method, Person
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, UserDetails
 from factors.challenge import State
 from factors.lockout import is_locked
 
@@ -175,11 +175,11 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
     key, facts = command.user_id.encode(), _facts_of(context)
     if transaction.packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
-    person = transaction.read(PEOPLE, key) or NOBODY
-    wanted = _Wanted("", command.method, (), language=person.language, application=HELPDESK_APPLICATION, apart=True)
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    wanted = _Wanted("", command.method, (), language=details.language, application=HELPDESK_APPLICATION, apart=True)
     try:
         if command.method is Method.TEXT_MESSAGE:
-            wanted = wanted._replace(phones=_phones(person.phones_at(context.now_ms), command.method, facts))
+            wanted = wanted._replace(phones=_phones(details.phones_at(context.now_ms), command.method, facts))
         elif command.method is Method.APP:
             _check_approval(transaction, key, context)
             wanted = wanted._replace(user_id=command.user_id, expected=Expected.NUMBER)
@@ -215,18 +215,18 @@ def _begun(
     key = command.user_id.encode()
     if reason := barred(transaction, key, context) or enforcement.refusal(verdict.rule):
         raise Rejected(reason)
-    person = transaction.read(PEOPLE, key) or NOBODY
-    method = command.method or working_factors.preferred(transaction, key, person)
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    method = command.method or working_factors.preferred(transaction, key, details)
     if not command.method:
         method = allowed_instead(transaction, key, method, verdict.rule, context.now_ms)
-    pin_on_phone = _check_pin(transaction, command, person, method, facts, context)
+    pin_on_phone = _check_pin(transaction, command, details, method, facts, context)
     # After the PIN, because the advice to use another method reveals that the user exists.
     if method in LEASE_OF and (reason := enforcement.refusal(verdict.rule, PROOF_OF[method])):
         raise Rejected(reason)
     if method is Method.APP:
         if not working_factors.has_app(transaction, key):
             raise Rejected(Reason.NO_PHONE)
-    elif method not in LEASE_OF or method not in methods_of(transaction, person):
+    elif method not in LEASE_OF or method not in methods_of(transaction, details):
         raise Rejected(Reason.METHOD_NOT_ALLOWED)
     own = transaction.read(USER_CHALLENGES, key) or UserChallenges()
     latest = transaction.read(CHALLENGES, own.latest)
@@ -241,11 +241,11 @@ def _begun(
     wanted = _Wanted(
         command.user_id,
         method,
-        () if method is Method.APP else _phones(person.phones_at(context.now_ms), method, facts),
+        () if method is Method.APP else _phones(details.phones_at(context.now_ms), method, facts),
         command.session,
         _expected(command, own, method, context, apart=apart),
         pin_on_phone,
-        command.language or person.language,
+        command.language or details.language,
         command.application,
         command.address,
         # After competing sign-ins, or without a first factor, the code must be typed at the screen, not sent as a
@@ -341,15 +341,15 @@ def barred(reads: Reads, key: bytes, context: Context) -> Reason:
     )
 
 
-def needs_pin(person: Person, method: Method, rules: Rules) -> bool:
+def needs_pin(details: UserDetails, method: Method, rules: Rules) -> bool:
     """Whether the user must also enter a PIN. If oath_pin is required, all users must."""
-    return rules.pin_required or (person.pin_mode and method in LEASE_OF)
+    return rules.pin_required or (details.pin_mode and method in LEASE_OF)
 
 
 def _check_pin(
     transaction: Transaction,
     command: BeginChallenge,
-    person: Person,
+    details: UserDetails,
     method: Method,
     facts: BeginFacts,
     context: Context,
@@ -364,7 +364,7 @@ def _check_pin(
             raise Rejected(Reason.NO_PIN)
         return False
     pin = transaction.read(PINS, key)
-    needed = needs_pin(person, method, context.rules)
+    needed = needs_pin(details, method, context.rules)
     if needed and pin is None:
         raise Rejected(Reason.NO_PIN)
     if not command.pin_given:

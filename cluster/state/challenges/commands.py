@@ -92,7 +92,7 @@ class CancelChallenge(Command, frozen=True):
     challenge_id: bytes
 
 
-class ReportErrand(UnderLease, frozen=True):
+class ReportJob(UnderLease, frozen=True):
     """Reports how a connector's job (a call or a text message) ended. `generated` is a ReportFacts."""
 
     KIND = 45

@@ -9,17 +9,17 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.users.records import NOBODY, PEOPLE, Method
+from cluster.state.users.records import NOBODY, USER_DETAILS, Method
 
 
 @handles(TellFormerPhone)
 def tell_former_phone(transaction: Transaction, command: TellFormerPhone, context: Context) -> Result:
     """Send an SMS to the number that is still in effect. Rate limits apply, and half the table is kept for sign-ins."""
-    person = transaction.read(PEOPLE, command.user_id.encode()) or NOBODY
-    former = next((phone for phone in person.phones_before if phone in person.phones_at(context.now_ms)), "")
+    details = transaction.read(USER_DETAILS, command.user_id.encode()) or NOBODY
+    former = next((phone for phone in details.phones_before if phone in details.phones_at(context.now_ms)), "")
     if not former or transaction.count(CHALLENGES) >= CHALLENGES_MAX // 2:
         return Result(Code.OK)
-    begun = challenges.try_phone(transaction, TryPhone(former, Method.TEXT_MESSAGE, person.language), context)
+    begun = challenges.try_phone(transaction, TryPhone(former, Method.TEXT_MESSAGE, details.language), context)
     if begun.token_id:
         key = bytes.fromhex(begun.token_id)
         challenge = transaction.read(CHALLENGES, key)

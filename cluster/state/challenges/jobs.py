@@ -7,7 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.challenges import challenge_ends, challenges, rate_limits
-from cluster.state.challenges.commands import ReportErrand, ReportFacts, ReturnLease
+from cluster.state.challenges.commands import ReportFacts, ReportJob, ReturnLease
 from cluster.state.challenges.records import (
     CHALLENGES,
     DETAIL_CHARACTERS_MAX,
@@ -27,7 +27,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import FAILURES, FAILURES_APART, PINS, Attempt
 from cluster.state.users import blocks, fraud_reports
-from cluster.state.users.records import NOBODY, PEOPLE, Method
+from cluster.state.users.records import NOBODY, USER_DETAILS, Method
 from factors.challenge import TYPED, Effect, Impossible, Outcome, State, event_of, step
 from factors.challenge import Event as ChallengeEvent
 
@@ -45,8 +45,8 @@ REASONS: Final = {
 }
 
 
-@handles(ReportErrand)
-def report_errand(transaction: Transaction, command: ReportErrand, context: Context) -> Result:
+@handles(ReportJob)
+def report_job(transaction: Transaction, command: ReportJob, context: Context) -> Result:
     """Advance a challenge by a connector's report. The result's `token_id` is the number of a Next.
 
     Raises Refused: FAILED_PRECONDITION, `lease_lost`; STALE if the user's PIN has changed since the service read it.
@@ -80,7 +80,7 @@ def report_errand(transaction: Transaction, command: ReportErrand, context: Cont
     return _stepped(transaction, command, challenge, event, facts, context)
 
 
-def _is_of(transaction: Transaction, challenge: Challenge, command: ReportErrand, context: Context) -> bool:
+def _is_of(transaction: Transaction, challenge: Challenge, command: ReportJob, context: Context) -> bool:
     """Whether the report is about the current step of an open challenge. An SMS outlives the epoch of its lease."""
     return (
         LEASE_OF[challenge.method] == command.lease
@@ -99,15 +99,15 @@ def _objection(transaction: Transaction, challenge: Challenge, context: Context)
     key = challenge.user_id.encode()
     if not key:
         return Reason.NONE
-    person = transaction.read(PEOPLE, key) or NOBODY
-    if challenge.phone.number not in person.phones_at(context.now_ms):
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    if challenge.phone.number not in details.phones_at(context.now_ms):
         return Reason.NO_PHONE
     return challenges.objection(transaction, challenge, context)
 
 
 def _stepped(
     transaction: Transaction,
-    command: ReportErrand,
+    command: ReportJob,
     before: Challenge,
     event: ChallengeEvent,
     facts: ReportFacts,

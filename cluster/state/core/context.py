@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Protocol, TypeVar
 
-from cluster.state.core.names import KEY, PERSON
+from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import NO_ACCESS, STRICT_SINCE, AccessContext, Record, Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Result
 from cluster.state.core.store import Table
@@ -32,7 +32,7 @@ class Context(Record, frozen=True):
     @property
     def person(self) -> str | None:
         """The user id of the staff member who issued the command in the console; None for a certificate."""
-        return self.client_short.removeprefix(PERSON) if self.client_short.startswith(PERSON) else None
+        return self.client_short.removeprefix(STAFF_USER) if self.client_short.startswith(STAFF_USER) else None
 
     @property
     def is_api_key(self) -> bool:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context
 from cluster.state.core.results import Event, FieldsEvent, Result
-from cluster.state.users.records import Person
+from cluster.state.users.records import UserDetails
 
 SINCE: Final = 7
 # Events that a sign-in causes. Those that record its decision get the address from their handlers.
@@ -28,10 +28,10 @@ def with_address(result: Result, command: Command, context: Context) -> Result:
     return replace(result, events=tuple(filled))
 
 
-def user_changed(user_id: str, before: Person, after: Person, context: Context) -> Event:
+def user_changed(user_id: str, before: UserDetails, after: UserDetails, context: Context) -> Event:
     """The event for a change of a user's details. It names the fields that differ, and never their values."""
     if context.command_version < SINCE:
         return context.event("user_changed", user_id)
-    names = (name for name in Person.__struct_fields__ if getattr(before, name) != getattr(after, name))
+    names = (name for name in UserDetails.__struct_fields__ if getattr(before, name) != getattr(after, name))
     changed = tuple(sorted(name for name in names if name not in _DERIVED))
     return FieldsEvent("user_changed", context.client, context.request_id, user_id, changed=changed)

@@ -37,7 +37,7 @@ from cluster.state.mail.records import (
 from cluster.state.sessions import links
 from cluster.state.sessions.records import SESSION_MS
 from cluster.state.sign_in.records import PINS
-from cluster.state.users.records import PEOPLE, Person
+from cluster.state.users.records import USER_DETAILS, UserDetails
 
 RETRIED_MAX: Final = 1_000  # by one command
 LOOKED_AT_MAX: Final = 5_000  # by one command, which takes some milliseconds
@@ -72,8 +72,8 @@ def put(
 def notify_of_change(
     transaction: Transaction,
     user_id: str,
-    before: Person,
-    after: Person,
+    before: UserDetails,
+    after: UserDetails,
     context: Context,
     *,
     but_at: str = "",
@@ -94,21 +94,26 @@ def notify_of_change(
 
 def notify_of_pin(transaction: Transaction, user_id: str, context: Context) -> tuple[Event, ...]:
     """Notify a user of a changed PIN, if the user has notifications turned on."""
-    person = transaction.read(PEOPLE, user_id.encode())
-    return () if person is None else _notify(transaction, user_id, person, (person.mail,), ("pin",), context)
+    details = transaction.read(USER_DETAILS, user_id.encode())
+    return () if details is None else _notify(transaction, user_id, details, (details.mail,), ("pin",), context)
 
 
 def notify_of(
-    transaction: Transaction, user_id: str, person: Person, changed: str, context: Context, device: tuple[str, ...] = ()
+    transaction: Transaction,
+    user_id: str,
+    details: UserDetails,
+    changed: str,
+    context: Context,
+    device: tuple[str, ...] = (),
 ) -> tuple[Event, ...]:
     """Notify a user of a change in the portal, even if the user has notifications turned off."""
-    return _notify(transaction, user_id, person, (person.mail,), (changed,), context, always=True, device=device)
+    return _notify(transaction, user_id, details, (details.mail,), (changed,), context, always=True, device=device)
 
 
 def _notify(
     transaction: Transaction,
     user_id: str,
-    person: Person,
+    details: UserDetails,
     addresses: Sequence[str],
     changed: tuple[str, ...],
     context: Context,
@@ -118,7 +123,7 @@ def _notify(
 ) -> tuple[Event, ...]:
     """Notify a user at these email addresses. If the outbox is full, an event records that no email is sent."""
     addresses = [address for address in dict.fromkeys(addresses) if address]
-    if not changed or not (person.notify or always) or not addresses:
+    if not changed or not (details.notify or always) or not addresses:
         return ()
     if _is_full(transaction, user_id, len(addresses)):
         return (context.event("mail_failed", user_id),)
@@ -128,7 +133,7 @@ def _notify(
             MailKind.UPDATED_USER,
             user_id,
             address,
-            person.language,
+            details.language,
             context,
             changed=changed,
             device=device,
@@ -302,14 +307,14 @@ def _valid_pin(transaction: Transaction, mail: Mail) -> str:
 
 def _address(transaction: Transaction, mail: Mail) -> str:
     """Return the recipient's current email address, which may be empty. Notifications keep their original address."""
-    person = transaction.read(PEOPLE, mail.user_id.encode())
-    return mail.to if mail.kind is MailKind.UPDATED_USER else person.mail if person is not None else ""
+    details = transaction.read(USER_DETAILS, mail.user_id.encode())
+    return mail.to if mail.kind is MailKind.UPDATED_USER else details.mail if details is not None else ""
 
 
 def _is_to_former_address(transaction: Transaction, mail: Mail) -> bool:
     """Whether the email is a notification to a previous address, which may be closed. Its failure is not kept."""
-    person = transaction.read(PEOPLE, mail.user_id.encode())
-    return mail.kind is MailKind.UPDATED_USER and person is not None and person.mail != mail.to
+    details = transaction.read(USER_DETAILS, mail.user_id.encode())
+    return mail.kind is MailKind.UPDATED_USER and details is not None and details.mail != mail.to
 
 
 _WITH_LINK: Final = frozenset({MailKind.ENROLMENT, MailKind.CHOOSE_PIN})

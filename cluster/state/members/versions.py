@@ -27,7 +27,7 @@ from cluster.state.members.records import (
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_SINCE
 from cluster.state.settings.records import SETTINGS
-from cluster.state.users.commands import PutPerson
+from cluster.state.users.commands import PutUser
 from cluster.state.users.fields import version_needed_by
 
 # The command version from which each role exists.
@@ -89,7 +89,7 @@ def needed_version(command: Command) -> int:
         return max([command.SINCE, *(SETTINGS_SINCE.get(name, 0) for name, _ in command.values)])
     if isinstance(command, AddClient):
         return max([command.SINCE, *(ROLES_SINCE.get(role, 0) for role in command.roles)])
-    if isinstance(command, PutPerson):
+    if isinstance(command, PutUser):
         return max(command.SINCE, version_needed_by(command.values))
     return command.SINCE
 

@@ -20,15 +20,17 @@ from cluster.state.rules.records import (
     NAME_BYTES_MAX,
 )
 from cluster.state.users import group_methods
-from cluster.state.users.records import NOBODY, PEOPLE
+from cluster.state.users.records import NOBODY, USER_DETAILS
 
 
 def groups_of(reads: Reads, key: bytes) -> list[str]:
     """The folded names of a user's groups. For a user from one directory, the groups of another don't count."""
-    person = reads.read(PEOPLE, key) or NOBODY
-    found = [folded(name) for name in group_methods.groups_of(person)] if person.group or person.further_groups else []
+    details = reads.read(USER_DETAILS, key) or NOBODY
+    found = (
+        [folded(name) for name in group_methods.groups_of(details)] if details.group or details.further_groups else []
+    )
     for lease, groups in reads.read(MEMBERSHIPS, key) or ():
-        if person.source in ("", lease) or reads.packed(DIRECTORY_REPORTS, person.source.encode()) is None:
+        if details.source in ("", lease) or reads.packed(DIRECTORY_REPORTS, details.source.encode()) is None:
             found += groups
     return found
 

@@ -40,7 +40,7 @@ from cluster.state.site.records import NEEDS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import blocks
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import FORMER_USERS, NOBODY, PEOPLE, USERS, Method
+from cluster.state.users.records import FORMER_USERS, NOBODY, USER_DETAILS, USERS, Method
 
 OTHER_NAMES_MAX: Final = 200
 # These values replace the token id if a rule admits a user without a second factor.
@@ -187,7 +187,7 @@ def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
         return Outcome.NO_FACTOR
     if rule.unenrolled is Unenrolled.ENROLL and asks.can_enroll:
         return Outcome.ENROLL
-    return Outcome.EMAIL_LINK if (reads.read(PEOPLE, user_id.encode()) or NOBODY).mail else Outcome.NO_FACTOR
+    return Outcome.EMAIL_LINK if (reads.read(USER_DETAILS, user_id.encode()) or NOBODY).mail else Outcome.NO_FACTOR
 
 
 def _is_forwarded(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd, now_ms: int) -> bool:
@@ -226,7 +226,7 @@ def _is_barred(reads: Reads, key: bytes, now_ms: int) -> bool:
 
 def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> frozenset[Proof]:
     """The methods that the user has and the rule allows. A phone counts even while its connector is offline."""
-    person, bypass = reads.read(PEOPLE, key) or NOBODY, reads.read(BYPASSES, key)
+    details, bypass = reads.read(USER_DETAILS, key) or NOBODY, reads.read(BYPASSES, key)
     has = {
         Proof.CODE: working_factors.has_device(reads, key, with_codes=True),
         Proof.PASSKEY: any(enforcement.counts_for(rule, each) for each in working_factors.passkeys(reads, key)),
@@ -234,8 +234,8 @@ def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> 
         Proof.RECOVERY_CODE: reads.packed(RECOVERY_CODES, key) is not None,
         Proof.BYPASS: bypass is not None and now_ms < bypass.expires_ms,
     }
-    if person.phones_at(now_ms):
-        for method in methods_of(reads, person) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}:
+    if details.phones_at(now_ms):
+        for method in methods_of(reads, details) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}:
             has[PROOF_OF[method]] = reads.packed(LEASES, LEASE_OF[method].encode()) is not None
     return frozenset(method for method, is_had in has.items() if is_had and (rule is None or rule.allows(method)))
 

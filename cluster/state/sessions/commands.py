@@ -177,8 +177,8 @@ class ConfirmOwnPhone(OfSession, frozen=True):
     code: str = ""
 
 
-class SetOwnPerson(OfSession, frozen=True):
-    """Changes the user's language or method, or removes phones. `values` are as in PutPerson."""
+class SetOwnDetails(OfSession, frozen=True):
+    """Changes the user's language or method, or removes phones. `values` are as in PutUser."""
 
     KIND = 107
     ACCESS = allow(Role.PORTAL)
@@ -191,7 +191,7 @@ class ReportSignIn(OfSession, frozen=True):
     at_ms: int
 
 
-class SendEnrolment(Command, frozen=True):
+class SendEnrollment(Command, frozen=True):
     KIND = 94
     SINCE = 6
     ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)

@@ -9,15 +9,15 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.mail.records import MailKind
 from cluster.state.sessions import links, self_enrollment
-from cluster.state.sessions.commands import SendEnrolment, ShowLink
+from cluster.state.sessions.commands import SendEnrollment, ShowLink
 from cluster.state.sessions.records import LINKS, LINKS_MAX
 from cluster.state.sign_in import one_time_codes
 from cluster.state.staff import protection as staff_protection
-from cluster.state.users.records import NOBODY, PEOPLE, USERS
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
 
-@handles(SendEnrolment)
-def send_enrolment(transaction: Transaction, command: SendEnrolment, context: Context) -> Result:
+@handles(SendEnrollment)
+def send_enrollment(transaction: Transaction, command: SendEnrollment, context: Context) -> Result:
     """Put an email with the link that the user needs into the outbox.
 
     A helpdesk may not do this for itself or for an operator.
@@ -27,10 +27,10 @@ def send_enrolment(transaction: Transaction, command: SendEnrolment, context: Co
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
     kind = _prepare(transaction, command.user_id, context)
-    person = transaction.read(PEOPLE, command.user_id.encode()) or NOBODY
-    if not person.mail:
+    details = transaction.read(USER_DETAILS, command.user_id.encode()) or NOBODY
+    if not details.mail:
         raise Refused(Code.FAILED_PRECONDITION, "no_mail_address")
-    outbox.put(transaction, kind, command.user_id, person.mail, person.language, context)
+    outbox.put(transaction, kind, command.user_id, details.mail, details.language, context)
     return context.done("enrolment_requested", command.user_id)
 
 

@@ -27,7 +27,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.users import blocks
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import NOBODY, PEOPLE, USERS
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
 SINCE: Final = 6  # the command version
 RANDOM_BYTES: Final = 32  # drawn by the service for each TakeMail
@@ -88,9 +88,9 @@ def may_choose_pin(reads: Reads, key: bytes) -> bool:
 
 
 def _needs_pin(reads: Reads, key: bytes) -> bool:
-    settings, person = reads.read(SETTINGS, SINGLE), reads.read(PEOPLE, key) or NOBODY
+    settings, details = reads.read(SETTINGS, SINGLE), reads.read(USER_DETAILS, key) or NOBODY
     is_required = settings is not None and settings.oath_pin == OathPin.REQUIRED
-    return is_required or (person.pin_mode and not methods_of(reads, person).isdisjoint(LEASE_OF))
+    return is_required or (details.pin_mode and not methods_of(reads, details).isdisjoint(LEASE_OF))
 
 
 def needed(reads: Reads, key: bytes, now_ms: int) -> MailKind | None:

@@ -20,7 +20,7 @@ from cluster.state.sessions.commands import (
     ConfirmOwnPhone,
     OwnPinFacts,
     ReportSignIn,
-    SetOwnPerson,
+    SetOwnDetails,
     SetOwnPin,
     TryOwnPhone,
 )
@@ -32,7 +32,7 @@ from cluster.state.users import fraud_reports
 from cluster.state.users.fields import FIELDS, PHONES
 from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import NOBODY, PEOPLE, Method, Person
+from cluster.state.users.records import NOBODY, USER_DETAILS, Method, UserDetails
 from factors.challenge import State
 from factors.lockout import is_locked
 
@@ -77,9 +77,9 @@ def _check_first_pin(reads: Reads, session: Session, context: Context) -> None:
 
     A session with a single proof never may, whatever the settings say, because the new PIN would give it a second one.
     """
-    person = reads.read(PEOPLE, session.user_id.encode()) or NOBODY
+    details = reads.read(USER_DETAILS, session.user_id.encode()) or NOBODY
     for_portal = context.is_strict and not second_proof.may_use_email(reads, session.user_id)
-    if not (context.rules.pin_required or person.pin_mode or for_portal):
+    if not (context.rules.pin_required or details.pin_mode or for_portal):
         raise Refused(Code.FAILED_PRECONDITION, "oath_pin")
     if context.is_strict and own_rights.is_single(session):
         raise Refused(Code.FAILED_PRECONDITION, "password_needed")
@@ -88,16 +88,16 @@ def _check_first_pin(reads: Reads, session: Session, context: Context) -> None:
 # Phones
 
 
-def test_methods(reads: Reads, person: Person, now_ms: int) -> tuple[Method, ...]:
+def test_methods(reads: Reads, details: UserDetails, now_ms: int) -> tuple[Method, ...]:
     """Return the methods that can verify a user's new number: those that are set up and allowed for the user.
 
     A user for whom no methods were configured may use all of them.
     """
-    is_undecided = not person.method and not person.allowed
+    is_undecided = not details.method and not details.allowed
     found = []
     for method in (Method.PHONE_CALL, Method.TEXT_MESSAGE):
         lease = reads.read(LEASES, LEASE_OF[method].encode())
-        if lease is not None and lease.is_held(now_ms) and (is_undecided or method in methods_of(reads, person)):
+        if lease is not None and lease.is_held(now_ms) and (is_undecided or method in methods_of(reads, details)):
             found.append(method)
     return tuple(found)
 
@@ -108,8 +108,8 @@ def try_own_phone(transaction: Transaction, command: TryOwnPhone, context: Conte
     session = own_rights.check(transaction, command.session, "phones", context)
     if command.field not in PHONES:
         raise Refused(Code.INVALID_ARGUMENT, "place")
-    person = transaction.read(PEOPLE, session.user_id.encode()) or NOBODY
-    if command.method not in test_methods(transaction, person, context.now_ms) or person.is_barred(command.to):
+    details = transaction.read(USER_DETAILS, session.user_id.encode()) or NOBODY
+    if command.method not in test_methods(transaction, details, context.now_ms) or details.is_barred(command.to):
         return Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
     if not sessions.count_phone(transaction, session.user_id, context, PHONE_TESTS):
         return Result(Code.OK, Reason.LIMITED)
@@ -133,11 +133,11 @@ def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, contex
     if not _is_passed(transaction, command, challenge, context):
         return Result(Code.OK, Reason.WRONG)
     sessions.write_access(transaction, session.user_id, replace(own, tested=b"", tested_field=""))
-    person = transaction.read(PEOPLE, session.user_id.encode()) or NOBODY
+    details = transaction.read(USER_DETAILS, session.user_id.encode()) or NOBODY
     values: dict[str, Any] = {own.tested_field: challenge.phone.number}
-    if challenge.method not in methods_of(transaction, person):
-        values["allowed"] = tuple(sorted({*person.allowed, challenge.method}))
-    is_only_method = not person.method and not working_factors.has_device(transaction, session.user_id.encode())
+    if challenge.method not in methods_of(transaction, details):
+        values["allowed"] = tuple(sorted({*details.allowed, challenge.method}))
+    is_only_method = not details.method and not working_factors.has_device(transaction, session.user_id.encode())
     if is_only_method and context.is_strict:
         values["method"] = challenge.method  # otherwise sign-ins would ask for a code that the user can't have
     changed = user_details.change_own(transaction, session.user_id, values, context)
@@ -164,12 +164,12 @@ def _is_passed(transaction: Transaction, command: ConfirmOwnPhone, challenge: Ch
 # Further details
 
 
-@handles(SetOwnPerson)
-def set_own_person(transaction: Transaction, command: SetOwnPerson, context: Context) -> Result:
+@handles(SetOwnDetails)
+def set_own_details(transaction: Transaction, command: SetOwnDetails, context: Context) -> Result:
     """Change the language or the preferred method, or remove phones. FAILED_PRECONDITION: `last_way`."""
     session = own_rights.check(transaction, command.session, None, context)
     key = session.user_id.encode()
-    person = transaction.read(PEOPLE, key) or NOBODY
+    details = transaction.read(USER_DETAILS, key) or NOBODY
     values: dict[str, Any] = {}
     for name, text in command.values:
         if name == "language":
@@ -179,7 +179,7 @@ def set_own_person(transaction: Transaction, command: SetOwnPerson, context: Con
             method = FIELDS[name].parse(text)
             if method not in working_factors.choices(transaction, key, context.now_ms):
                 raise Refused(Code.INVALID_ARGUMENT, name)
-            others = person.methods - {Method.OATH_TOKEN, method}
+            others = details.methods - {Method.OATH_TOKEN, method}
             values |= {name: method, "allowed": tuple(sorted(others))}
         elif name in PHONES and not text:
             own_rights.check(transaction, command.session, "phones", context)

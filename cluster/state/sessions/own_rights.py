@@ -12,11 +12,11 @@ from cluster.state.sessions.records import DEVICE_NAME_BYTES_MAX, Proof, Session
 from cluster.state.settings.records import OwnRules
 from cluster.state.sign_in import working_factors
 from cluster.state.tokens.records import TOKENS, TokenType
-from cluster.state.users.records import NOBODY, PEOPLE
+from cluster.state.users.records import NOBODY, USER_DETAILS
 
 Right = Literal["devices", "recovery_codes", "pin", "phones", "method"]
 # A user who enrolls with a link needs these rights, regardless of the self-service settings.
-_OF_ENROLMENT: Final = frozenset({"devices", "recovery_codes", "pin"})
+_OF_ENROLLMENT: Final = frozenset({"devices", "recovery_codes", "pin"})
 
 
 def needs_second_proof(session: Session, rules: OwnRules) -> bool:
@@ -37,7 +37,7 @@ def is_allowed(session: Session, right: Right, rules: OwnRules) -> bool:
     """Whether the settings allow the user to make this kind of change."""
     if session.for_pin:
         return right == "pin"
-    return getattr(rules, right) or (session.proof is Proof.LINK and rules.enrolment and right in _OF_ENROLMENT)
+    return getattr(rules, right) or (session.proof is Proof.LINK and rules.enrolment and right in _OF_ENROLLMENT)
 
 
 def check(reads: Reads, key: bytes, right: Right | None, context: Context) -> Session:
@@ -79,8 +79,8 @@ def tell(
     """Notify the user of a change by email, unless the settings turn that off."""
     if not context.rules.own.notices:
         return ()
-    person = transaction.read(PEOPLE, user_id.encode()) or NOBODY
-    return outbox.notify_of(transaction, user_id, person, changed, context, device)
+    details = transaction.read(USER_DETAILS, user_id.encode()) or NOBODY
+    return outbox.notify_of(transaction, user_id, details, changed, context, device)
 
 
 def keep_a_factor(transaction: Transaction, user_id: str, context: Context, *, but: str = "") -> None:

@@ -22,7 +22,7 @@ from cluster.state.sessions.records import LINKS
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.tokens.records import TOKENS, TokenStatus
-from cluster.state.users.records import NOBODY, PEOPLE
+from cluster.state.users.records import NOBODY, USER_DETAILS
 
 _ALWAYS: Final = frozenset({"user_disabled", "user_left", "user_blocked", "phone_lost"})
 # These also delete unsent emails with links. A user who is only disabled keeps the welcome email, for the return.
@@ -57,7 +57,7 @@ def _revokes(before: Reads, after: Reads, event: Event) -> bool:
         return before.packed(PINS, key) is not None
     if event.kind in _ALWAYS:
         return True
-    was, now = before.read(PEOPLE, key) or NOBODY, after.read(PEOPLE, key) or NOBODY
+    was, now = before.read(USER_DETAILS, key) or NOBODY, after.read(USER_DETAILS, key) or NOBODY
     keeps_phones = set(was.phones) <= set(now.phones) and working_factors.has_phone(after, now)
     return was.mail not in ("", now.mail) or (working_factors.has_phone(before, was) and not keeps_phones)
 

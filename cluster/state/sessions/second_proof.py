@@ -27,7 +27,7 @@ from cluster.state.sign_in import attempts, pins, working_factors
 from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import device_trust
-from cluster.state.users.records import NOBODY, PEOPLE
+from cluster.state.users.records import NOBODY, USER_DETAILS
 from factors.lockout import is_locked
 
 RANDOM_BYTES: Final = 16  # drawn by the service for each emailed code
@@ -57,8 +57,8 @@ def available(reads: Reads, user_id: str) -> tuple[SecondProof, ...]:
 
 def may_use_email(reads: Reads, user_id: str) -> bool:
     """Whether the user has an email address that may serve as a proof. Other users can choose a PIN for the portal."""
-    person = reads.read(PEOPLE, user_id.encode()) or NOBODY
-    return bool(person.mail) and not staff_protection.is_protected(reads, user_id)
+    details = reads.read(USER_DETAILS, user_id.encode()) or NOBODY
+    return bool(details.mail) and not staff_protection.is_protected(reads, user_id)
 
 
 @handles(ConfirmByPin)
@@ -90,9 +90,9 @@ def mail_confirmation(transaction: Transaction, command: MailConfirmation, conte
         return Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
     if not sessions.count_phone(transaction, session.user_id, context):
         return Result(Code.OK, Reason.LIMITED)
-    person = transaction.read(PEOPLE, session.user_id.encode()) or NOBODY
+    details = transaction.read(USER_DETAILS, session.user_id.encode()) or NOBODY
     code = f"{int.from_bytes(context.generated, 'big') % 10**CODE_DIGITS:0{CODE_DIGITS}}"
-    outbox.put(transaction, MailKind.CONFIRMATION, session.user_id, person.mail, person.language, context, pin=code)
+    outbox.put(transaction, MailKind.CONFIRMATION, session.user_id, details.mail, details.language, context, pin=code)
     transaction.write(
         SESSIONS, command.session, msgspec.structs.replace(session, mailed=_digest(command.session, code))
     )

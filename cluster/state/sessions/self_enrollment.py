@@ -20,7 +20,7 @@ from cluster.state.sessions import links, sessions
 from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import LINKS, LINKS_MAX, PHONE_TESTS, PHONE_TRIES, SELF_ENROLLED
 from cluster.state.sign_in.records import RECOVERY_CODES
-from cluster.state.users.records import NOBODY, PEOPLE
+from cluster.state.users.records import NOBODY, USER_DETAILS
 
 
 @handles(RequestSetupLink)
@@ -34,8 +34,8 @@ def request_setup_link(transaction: Transaction, command: RequestSetupLink, cont
         return RESULT_OK
     transaction.write(SELF_ENROLLED, user_id.encode(), True)
     if command.by_email:
-        person = transaction.read(PEOPLE, user_id.encode()) or NOBODY
-        outbox.put(transaction, MailKind.ENROLMENT, user_id, person.mail, person.language, context)
+        details = transaction.read(USER_DETAILS, user_id.encode()) or NOBODY
+        outbox.put(transaction, MailKind.ENROLMENT, user_id, details.mail, details.language, context)
         answer = "email"
     else:
         drawn = links.drawn_for(transaction, context.client, context.request_id, user_id)

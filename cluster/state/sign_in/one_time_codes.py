@@ -124,7 +124,7 @@ def issue_bypass(transaction: Transaction, command: IssueBypass, context: Contex
 
 def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
     """Whether the user is the client itself, or an operator, by the names of the certificates."""
-    person = person_of(user_id)
+    details = user_of(user_id)
     operators = (
         key.decode()
         for key in transaction.keys(ROLES)
@@ -132,10 +132,10 @@ def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
     )
     # A client that was revoked and added again has a number after its name: client/vpn/2.
     names = filter(None, map(client_name, (client, *operators)))
-    return any(person_of(name) == person for name in names)
+    return any(user_of(name) == details for name in names)
 
 
-def person_of(name: str) -> str:
+def user_of(name: str) -> str:
     """Reduce the name of a user or a certificate to a comparable form: without a domain, and in lowercase.
 
     Two users whose names differ only by the domain count as one. An operator must then do what the helpdesk may not.

@@ -29,12 +29,12 @@ from cluster.state.users.records import (
     BLOCKS,
     FORMER_USERS,
     NOBODY,
-    PEOPLE,
     PHONE_DELAY_MS,
+    USER_DETAILS,
     USERS,
     Method,
-    Person,
     User,
+    UserDetails,
 )
 from factors.lockout import is_locked
 
@@ -142,7 +142,7 @@ class _Case(NamedTuple):
     state: State
     key: bytes
     user: User
-    person: Person
+    person: UserDetails
     tokens: tuple[tuple[str, Token], ...]
     tries: tuple[Attempt, ...]  # newest first
     rules: Rules
@@ -178,7 +178,7 @@ def explain(
         state,
         key,
         user,
-        state.read(PEOPLE, key) or NOBODY,
+        state.read(USER_DETAILS, key) or NOBODY,
         tuple((token_id, token) for token_id, token in found if token is not None),
         tuple(reversed(kept)),
         Rules.of(state.settings),
@@ -212,7 +212,7 @@ def _unknown(state: State, user_id: str) -> Problem:
 
 def _namesake(state: State, user_id: str) -> str:
     """Return a user who has the same name with another domain or without one, or an empty string."""
-    bare = one_time_codes.person_of(user_id)
+    bare = one_time_codes.user_of(user_id)
     if bare != user_id and state.read(USERS, bare.encode()) is not None:
         return bare
     for key in state.keys_from(USERS, f"{bare}@".encode()):
@@ -255,12 +255,12 @@ def _without_pin(case: _Case) -> Iterator[Problem]:
         yield from _of_link(case)
 
 
-def _disabled(person: Person) -> Problem:
-    if person.left_ms:
+def _disabled(details: UserDetails) -> Problem:
+    if details.left_ms:
         remedies = (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE)
-        return Problem(Kind.LEFT_DIRECTORY, remedies, person.left_ms, detail=person.source)
-    if person.source and "enabled" not in person.overrides:
-        return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=person.source)
+        return Problem(Kind.LEFT_DIRECTORY, remedies, details.left_ms, detail=details.source)
+    if details.source and "enabled" not in details.overrides:
+        return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=details.source)
     return Problem(Kind.DISABLED, (Remedy.ENABLE,))
 
 

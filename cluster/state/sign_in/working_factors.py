@@ -12,7 +12,7 @@ from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.settings.records import SETTINGS
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import NOBODY, PEOPLE, USERS, Method, Person
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, UserDetails
 
 # Calls or text messages count as set up if an operator has opened a country for them, and their connector was running
 # within this time. So a restart of the connector does not change any user's rights.
@@ -24,10 +24,10 @@ def methods(reads: Reads, key: bytes, now_ms: int, *, slack_ms: int = 0) -> tupl
 
     `key`: the encoded user id. `slack_ms`: how long ago the connector may have stopped.
     """
-    person = reads.read(PEOPLE, key) or NOBODY
+    details = reads.read(USER_DETAILS, key) or NOBODY
     found = [Method.OATH_TOKEN] if has_device(reads, key, with_codes=True) else []
-    for method in sorted(methods_of(reads, person) - {Method.OATH_TOKEN, Method.APP}):
-        if person.phones_at(now_ms) and _is_set_up(reads, method, now_ms - slack_ms):
+    for method in sorted(methods_of(reads, details) - {Method.OATH_TOKEN, Method.APP}):
+        if details.phones_at(now_ms) and _is_set_up(reads, method, now_ms - slack_ms):
             found.append(method)
     return (*found, Method.APP) if has_app(reads, key) else tuple(found)
 
@@ -47,21 +47,21 @@ def choices(reads: Reads, key: bytes, now_ms: int) -> tuple[Method, ...]:
     return (*found, Method.PASSKEY) if has_passkey(reads, key) else found
 
 
-def preferred(reads: Reads, key: bytes, person: Person) -> Method:
+def preferred(reads: Reads, key: bytes, details: UserDetails) -> Method:
     """Return the method for a sign-in that names none. A user who has the app and no codes is asked in the app.
 
     A user who prefers the app but has not set it up uses codes. A preference for passkeys is ignored here.
     """
-    method = Method.UNSPECIFIED if person.method is Method.PASSKEY else person.method
+    method = Method.UNSPECIFIED if details.method is Method.PASSKEY else details.method
     if method is not Method.APP and (method or has_device(reads, key, with_codes=True)):
         return method
     return Method.APP if has_app(reads, key) else Method.UNSPECIFIED
 
 
-def asked_first(reads: Reads, key: bytes, person: Person) -> Method:
+def asked_first(reads: Reads, key: bytes, details: UserDetails) -> Method:
     """Return the method to ask for first on a front end that supports passkeys."""
-    wants_passkey = person.method is Method.PASSKEY and has_passkey(reads, key)
-    return Method.PASSKEY if wants_passkey else preferred(reads, key, person)
+    wants_passkey = details.method is Method.PASSKEY and has_passkey(reads, key)
+    return Method.PASSKEY if wants_passkey else preferred(reads, key, details)
 
 
 def has_app(reads: Reads, key: bytes) -> bool:
@@ -85,11 +85,11 @@ def passkeys(reads: Reads, key: bytes) -> list[Token]:
     return [token for token in tokens if token.type is TokenType.PASSKEY and token.status is TokenStatus.ACTIVE]
 
 
-def has_phone(reads: Reads, person: Person) -> bool:
+def has_phone(reads: Reads, details: UserDetails) -> bool:
     """Whether a phone is one of the user's factors, even if it is barred or its connector is offline at present."""
-    if not person.phones:
+    if not details.phones:
         return False
-    allowed = methods_of(reads, person) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}
+    allowed = methods_of(reads, details) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}
     return any(reads.packed(LEASES, LEASE_OF[method].encode()) is not None for method in allowed)
 
 
@@ -100,7 +100,7 @@ def has_enrolled(reads: Reads, key: bytes) -> bool:
         return user is not None
     tokens = (reads.read(TOKENS, each.encode()) for each in user.token_ids)
     has_token = any(token is not None and token.status is not TokenStatus.PENDING for token in tokens)
-    return has_token or has_phone(reads, reads.read(PEOPLE, key) or NOBODY)
+    return has_token or has_phone(reads, reads.read(USER_DETAILS, key) or NOBODY)
 
 
 def mark_enrolled(transaction: Transaction, key: bytes) -> None:

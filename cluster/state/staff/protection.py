@@ -14,7 +14,7 @@ from cluster.state.core.names import serial_key
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import Transaction
-from cluster.state.sessions.commands import SendEnrolment
+from cluster.state.sessions.commands import SendEnrollment
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.commands import IssueBypass, IssueOpenBypass
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
@@ -30,9 +30,9 @@ from cluster.state.tokens.commands import (
     UnassignToken,
 )
 from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS
-from cluster.state.users.commands import DeleteUser, EnableUser, PutPerson
+from cluster.state.users.commands import DeleteUser, EnableUser, PutUser
 from cluster.state.users.fields import FIELDS
-from cluster.state.users.records import Person
+from cluster.state.users.records import UserDetails
 
 PROTECTED_FIELDS: Final = frozenset(name for name, field in FIELDS.items() if field.protected)
 # The commands with which a helpdesk or the console may change the factors of users who are not staff.
@@ -48,7 +48,7 @@ _OF_FACTORS: Final = frozenset(
         IssueBypass,
         IssueOpenBypass,
         IssueActivation,
-        SendEnrolment,
+        SendEnrollment,
         ReportLost,
         ReleasePhones,
     }
@@ -67,7 +67,7 @@ def check(reads: Reads, command: Command, context: Context) -> None:
     """
     is_of_factors = type(command) in _OF_FACTORS or (isinstance(command, DeleteUser) and context.person is not None)
     # These would undo an operator's decision, such as to disable a staff member.
-    overrules = isinstance(command, EnableUser) or (isinstance(command, PutPerson) and command.follow_source)
+    overrules = isinstance(command, EnableUser) or (isinstance(command, PutUser) and command.follow_source)
     if not (is_of_factors or (overrules and Role.CONNECTOR in context.roles)) or context.is_operator_certificate:
         return
     for user_id in concerned(reads, command):
@@ -89,9 +89,9 @@ def concerned(reads: Reads, command: Command) -> Iterator[str]:
 
 
 def permitted(
-    transaction: Transaction, command: PutPerson, values: Mapping[str, Any], before: Person, context: Context
+    transaction: Transaction, command: PutUser, values: Mapping[str, Any], before: UserDetails, context: Context
 ) -> tuple[dict[str, Any], tuple[Event, ...]]:
-    """The values of a PutPerson that take effect now, and an event if a directory's other values wait for approval.
+    """The values of a PutUser that take effect now, and an event if a directory's other values wait for approval.
 
     PERMISSION_DENIED: `staff_member`, the command comes from the console.
     """

@@ -25,7 +25,7 @@ class StaffRole(Record, frozen=True):
 class WaitingChange(Record, frozen=True):
     """A directory's change to a staff account that awaits approval. The table's key is the user id.
 
-    `values` are as in PutPerson, sorted by field. `renamed`: the directory has changed the user's name.
+    `values` are as in PutUser, sorted by field. `renamed`: the directory has changed the user's name.
     """
 
     values: tuple[tuple[str, str], ...] = ()

@@ -34,14 +34,14 @@ LATER_FIELDS_SINCE: Final = 6  # the command version
 @handles(AddToken)
 def add_token(transaction: Transaction, command: AddToken, context: Context) -> Result:
     """Enroll a token under a generated id."""
-    return _enrol(transaction, command, context)
+    return _enroll(transaction, command, context)
 
 
 @handles(AddUsedToken)
 def add_used_token(transaction: Transaction, command: AddUsedToken, context: Context) -> Result:
     """Enroll a token that was used elsewhere. Steps up to the last used one are not accepted."""
     check_last_use(command, context)
-    return _enrol(transaction, command, context)
+    return _enroll(transaction, command, context)
 
 
 def check_last_use(command: AddUsedToken, context: Context) -> None:
@@ -56,7 +56,7 @@ def check_last_use(command: AddUsedToken, context: Context) -> None:
         raise Refused(Code.INVALID_ARGUMENT, "drift_steps")
 
 
-def _enrol(transaction: Transaction, command: AddToken, context: Context) -> Result:
+def _enroll(transaction: Transaction, command: AddToken, context: Context) -> Result:
     token_id, token = new_token(transaction, command, context)
     give(transaction, command.user_id, token_id, token, context)
     return context.done("token_added", command.user_id, token_id)

@@ -15,7 +15,7 @@ from cluster.state.tokens import deleted_tokens, lifecycle
 from cluster.state.tokens.commands import ReleasePhones, ReportLost
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.fields import PHONES
-from cluster.state.users.records import NOBODY, PEOPLE, USERS
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
 BARRED_MAX: Final = 16  # the latest numbers of a user
 
@@ -38,15 +38,15 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
             events.append(context.event("token_deleted", command.user_id, token_id))
     transaction.delete(RECOVERY_CODES, key)
     transaction.delete(BYPASSES, key)
-    person = transaction.read(PEOPLE, key) or NOBODY
+    details = transaction.read(USER_DETAILS, key) or NOBODY
     # The numbers that still count after a directory's change are barred too.
-    lost = {*person.phones, *person.phones_at(context.now_ms)}
-    lost -= {getattr(person, field) for field in PHONES if field in command.kept}
+    lost = {*details.phones, *details.phones_at(context.now_ms)}
+    lost -= {getattr(details, field) for field in PHONES if field in command.kept}
     if lost:
-        if working_factors.has_phone(transaction, person):
+        if working_factors.has_phone(transaction, details):
             working_factors.mark_enrolled(transaction, key)
-        barred = dict.fromkeys((*person.barred, *sorted(phone.partition("x")[0] for phone in lost)))
-        transaction.write(PEOPLE, key, replace(person, barred=tuple(barred)[-BARRED_MAX:]))
+        barred = dict.fromkeys((*details.barred, *sorted(phone.partition("x")[0] for phone in lost)))
+        transaction.write(USER_DETAILS, key, replace(details, barred=tuple(barred)[-BARRED_MAX:]))
     return Result(
         Code.OK, events=(*events, *own_rights.tell(transaction, command.user_id, "device", context, ("lost", "", "")))
     )
@@ -57,8 +57,8 @@ def release_phones(transaction: Transaction, command: ReleasePhones, context: Co
     key = command.user_id.encode()
     if transaction.packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
-    person = transaction.read(PEOPLE, key) or NOBODY
-    if not person.barred:
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    if not details.barred:
         return Result(Code.OK)
-    transaction.write(PEOPLE, key, replace(person, barred=()))
+    transaction.write(USER_DETAILS, key, replace(details, barred=()))
     return context.done("phone_released", command.user_id)

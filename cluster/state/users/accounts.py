@@ -23,7 +23,7 @@ from cluster.state.tokens.records import TOKENS
 from cluster.state.users import former_users, identities
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from cluster.state.users.fields import ENABLED
-from cluster.state.users.records import NOBODY, PEOPLE, USERS, Person, User, existing_user
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails, existing_user
 
 
 @handles(AddUser)
@@ -40,38 +40,38 @@ def add_user(transaction: Transaction, command: AddUser, context: Context) -> Re
 @handles(EnableUser)
 def enable_user(transaction: Transaction, command: EnableUser, context: Context) -> Result:
     user = existing_user(transaction, command.user_id)
-    person = transaction.read(PEOPLE, command.user_id.encode()) or NOBODY
-    if not user.enabled and is_disabled_here(person) and Role.CONNECTOR not in context.roles:
-        left = tuple(name for name in person.overrides if name != ENABLED)
-        transaction.write(PEOPLE, command.user_id.encode(), replace(person, overrides=left))
+    details = transaction.read(USER_DETAILS, command.user_id.encode()) or NOBODY
+    if not user.enabled and is_disabled_here(details) and Role.CONNECTOR not in context.roles:
+        left = tuple(name for name in details.overrides if name != ENABLED)
+        transaction.write(USER_DETAILS, command.user_id.encode(), replace(details, overrides=left))
     elif not user.enabled:
         override(transaction, command.user_id, ENABLED, context)
     transaction.write(USERS, command.user_id.encode(), replace(user, enabled=True))
     return context.done("user_enabled", command.user_id)
 
 
-def is_disabled_here(person: Person) -> bool:
+def is_disabled_here(details: UserDetails) -> bool:
     """Whether an operator has disabled the user, who is still in the source.
 
     Enabling the user ends this override: then the source decides again.
     """
-    return ENABLED in person.overrides and not person.left_ms
+    return ENABLED in details.overrides and not details.left_ms
 
 
 @handles(DisableUser)
 def disable_user(transaction: Transaction, command: DisableUser, context: Context) -> Result:
     user = existing_user(transaction, command.user_id)
     override(transaction, command.user_id, ENABLED, context)
-    person = transaction.read(PEOPLE, command.user_id.encode())
-    if person is not None and is_enabled_after_leaving(user, person):
-        transaction.write(PEOPLE, command.user_id.encode(), replace(person, left_ms=context.now_ms))
+    details = transaction.read(USER_DETAILS, command.user_id.encode())
+    if details is not None and is_enabled_after_leaving(user, details):
+        transaction.write(USER_DETAILS, command.user_id.encode(), replace(details, left_ms=context.now_ms))
     transaction.write(USERS, command.user_id.encode(), replace(user, enabled=False))
     return context.done("user_disabled", command.user_id)
 
 
-def is_enabled_after_leaving(user: User, person: Person) -> bool:
+def is_enabled_after_leaving(user: User, details: UserDetails) -> bool:
     """Whether the user is no longer in the source, but is still enabled here."""
-    return bool(person.left_ms) and user.enabled
+    return bool(details.left_ms) and user.enabled
 
 
 @handles(DeleteUser)
@@ -119,10 +119,15 @@ def rename_user(transaction: Transaction, former: str, user_id: str, user: User)
 
 def override(transaction: Transaction, user_id: str, field: str, context: Context) -> None:
     """Record that an operator has overridden a field of a managed user. Its connector then leaves the field alone."""
-    person = transaction.read(PEOPLE, user_id.encode())
-    if person is not None and person.source and field not in person.overrides and Role.CONNECTOR not in context.roles:
-        kept = replace(person, overrides=tuple(sorted((*person.overrides, field))))
-        transaction.write(PEOPLE, user_id.encode(), kept)
+    details = transaction.read(USER_DETAILS, user_id.encode())
+    if (
+        details is not None
+        and details.source
+        and field not in details.overrides
+        and Role.CONNECTOR not in context.roles
+    ):
+        kept = replace(details, overrides=tuple(sorted((*details.overrides, field))))
+        transaction.write(USER_DETAILS, user_id.encode(), kept)
 
 
 @handles(UnlockUser)

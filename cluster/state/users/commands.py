@@ -50,7 +50,7 @@ class Presence(IntEnum):
     REMOVED = 4
 
 
-class PutPerson(Command, frozen=True):
+class PutUser(Command, frozen=True):
     """Adds or changes one user. `values` are pairs of a field and its text, each field once; flags are "0" or "1".
 
     The fields are those of `fields.FIELDS`. A command with a `lease` comes from a connector, which manages the user
@@ -71,8 +71,8 @@ class PutPerson(Command, frozen=True):
     former_user_id: str = ""
 
 
-class MovePerson(PutPerson, frozen=True):
-    """As PutPerson, for a user whose directory entry has a new id. The user keeps tokens and PIN."""
+class MoveUser(PutUser, frozen=True):
+    """As PutUser, for a user whose directory entry has a new id. The user keeps tokens and PIN."""
 
     KIND = 116
     SINCE = 6
@@ -82,7 +82,7 @@ class MovePerson(PutPerson, frozen=True):
 
 
 class InitialPin(Record, frozen=True):
-    """The `generated` part of PutPerson. It is used only if the user needs a PIN."""
+    """The `generated` part of PutUser. It is used only if the user needs a PIN."""
 
     pin: str
     hash: PinHash

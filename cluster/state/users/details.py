@@ -27,13 +27,13 @@ from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import identities
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
-from cluster.state.users.commands import InitialPin, MovePerson, Presence, PutPerson
+from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser
 from cluster.state.users.fields import (
     ENABLED,
     FIELDS,
     parser_of,
 )
-from cluster.state.users.records import NOBODY, PEOPLE, SOURCE_ID_CHARACTERS_MAX, USERS, Method, Person, User
+from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS, Method, User, UserDetails
 
 _SOURCE_ID: Final = re.compile(r"[\x21-\x7e]*")
 DELAYED_SINCE: Final = 6  # the command version from which a directory's new numbers take effect with a delay
@@ -42,8 +42,8 @@ _initial_pin: Final = msgspec.msgpack.Decoder(InitialPin)
 _WITH_PIN: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE, Method.APP})
 
 
-@handles(PutPerson)
-def put_person(transaction: Transaction, command: PutPerson, context: Context) -> Result:
+@handles(PutUser)
+def put_user(transaction: Transaction, command: PutUser, context: Context) -> Result:
     """Add, change or remove one user.
 
     FAILED_PRECONDITION: `lease_lost`; `source`, if another connector or none manages the user; `source_id`, if the user
@@ -55,7 +55,7 @@ def put_person(transaction: Transaction, command: PutPerson, context: Context) -
         check_lease(transaction, command.lease, command.epoch, context)
     elif Role.OPERATOR not in context.roles:
         raise Refused(Code.INVALID_ARGUMENT, "lease")  # a connector needs one
-    user, before = transaction.read(USERS, key), transaction.read(PEOPLE, key) or NOBODY
+    user, before = transaction.read(USERS, key), transaction.read(USER_DETAILS, key) or NOBODY
     if command.lease and before.source not in ("", command.lease):
         raise Refused(Code.FAILED_PRECONDITION, "source")
     if command.lease and before.source_id not in ("", command.source_id):
@@ -76,24 +76,24 @@ def put_person(transaction: Transaction, command: PutPerson, context: Context) -
     return _changed(transaction, command, context, values, user, before)
 
 
-@handles(MovePerson)
-def move_person(transaction: Transaction, command: MovePerson, context: Context) -> Result:
-    """Change a user's source id, then continue as `put_person`, which alone decides if the former id does not match."""
+@handles(MoveUser)
+def move_user(transaction: Transaction, command: MoveUser, context: Context) -> Result:
+    """Change a user's source id, then continue as `put_user`, which alone decides if the former id does not match."""
     if not (command.lease and command.source_id and command.former_source_id):
         raise Refused(Code.INVALID_ARGUMENT, "source_id")
     key = command.user_id.encode()
-    before = transaction.read(PEOPLE, key) or NOBODY
+    before = transaction.read(USER_DETAILS, key) or NOBODY
     if (before.source, before.source_id) != (command.lease, command.former_source_id):
-        return put_person(transaction, command, context)
+        return put_user(transaction, command, context)
     _write(transaction, key, replace(before, source_id=command.source_id))
-    result = put_person(transaction, command, context)
+    result = put_user(transaction, command, context)
     if context.command_version < event_details.SINCE and result.events:
         return result
     moved = event_details.user_changed(command.user_id, before, replace(before, source_id=command.source_id), context)
     return replace(result, events=(moved, *result.events))
 
 
-def _values_of(command: PutPerson, key: bytes, command_version: int) -> dict[str, Any]:
+def _values_of(command: PutUser, key: bytes, command_version: int) -> dict[str, Any]:
     if not is_user_id(key):
         raise Refused(Code.INVALID_ARGUMENT, "user_id")
     if len(command.source_id) > SOURCE_ID_CHARACTERS_MAX or not _SOURCE_ID.fullmatch(command.source_id):
@@ -107,28 +107,28 @@ def _values_of(command: PutPerson, key: bytes, command_version: int) -> dict[str
     return values
 
 
-def _added(transaction: Transaction, command: PutPerson, context: Context, values: dict[str, Any]) -> Result:
+def _added(transaction: Transaction, command: PutUser, context: Context, values: dict[str, Any]) -> Result:
     key = command.user_id.encode()
     if context.is_strict and context.person is not None:
         staff_protection.permitted(transaction, command, values, NOBODY, context)
     enabled = values.pop(ENABLED, True)
-    person = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
+    details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
     transaction.write(USERS, key, User(enabled=enabled, created_ms=context.now_ms))
-    _write(transaction, key, person)
+    _write(transaction, key, details)
     events = [context.event("user_added", command.user_id)]
-    if command.welcome and enabled and person.mail:
-        complete = bool(person.phone)
-        pin = _initial(transaction, person, key, context) if complete else ""
+    if command.welcome and enabled and details.mail:
+        complete = bool(details.phone)
+        pin = _initial(transaction, details, key, context) if complete else ""
         kind = MailKind.NEW_USER if complete else MailKind.ENROLMENT
-        outbox.put(transaction, kind, command.user_id, person.mail, person.language, context, pin=pin)
+        outbox.put(transaction, kind, command.user_id, details.mail, details.language, context, pin=pin)
     elif command.welcome:
         transaction.write(UNWELCOMED, key, True)
     return Result(Code.OK, events=tuple(events))
 
 
-def _initial(transaction: Transaction, person: Person, key: bytes, context: Context) -> str:
+def _initial(transaction: Transaction, details: UserDetails, key: bytes, context: Context) -> str:
     """Set the command's initial PIN if the user needs one. Returns the PIN, or an empty string."""
-    if not _needs_pin(person, pin_required=context.rules.pin_required):
+    if not _needs_pin(details, pin_required=context.rules.pin_required):
         return ""
     try:
         initial = _initial_pin.decode(context.generated)
@@ -139,30 +139,30 @@ def _initial(transaction: Transaction, person: Person, key: bytes, context: Cont
     return initial.pin
 
 
-def _needs_pin(person: Person, *, pin_required: bool) -> bool:
+def _needs_pin(details: UserDetails, *, pin_required: bool) -> bool:
     """Whether the user signs in with a PIN. If oath_pin is required, all users do."""
-    return pin_required or (person.pin_mode and person.method in _WITH_PIN)
+    return pin_required or (details.pin_mode and details.method in _WITH_PIN)
 
 
-def _former(transaction: Transaction, command: PutPerson) -> User | None:
+def _former(transaction: Transaction, command: PutUser) -> User | None:
     """The user whose id changes to that of the command; None if there is no such user."""
     key = command.former_user_id.encode()
-    user, person = transaction.read(USERS, key), transaction.read(PEOPLE, key) or NOBODY
+    user, details = transaction.read(USERS, key), transaction.read(USER_DETAILS, key) or NOBODY
     if user is not None and (
-        not command.lease or (person.source, person.source_id) != (command.lease, command.source_id)
+        not command.lease or (details.source, details.source_id) != (command.lease, command.source_id)
     ):
         raise Refused(Code.FAILED_PRECONDITION, "source")
     return user
 
 
 def _renamed(
-    transaction: Transaction, command: PutPerson, context: Context, values: dict[str, Any], former: User
+    transaction: Transaction, command: PutUser, context: Context, values: dict[str, Any], former: User
 ) -> Result:
     """Rename a user. There is an event for each id, so that the audit trail of either shows the change."""
     key = command.user_id.encode()
     identities.prepare_rename(transaction, command.former_user_id, command.user_id, context)
     rename_user(transaction, command.former_user_id, command.user_id, former)
-    before = transaction.read(PEOPLE, key) or NOBODY
+    before = transaction.read(USER_DETAILS, key) or NOBODY
     result = _changed(transaction, command, context, values, former, before)
     renamed = [context.event("user_renamed", name) for name in (command.former_user_id, command.user_id)]
     if context.is_strict:
@@ -172,11 +172,11 @@ def _renamed(
 
 def _changed(
     transaction: Transaction,
-    command: PutPerson,
+    command: PutUser,
     context: Context,
     values: dict[str, Any],
     user: User,
-    before: Person,
+    before: UserDetails,
     *,
     own: bool = False,
 ) -> Result:
@@ -218,7 +218,7 @@ def _changed(
     return Result(Code.OK, events=tuple(events))
 
 
-def _is_always_told(reads: Reads, before: Person, after: Person, command: PutPerson, context: Context) -> bool:
+def _is_always_told(reads: Reads, before: UserDetails, after: UserDetails, command: PutUser, context: Context) -> bool:
     """Whether a user who wants no notifications gets one: a directory has changed where codes and links are sent."""
     if context.is_strict:
         moved = before.mail not in ("", after.mail) and working_factors.has_enrolled(reads, command.user_id.encode())
@@ -229,8 +229,8 @@ def _is_always_told(reads: Reads, before: Person, after: Person, command: PutPer
 def _store(
     transaction: Transaction,
     user_id: str,
-    before: Person,
-    after: Person,
+    before: UserDetails,
+    after: UserDetails,
     context: Context,
     *,
     but_at: str = "",
@@ -251,7 +251,7 @@ def change_approved(
     transaction: Transaction, user_id: str, texts: tuple[tuple[str, str], ...], context: Context
 ) -> Result:
     """Apply a directory change that an operator has approved. The directory continues to manage these fields."""
-    before = transaction.read(PEOPLE, user_id.encode()) or NOBODY
+    before = transaction.read(USER_DETAILS, user_id.encode()) or NOBODY
     after = replace(before, **{name: FIELDS[name].parse(text) for name, text in texts})
     if after.phones != before.phones:
         after = replace(after, phones_before=(), phones_changed_ms=0)
@@ -261,13 +261,13 @@ def change_approved(
 def change_own(transaction: Transaction, user_id: str, values: dict[str, Any], context: Context) -> Result:
     """Apply a user's own change from the portal. It overrides a connector as an operator's change does."""
     key = user_id.encode()
-    user, before = transaction.read(USERS, key), transaction.read(PEOPLE, key) or NOBODY
+    user, before = transaction.read(USERS, key), transaction.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "a session belongs to a user"
-    command = PutPerson(user_id, Presence.EXISTING)
+    command = PutUser(user_id, Presence.EXISTING)
     return _changed(transaction, command, context, values, user, before, own=True)
 
 
-def _with_delayed_phones(before: Person, after: Person, command: PutPerson, context: Context) -> Person:
+def _with_delayed_phones(before: UserDetails, after: UserDetails, command: PutUser, context: Context) -> UserDetails:
     """Delay numbers that a connector changes (`Person.phones_at`). An operator's take effect immediately."""
     if (after.phone, after.backup_phone) == (before.phone, before.backup_phone):
         return after
@@ -278,7 +278,7 @@ def _with_delayed_phones(before: Person, after: Person, command: PutPerson, cont
 
 
 def _late_welcome(
-    transaction: Transaction, command: PutPerson, context: Context, user: User, person: Person
+    transaction: Transaction, command: PutUser, context: Context, user: User, details: UserDetails
 ) -> tuple[MailKind | None, str]:
     """Return the kind of email that an existing user gets with this change, and the PIN in it.
 
@@ -289,37 +289,39 @@ def _late_welcome(
     first = _is_unwelcomed(transaction, key)
     if not (command.welcome or first):
         return None, ""
-    may_get_pin = _may_get_pin(transaction, key, user, person)
+    may_get_pin = _may_get_pin(transaction, key, user, details)
     if may_get_pin and context.is_strict and (command.lease or not context.is_operator_certificate):
         may_get_pin = not staff_protection.is_protected(transaction, command.user_id)
-    pin = _initial(transaction, person, key, context) if may_get_pin else ""
+    pin = _initial(transaction, details, key, context) if may_get_pin else ""
     if first:
         transaction.delete(UNWELCOMED, key)
-        return MailKind.NEW_USER if person.phone or user.token_ids else MailKind.ENROLMENT, pin
+        return MailKind.NEW_USER if details.phone or user.token_ids else MailKind.ENROLMENT, pin
     if pin:
         return MailKind.INITIAL_PIN, pin
     return None, ""
 
 
-def changed_fields(source: Reads, command: PutPerson) -> list[str]:
+def changed_fields(source: Reads, command: PutUser) -> list[str]:
     """The fields of an existing user to which a valid command would give another value. Imports show them in a plan."""
     key = command.user_id.encode()
-    user, before = source.read(USERS, key), source.read(PEOPLE, key) or NOBODY
+    user, before = source.read(USERS, key), source.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "the user exists"
     values = _not_overridden(_values_of(command, key, COMMAND_VERSION_MAX), command, _taken_over(user, before, command))
     return [name for name, value in values.items() if value != _value(user, before, name)]
 
 
-def _taken_over(user: User, person: Person, command: PutPerson) -> Person:
+def _taken_over(user: User, details: UserDetails, command: PutUser) -> UserDetails:
     """A user whom an operator has disabled stays disabled when a connector begins to manage the user."""
-    return replace(person, overrides=(ENABLED,)) if command.lease and not person.source and not user.enabled else person
+    return (
+        replace(details, overrides=(ENABLED,)) if command.lease and not details.source and not user.enabled else details
+    )
 
 
-def _value(user: User, person: Person, name: str) -> object:
-    return user.enabled if name == ENABLED else getattr(person, name)
+def _value(user: User, details: UserDetails, name: str) -> object:
+    return user.enabled if name == ENABLED else getattr(details, name)
 
 
-def _not_overridden(values: dict[str, Any], command: PutPerson, before: Person) -> dict[str, Any]:
+def _not_overridden(values: dict[str, Any], command: PutUser, before: UserDetails) -> dict[str, Any]:
     """Drop a connector's values for the fields that an operator has overridden."""
     if not command.lease or command.follow_source:
         return values
@@ -331,12 +333,14 @@ def _is_unwelcomed(source: Reads, key: bytes) -> bool:
     return source.read(UNWELCOMED, key) is not None
 
 
-def _may_get_pin(source: Reads, key: bytes, user: User, person: Person) -> bool:
+def _may_get_pin(source: Reads, key: bytes, user: User, details: UserDetails) -> bool:
     """Whether an existing user may get an initial PIN, if one is needed."""
-    return bool(user.token_ids or person.phone) and source.read(PINS, key) is None
+    return bool(user.token_ids or details.phone) and source.read(PINS, key) is None
 
 
-def _gone(transaction: Transaction, command: PutPerson, context: Context, user: User | None, before: Person) -> Result:
+def _gone(
+    transaction: Transaction, command: PutUser, context: Context, user: User | None, before: UserDetails
+) -> Result:
     """Delete or disable a user who left the source. A user whom an operator has enabled is not disabled."""
     if not command.lease:
         raise Refused(Code.INVALID_ARGUMENT, "presence")
@@ -358,8 +362,8 @@ def _gone(transaction: Transaction, command: PutPerson, context: Context, user: 
     return Result(Code.OK, events=(context.event("user_left", command.user_id),))
 
 
-def _write(transaction: Transaction, key: bytes, person: Person) -> None:
-    if person == NOBODY:
-        transaction.delete(PEOPLE, key)
+def _write(transaction: Transaction, key: bytes, details: UserDetails) -> None:
+    if details == NOBODY:
+        transaction.delete(USER_DETAILS, key)
     else:
-        transaction.write(PEOPLE, key, person)
+        transaction.write(USER_DETAILS, key, details)

@@ -8,21 +8,21 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.users.commands import SetGroupMethods
 from cluster.state.users.fields import GROUP_BYTES_MAX
-from cluster.state.users.records import GROUP_METHODS, Method, Person
+from cluster.state.users.records import GROUP_METHODS, Method, UserDetails
 
 GROUPS_MAX: Final = 1_000
 
 
-def groups_of(person: Person) -> list[str]:
+def groups_of(details: UserDetails) -> list[str]:
     """Return the user's group names. `group` may list several, or be a single name that contains a semicolon."""
-    names = (name.strip() for name in f"{person.group};{person.further_groups}".split(";"))
-    return [name for name in dict.fromkeys((person.group, *names)) if name]
+    names = (name.strip() for name in f"{details.group};{details.further_groups}".split(";"))
+    return [name for name in dict.fromkeys((details.group, *names)) if name]
 
 
-def methods_of(reads: Reads, person: Person) -> frozenset[Method]:
+def methods_of(reads: Reads, details: UserDetails) -> frozenset[Method]:
     """Return the methods that the user may use, including those of groups. Token codes are always allowed."""
-    allowed = (reads.read(GROUP_METHODS, name.encode()) or () for name in groups_of(person))
-    return person.methods.union(*allowed)
+    allowed = (reads.read(GROUP_METHODS, name.encode()) or () for name in groups_of(details))
+    return details.methods.union(*allowed)
 
 
 @handles(SetGroupMethods)

@@ -9,7 +9,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.attempts import locked_apart_until_ms
 from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import BYPASSES, FAILURES, PINS, RECOVERY_CODES
-from cluster.state.users.records import NOBODY, PEOPLE, USERS, Person, User
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails
 from factors.lockout import Lockout, decayed
 
 # These keep a page under 10 ms: the number of users returned, and the number compared with the filter.
@@ -31,7 +31,7 @@ class UserView:
     pin_due: bool = False
     recovery_codes: int = 0
     bypass_until_ms: int = 0
-    person: Person = NOBODY
+    person: UserDetails = NOBODY
     had_token: bool = False
     locked_apart_until_ms: int = 0  # for sign-ins that begin without a password
 
@@ -114,21 +114,21 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
         pin is not None and is_due(pin, now_ms, state.settings.pin_max_age_ms),
         0 if codes is None else len(codes.fingerprints),
         bypass.expires_ms if bypass is not None and now_ms < bypass.expires_ms else 0,
-        state.read(PEOPLE, key) or NOBODY,
+        state.read(USER_DETAILS, key) or NOBODY,
         working_factors.has_enrolled(state, key),
         locked_apart_until_ms(state, key, now_ms),
     )
 
 
-def has_people(state: State) -> bool:
+def has_details(state: State) -> bool:
     """Whether any user has stored details."""
-    return state.count(PEOPLE) > 0
+    return state.count(USER_DETAILS) > 0
 
 
 def has_user(state: State, user_id: str) -> bool:
     return state.read(USERS, user_id.encode()) is not None
 
 
-def get_person(state: State, user_id: str) -> Person:
+def get_details(state: State, user_id: str) -> UserDetails:
     """Return a user's details, which are empty if none are stored."""
-    return state.read(PEOPLE, user_id.encode()) or NOBODY
+    return state.read(USER_DETAILS, user_id.encode()) or NOBODY

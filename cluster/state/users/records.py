@@ -22,7 +22,7 @@ class User(Record, frozen=True):
     handle: bytes = b""  # the WebAuthn user handle, which stays the same when the name changes
 
 
-class Person(Record, frozen=True):
+class UserDetails(Record, frozen=True):
     """A user's details. The table's key is the user id, and a user without details has no record.
 
     The fields that can be set are declared in `fields`. `source` is the lease of the connector that manages the user,
@@ -73,7 +73,7 @@ class Person(Record, frozen=True):
         return tuple(phone for phone in (self.phone, self.backup_phone) if phone)
 
 
-NOBODY: Final = Person()  # the details of a user who has none
+NOBODY: Final = UserDetails()  # the details of a user who has none
 
 
 class FormerUser(Record, frozen=True):
@@ -108,11 +108,11 @@ class Binding(Record, frozen=True):
     bound_by: str  # an identity, stored as in Attempt
 
 
-_PERSON_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
+_USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
 USERS: Final = Table("users", User, later_fields=2, of_user=True, in_order=True)  # by user id
-PEOPLE: Final = Table(
-    "people", Person, later_fields=len(Person.__struct_fields__) - _PERSON_FIELDS_AT_FIRST, of_user=True
+USER_DETAILS: Final = Table(
+    "people", UserDetails, later_fields=len(UserDetails.__struct_fields__) - _USER_FIELDS_AT_FIRST, of_user=True
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
 BLOCKS: Final = Table("blocks", Block, of_user=True)  # by user id

@@ -43,11 +43,11 @@ _EXPONENT: Final = re.compile(r"\d+[.,]\d+E[+-]?\d+|\d+E[+-]\d+", re.IGNORECASE)
 GROUPED: Final = re.compile(r"\d{1,3}([.,' \u00a0\u202f])(?:(?<=,)\d\d,)*\d{3}(?:\1\d{3})*")
 _AMOUNT: Final = re.compile(rf"{GROUPED.pattern}(?!\1)[.,]0+")
 _SUMS: Final = rf"{any_of(CELL_WORDS['totals']['sums'])}\b"
-_PEOPLE: Final = any_of(CELL_WORDS["totals"]["units"])
+_USERS: Final = any_of(CELL_WORDS["totals"]["units"])
 # "Total: 12", "Number of people: 12", "12 people", "(12 rows affected)"
 _TOTAL: Final = re.compile(
-    rf"{_SUMS}(?:[\s:=]*[\d.,]*|\s[^\d]{{0,40}}[\s:=]\d[\d.,]*|[^\d]{{0,40}}\d[\d.,]* (?:{_PEOPLE}))"
-    rf"|\(?[\d.,]+ (?:{_PEOPLE})\b.*",
+    rf"{_SUMS}(?:[\s:=]*[\d.,]*|\s[^\d]{{0,40}}[\s:=]\d[\d.,]*|[^\d]{{0,40}}\d[\d.,]* (?:{_USERS}))"
+    rf"|\(?[\d.,]+ (?:{_USERS})\b.*",
     re.IGNORECASE,
 )
 # Placeholders that databases and other programs write into empty cells.

@@ -9,7 +9,7 @@ from connectors.imports.errors import Problem, Skipped
 from connectors.imports.users.rows import UserRow
 from watchword.names import normalised_name
 
-PEOPLE_MAX: Final = 3_000_000  # later rows are compared with these, and not with each other
+USERS_MAX: Final = 3_000_000  # later rows are compared with these, and not with each other
 _FIRST_SLOTS: Final = 1 << 19  # of 8 bytes: 4 MiB
 _FIRST_MAX: Final = _FIRST_SLOTS // 2  # further names go into a second table
 _FURTHER_SLOTS: Final = 1 << 22
@@ -59,7 +59,7 @@ class DuplicateFinder:
                 if entry >> _LINE_BITS == mark:
                     return entry & _LINE_MAX
                 slot = (slot + 1) % len(table)
-        if line and self._count < PEOPLE_MAX:
+        if line and self._count < USERS_MAX:
             table[slot] = mark << _LINE_BITS | min(line, _LINE_MAX)
             self._count += 1
             if self._count == _FIRST_MAX:

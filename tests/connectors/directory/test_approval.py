@@ -8,7 +8,6 @@ from msgspec import structs
 
 from connectors.directory.approval import departures_allowed, new_waiting, required_approval
 from connectors.directory.options import DirectoryOptions, ItemOptions, Options
-from connectors.directory.people import Problem, Trouble
 from connectors.directory.run_state import (
     ERROR_MAX,
     PROBLEMS_MAX,
@@ -21,6 +20,7 @@ from connectors.directory.run_state import (
     some_of,
     unpacked,
 )
+from connectors.directory.users import Problem, Trouble
 from watchword.people_calls import CHANGES_MAX
 
 MEMORY_BYTES_MAX = 32 * 1024  # the contract's
@@ -32,7 +32,7 @@ OPTIONS = Options(
 
 
 @given(st.sets(st.text(), min_size=1))
-def test_an_approval_covers_its_people(people: set[str]) -> None:
+def test_an_approval_covers_its_users(people: set[str]) -> None:
     waiting = new_waiting(people, 1)
     assert all(map(waiting.covers, people))
     assert required_approval(people, 0, waiting, waiting.run, 2) is None

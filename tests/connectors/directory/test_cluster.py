@@ -7,8 +7,8 @@ from collections.abc import Sequence
 import pytest
 
 from connectors.directory.cluster import BATCH, TRIES, apply
-from connectors.directory.people import Problem, Trouble
 from connectors.directory.plan import Action, Change
+from connectors.directory.users import Problem, Trouble
 from watchword.errors import FailedPrecondition, NoQuorum, WatchwordError
 from watchword.v1.administration_pb2 import ListUsersResponse
 from watchword.v1.people_pb2 import HeldLease, PersonChange
@@ -52,7 +52,7 @@ class FakeCluster:
 CHANGES = tuple(Change(Action.ADD, str(number), str(number)) for number in range(2 * BATCH + 1))
 
 
-async def test_pauses_between_batches_and_refusals_of_single_people() -> None:
+async def test_pauses_between_batches_and_refusals_of_single_users() -> None:
     cluster = FakeCluster()
     problems, told = await cluster.apply(CHANGES)
     assert problems == [Problem("3", Trouble.REFUSED, "not yours")]

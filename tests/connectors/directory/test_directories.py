@@ -17,9 +17,9 @@ import pytest
 from connectors.directory import preview, reading
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.people import Trouble
 from connectors.directory.plan import Action
 from connectors.directory.run import Comparison
+from connectors.directory.users import Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from tests.connectors.directory import openldap, samba
 from tests.connectors.directory.servers import ldif, modification

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from connectors.directory.people import Trouble
+from connectors.directory.users import Trouble
 from connectors.errors import ConfigurationError, DirectoryRefused
 from tests.connectors.directory import openldap, samba
 from tests.connectors.directory import test_directories as directories
@@ -73,7 +73,7 @@ async def test_members_who_are_not_followed_are_named(cluster: Cluster, slapd: o
     assert done(first) == {"add": ["expired", "unique"]}
     assert {each.who: each.trouble for each in first.problems} == {
         dynamic: Trouble.NO_MEMBERS,
-        "bare": Trouble.NO_PERSON,
+        "bare": Trouble.NO_DETAILS,
         "expired": Trouble.MARKED,
     }
 

@@ -28,7 +28,7 @@ from watchword.v1.administration_pb2 import User
         ),
     ],
 )
-def test_languages_as_people_write_them(cell: str, language: str | None) -> None:
+def test_languages_as_users_write_them(cell: str, language: str | None) -> None:
     (found,) = read(f"user,language\nanna,{cell}\n")
     assert (found.change.person.language if isinstance(found, UserRow) else None) == language
 

@@ -72,7 +72,7 @@ def test_half_a_number_is_refused(heading: str) -> None:
         ("DE", "Bayern", "0171 2233441", None),
     ],
 )
-def test_the_country_of_a_person_tells_that_of_the_number(
+def test_the_country_of_a_user_tells_that_of_the_number(
     country: str, cell: str, phone: str, number: str | None
 ) -> None:
     (found,) = read(f"user,Land,phone\nanna,{cell},{phone}\n", UserMapping(country=country))
@@ -195,5 +195,5 @@ def test_a_number_that_was_rounded_and_written_out_again() -> None:
         ("TR", "5321234339", "+905321234339"),  # or a landline in Cuba
     ],
 )
-def test_mobile_numbers_as_people_of_that_country_have_them(country: str, cell: str, number: str) -> None:
+def test_mobile_numbers_as_users_of_that_country_have_them(country: str, cell: str, number: str) -> None:
     assert only(f"user,mobile\nanna,{cell}\n", UserMapping(country=country)).person.phone == number

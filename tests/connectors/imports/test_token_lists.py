@@ -500,7 +500,7 @@ def test_settings_that_keys_share_are_not_left_out(tmp_path: Path) -> None:
         read(tmp_path / "keys", '<KeyContainer Version="1.0"><KeyProperties/></KeyContainer>')
 
 
-def test_people_below_unknown_headings_are_no_tokens(tmp_path: Path) -> None:
+def test_users_below_unknown_headings_are_no_tokens(tmp_path: Path) -> None:
     (tmp_path / "list").write_text("Kürzel;Status\ni07;Ruhend - Elternzeit\n")
     with SourceFile(tmp_path / "list") as file:
         assert not holds_tokens(file)
@@ -583,7 +583,7 @@ def test_known_headings_tell_the_encoding(tmp_path: Path, header: str, page: str
         assert file.encoding == page
 
 
-def test_people_with_keys_of_doors_are_no_tokens(tmp_path: Path) -> None:
+def test_users_with_keys_of_doors_are_no_tokens(tmp_path: Path) -> None:
     (tmp_path / "people").write_text("user;phone;Clé\nanna;+493012345678;D 17\n")
     with SourceFile(tmp_path / "people") as file:
         assert not holds_tokens(file)

@@ -78,7 +78,7 @@ def test_formats_of_numbers(tmp_path: Path, form: str, number: int, shown: str) 
     assert read(tmp_path / "people.xlsx", saved(formatted)) == [("anna", shown)]
 
 
-def test_what_a_person_sees_is_what_is_read(tmp_path: Path) -> None:
+def test_what_a_user_sees_is_what_is_read(tmp_path: Path) -> None:
     def edited(sheet: Worksheet) -> None:
         people(sheet)
         sheet["D4"] = "S\u00fcd_x000D_"  # as Excel writes a carriage return

@@ -163,7 +163,7 @@ async def test_mail_that_is_not_due_is_seldom_requested_and_new_mail_goes_at_onc
     assert sum([await sending.send_some(LEASE) for _ in range(POLLS_UNTIL_RETAKEN + 1)]) == 1
 
 
-async def test_enrolment_mail_is_withheld_if_enrolment_is_not_allowed() -> None:
+async def test_enrollment_mail_is_withheld_if_enrollment_is_not_allowed() -> None:
     mail = Mail(mail_id="e1", kind=MAIL_KIND_ENROLMENT, user_id="anna", to="anna@example.org")
     cluster, server = Cluster(mail), Server()
     await outbox(cluster, server).send_some(LEASE)

@@ -161,7 +161,7 @@ def test_an_initial_pin_arrives_and_is_in_no_log(
     assert typed("mail status") == "0 waiting, 0 failed\n"
 
 
-def test_enrolment_mail_and_notice_of_a_new_address_at_both_addresses(
+def test_enrollment_mail_and_notice_of_a_new_address_at_both_addresses(
     cluster: Cluster, postfix: Postfix, directory: Path, connector: Callable[[Path], Process], typed: Typed
 ) -> None:
     add(cluster, "dora", phone="")

@@ -14,7 +14,7 @@ from connectors.mail.configuration import load_configuration
 from connectors.mail.message import compose
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import KINDS, Templates
-from tools.people.mail import Template
+from tools.users.mail import Template
 
 KNOWN = {"organisation": "", "contact": ""}
 NEW = {"user": "anna", "pin": "274915", "codes_alone": False, "url": ""}
@@ -229,7 +229,7 @@ def test_what_does_not_belong_into_a_plain_text_is_named(tmp_path: Path, text: s
     ("language", "greeting", "is_named"),
     [("German", "Guten Tag", False), ("deu", "Guten Tag", False), ("dk", "Hello", True), ("uk", "Hello", True)],
 )
-def test_the_language_as_people_write_it(tmp_path: Path, language: str, greeting: str, is_named: bool) -> None:
+def test_the_language_as_users_write_it(tmp_path: Path, language: str, greeting: str, is_named: bool) -> None:
     options = f'profile = "a"\nsender = "it@x.test"\nlanguage = "{language}"\n[server]\nhost = "x.test"\n'
     configuration = load_configuration(write(tmp_path, "mail.toml", options))
     assert configuration.sample("new-user", "").plain.startswith(greeting)
@@ -273,7 +273,7 @@ def test_what_came_along_with_the_password_is_named(tmp_path: Path, password: st
         '<span style="display:none">{{ pin }}</span>',
     ],
 )
-def test_a_pin_that_some_people_would_not_see_is_refused(tmp_path: Path, html: str) -> None:
+def test_a_pin_that_some_users_would_not_see_is_refused(tmp_path: Path, html: str) -> None:
     write(tmp_path, "de/new-user.txt", "Subject: x\n\n{{ pin }}")
     write(tmp_path, "de/new-user.html", html)
     with pytest.raises(ConfigurationError, match=r"new-user\.html: this text does not show the PIN"):

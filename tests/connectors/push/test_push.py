@@ -45,7 +45,7 @@ class Cluster:
     async def put_connector(self, lease: HeldLease, memory: bytes) -> None:
         self.connector = Connector(name=lease.name, memory=memory)
 
-    async def report_gone(self, _lease: HeldLease, _errand: Errand, gone: Collection[str]) -> None:
+    async def report_gone(self, _lease: HeldLease, _job: Errand, gone: Collection[str]) -> None:
         self.gone.extend(gone)
 
 

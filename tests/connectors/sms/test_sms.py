@@ -151,7 +151,7 @@ def test_a_wrong_configuration_is_refused(tmp_path: Path, http: str, more: str, 
     assert words in str(refused.value)
 
 
-def test_a_text_begins_with_the_code_in_the_persons_language() -> None:
+def test_a_text_begins_with_the_code_in_the_users_language() -> None:
     texts = texts_of("code")
     assert text_of(texts, "en", "de-AT", "482913", "VPN", 5).startswith("482913 ist Ihr Code für VPN.")
     assert "Watchword" in text_of(texts, "xx", "", "482913", "", 5)
@@ -214,7 +214,7 @@ async def test_another_implementation_reads_the_parts_of_a_long_text(centre: tup
     assert heard(centre)["text"] + heard(centre)["text"] == text
 
 
-async def test_a_message_centre_that_refuses_the_password(centre: tuple[int, Any], tmp_path: Path) -> None:
+async def test_a_message_center_that_refuses_the_password(centre: tuple[int, Any], tmp_path: Path) -> None:
     accounts = load_configuration(smpp_file(tmp_path, centre[0], "wrong")).accounts()
     accounts.open()
     assert (await accounts.of("DE").send(Text("a", "+4930231250", "482913", "Watchword"))).fate is Fate.REFUSED
@@ -251,7 +251,7 @@ async def answered(centre: tuple[int, Any], directory: Path, to: str, *, reply: 
     return reports
 
 
-async def test_people_answer_from_their_own_number(centre: tuple[int, Any], tmp_path: Path) -> None:
+async def test_users_answer_from_their_own_number(centre: tuple[int, Any], tmp_path: Path) -> None:
     assert await answered(centre, tmp_path, "+4930231255") == ["Code 482913"]
     assert await answered(centre, tmp_path, "+4930231256") == ["482913"], "an answer that comes twice counts once"
     assert await answered(centre, tmp_path, "+4930231257") == [], "it is from another number"

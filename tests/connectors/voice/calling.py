@@ -14,7 +14,7 @@ from connectors.voice.calls import SipProcess
 from connectors.voice.options import Options, TrunkOptions
 from connectors.voice.prompts import PARTS, Prompts
 from connectors.voice.trunks import Trunk
-from tools.telephones.behaviour import PREFIX
+from tools.telephones.behavior import PREFIX
 from tools.telephones.telephone import Telephones
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import Outcome
@@ -48,7 +48,7 @@ class Cluster:
         return self._next_steps.pop(0) if len(self._next_steps) > 1 else self._next_steps[0]
 
 
-def errand_to(ending: str, **fields: object) -> errands.Errand:
+def job_to(ending: str, **fields: object) -> errands.Errand:
     """A call to the simulated telephone whose number ends so. It waits only for a short time."""
     values = {"to": PREFIX + ending, "country": "DE", "expected": errands.EXPECTED_HASH}
     return errands.Errand(**{**values, "ring_ms": 2_000, "after_greeting_ms": 1_500, **fields})  # type: ignore[arg-type]

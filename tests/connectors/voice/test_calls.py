@@ -18,13 +18,13 @@ from tests.connectors.voice.calling import (
     LOUD,
     Cluster,
     caller_of,
-    errand_to,
+    job_to,
     short_prompts,
     sip_process,
     trunk_to,
     until,
 )
-from tools.telephones.behaviour import BEHAVIOURS, Behaviour
+from tools.telephones.behavior import BEHAVIORS, Behavior
 from tools.telephones.sound import HEAD_BYTES, PACKET_SAMPLES, RATE_HZ, Sound, ulaw
 from tools.telephones.telephone import Telephones
 from watchword.v1 import errands_pb2 as errands
@@ -44,11 +44,11 @@ ENDS = {
 }
 
 
-ANSWERS_LATE = Behaviour("answers late, presses #", late_s=0.8, keys="#")
+ANSWERS_LATE = Behavior("answers late, presses #", late_s=0.8, keys="#")
 
 
-def overloaded(_number: str) -> Behaviour:
-    return Behaviour("is overloaded", refusal=503)
+def overloaded(_number: str) -> Behavior:
+    return Behavior("is overloaded", refusal=503)
 
 
 @pytest.fixture(scope="module")
@@ -62,22 +62,22 @@ async def process() -> AsyncIterator[SipProcess]:
         yield running
 
 
-async def test_each_behaviour_of_a_telephone_is_recognised(process: SipProcess, prompts: Prompts) -> None:
+async def test_each_behavior_of_a_telephone_is_recognised(process: SipProcess, prompts: Prompts) -> None:
     async def end_of(ending: str, caller: Caller) -> list[str]:
         cluster = Cluster()
         # Only the calls that end by our timeouts get short ones, since a busy machine stretches the sounds.
         times = {} if ENDS[ending] in ("NO_ACTION", "NO_ANSWER") else {"ring_ms": 20_000, "after_greeting_ms": 20_000}
-        await caller.carry_out(errand_to(ending, **times), cluster.report)
+        await caller.carry_out(job_to(ending, **times), cluster.report)
         return [report[0] for report in cluster.reports]
 
-    assert set(ENDS) == {ending for ending, each in BEHAVIOURS.items() if not each.by_hand}  # the demo tests that one
+    assert set(ENDS) == {ending for ending, each in BEHAVIORS.items() if not each.by_hand}  # the demo tests that one
     async with Telephones.open("127.0.0.1") as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         ends = await asyncio.gather(*(end_of(ending, caller) for ending in ENDS))
     assert dict(zip(ENDS, ends, strict=True)) == {ending: [end] for ending, end in ENDS.items()}
 
 
-async def test_a_person_hears_the_whole_goodbye(
+async def test_a_user_hears_the_whole_goodbye(
     process: SipProcess, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """It follows a greeting that # has cut short."""
@@ -91,16 +91,16 @@ async def test_a_person_hears_the_whole_goodbye(
     monkeypatch.setattr(Sound, "datagram_received", listen)
     prompts = short_prompts(tmp_path, 0.6, loud="verified")
     async with Telephones.open("127.0.0.1") as telephones:
-        await caller_of([trunk_to(telephones)], prompts, process).carry_out(errand_to("001"), Cluster().report)
+        await caller_of([trunk_to(telephones)], prompts, process).carry_out(job_to("001"), Cluster().report)
     assert heard.count(ulaw(int.from_bytes(LOUD, "little"))) == pytest.approx(0.6 * RATE_HZ, abs=PACKET_SAMPLES)
 
 
 async def test_a_wrong_pin_is_asked_for_again(process: SipProcess, prompts: Prompts) -> None:
-    types_twice = Behaviour("types two PINs", keys="1111#2468#")
+    types_twice = Behavior("types two PINs", keys="1111#2468#")
     cluster = Cluster(errands.NEXT_AGAIN, errands.NEXT_VERIFIED)
     async with Telephones.open("127.0.0.1", behaviour=lambda _: types_twice) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
-        await caller.carry_out(errand_to("001", pin=True), cluster.report)
+        await caller.carry_out(job_to("001", pin=True), cluster.report)
     assert [report[:2] for report in cluster.reports] == [("PRESSED", "1111"), ("PRESSED", "2468")]
 
 
@@ -112,7 +112,7 @@ async def test_the_next_trunk_calls_if_one_fails(process: SipProcess, prompts: P
         Telephones.open("127.0.0.1", on_call=lambda caller, *_: callers.append(caller)) as telephones,
     ):
         trunks = [trunk_to(failing), trunk_to(telephones, caller_id="+493012345")]
-        await caller_of(trunks, prompts, process).carry_out(errand_to("001"), cluster.report)
+        await caller_of(trunks, prompts, process).carry_out(job_to("001"), cluster.report)
     assert cluster.reports == [("PRESSED", "", "from +493012345")]
     assert callers == ["+493012345"]
     assert trunks_for(trunks, "DE", time.monotonic()) == trunks[::-1], "the one that failed comes last for a while"
@@ -130,7 +130,7 @@ async def test_a_trunk_that_answers_late_is_the_only_one_that_calls(
         Telephones.open("127.0.0.1", on_call=lambda *_: rung.append("other")) as other,
     ):
         trunks = [trunk_to(late), trunk_to(other)]
-        calling = asyncio.ensure_future(caller_of(trunks, prompts, process).carry_out(errand_to("001"), cluster.report))
+        calling = asyncio.ensure_future(caller_of(trunks, prompts, process).carry_out(job_to("001"), cluster.report))
         await until(lambda: trunks[0].error)
         assert trunks_for(trunks, "DE", time.monotonic()) == trunks[::-1], "others avoid it meanwhile"
         await calling
@@ -144,7 +144,7 @@ async def test_a_phone_does_not_ring_on_if_its_server_answers_after_the_end(
 ) -> None:
     async with Telephones.open("127.0.0.1", behaviour=lambda _: ANSWERS_LATE) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
-        calling = asyncio.ensure_future(caller.carry_out(errand_to("001"), Cluster().report))
+        calling = asyncio.ensure_future(caller.carry_out(job_to("001"), Cluster().report))
         await until(lambda: telephones.active)
         calling.cancel()
         await until(lambda: not telephones.active, seconds=5)
@@ -153,9 +153,9 @@ async def test_a_phone_does_not_ring_on_if_its_server_answers_after_the_end(
 async def test_without_a_trunk_that_works_there_is_no_line(process: SipProcess, prompts: Prompts) -> None:
     cluster = Cluster()
     async with Telephones.open("127.0.0.1", behaviour=overloaded) as failing:
-        await caller_of([trunk_to(failing)], prompts, process).carry_out(errand_to("001"), cluster.report)
+        await caller_of([trunk_to(failing)], prompts, process).carry_out(job_to("001"), cluster.report)
         only_france = trunk_to(failing, countries=("FR",))
-        await caller_of([only_france], prompts, process).carry_out(errand_to("001"), cluster.report)
+        await caller_of([only_france], prompts, process).carry_out(job_to("001"), cluster.report)
     assert cluster.reports[0][0] == "NO_LINE"
     assert cluster.reports[1] == ("NO_LINE", "", "no trunk calls this country")
 
@@ -165,13 +165,13 @@ async def test_a_full_process_takes_no_further_call(
 ) -> None:
     """The SIP library has no sound for the calls beyond its limit. They wait for a line."""
     monkeypatch.setattr(calls, "CALLS_MAX", 1)
-    hangs_up = Behaviour("hangs up", hangs_up_s=0.1)
+    hangs_up = Behavior("hangs up", hangs_up_s=0.1)
     at_once: list[int] = []
     async with Telephones.open(
         "127.0.0.1", on_call=lambda *_: at_once.append(telephones.active), behaviour=lambda _: hangs_up
     ) as telephones:
         caller, cluster = caller_of([trunk_to(telephones)], prompts, process), Cluster()
-        await asyncio.gather(*(caller.carry_out(errand_to("002"), cluster.report) for _ in range(2)))
+        await asyncio.gather(*(caller.carry_out(job_to("002"), cluster.report) for _ in range(2)))
     assert [report[0] for report in cluster.reports] == ["HUNG_UP"] * 2
     assert at_once == [1] * 2
 
@@ -179,7 +179,7 @@ async def test_a_full_process_takes_no_further_call(
 async def test_a_challenge_that_is_over_ends_the_call(process: SipProcess, prompts: Prompts) -> None:
     async with Telephones.open("127.0.0.1") as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
-        calling = asyncio.ensure_future(caller.carry_out(errand_to("008"), Cluster().report))
+        calling = asyncio.ensure_future(caller.carry_out(job_to("008"), Cluster().report))
         await until(lambda: telephones.active)
         calling.cancel()
         await until(lambda: not telephones.active, seconds=5)
@@ -189,13 +189,13 @@ async def test_a_killed_sip_process_ends_its_calls_and_starts_again(prompts: Pro
     async with Telephones.open("127.0.0.1") as telephones, sip_process() as process:
         cluster = Cluster()
         caller = caller_of([trunk_to(telephones)], prompts, process)
-        calling = asyncio.ensure_future(caller.carry_out(errand_to("008"), cluster.report))
+        calling = asyncio.ensure_future(caller.carry_out(job_to("008"), cluster.report))
         await until(lambda: telephones.active)
         process._process.kill()
         await calling
         assert cluster.reports[0][0] == "NO_LINE"
         await until(lambda: process.is_ready)
-        await caller.carry_out(errand_to("005"), cluster.report)
+        await caller.carry_out(job_to("005"), cluster.report)
         assert cluster.reports[1][0] == "BUSY"
 
 
@@ -204,7 +204,7 @@ async def test_a_system_without_timer_slack_will_do(tmp_path: Path, monkeypatch:
     sip.be_modest()
 
 
-SWITCHBOARD = Behaviour("switchboard", sound="switchboard", extension="12*3#", keys="#")
+SWITCHBOARD = Behavior("switchboard", sound="switchboard", extension="12*3#", keys="#")
 
 
 async def test_an_extension_is_dialled_at_a_switchboard(process: SipProcess, prompts: Prompts) -> None:
@@ -212,15 +212,15 @@ async def test_an_extension_is_dialled_at_a_switchboard(process: SipProcess, pro
     extensions = ("@12*3#", ",,12*3#", "@12,*,3#")
     async with Telephones.open("127.0.0.1", behaviour=lambda _: SWITCHBOARD) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
-        dialled = [errand_to(f"001x{extension}", after_greeting_ms=4_000) for extension in extensions]
+        dialled = [job_to(f"001x{extension}", after_greeting_ms=4_000) for extension in extensions]
         await asyncio.gather(*(caller.carry_out(errand, cluster.report) for errand in dialled))
     assert cluster.reports == [("PRESSED", "", "")] * len(extensions)
 
 
-async def test_a_switchboard_that_hangs_up_is_not_a_person_who_refuses(process: SipProcess, prompts: Prompts) -> None:
+async def test_a_switchboard_that_hangs_up_is_not_a_user_who_refuses(process: SipProcess, prompts: Prompts) -> None:
     cluster = Cluster()
-    hangs_up = Behaviour("has no such extension", hangs_up_s=0.2)
+    hangs_up = Behavior("has no such extension", hangs_up_s=0.2)
     async with Telephones.open("127.0.0.1", behaviour=lambda _: hangs_up) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
-        await caller.carry_out(errand_to("001x12,"), cluster.report)
+        await caller.carry_out(job_to("001x12,"), cluster.report)
     assert cluster.reports == [("NO_ANSWER", "", "the extension was not reached")]

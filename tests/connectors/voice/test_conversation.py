@@ -10,7 +10,7 @@ import pytest
 from connectors.voice import messages
 from connectors.voice.conversation import Conversation
 from connectors.voice.prompts import seconds_of
-from tests.connectors.voice.calling import Cluster, errand_to, short_prompts
+from tests.connectors.voice.calling import Cluster, job_to, short_prompts
 
 PATIENCE_S = 10.0
 
@@ -56,8 +56,8 @@ class Telephone:
 
 @pytest.mark.parametrize("late_s", [0.0, 5.0])
 @pytest.mark.parametrize("greeting_s", [2.0, 15.0])
-def test_a_person_has_ten_seconds_after_the_greeting(tmp_path: Path, greeting_s: float, late_s: float) -> None:
-    errand = errand_to("001")
+def test_a_user_has_ten_seconds_after_the_greeting(tmp_path: Path, greeting_s: float, late_s: float) -> None:
+    errand = job_to("001")
     prompts = short_prompts(tmp_path, greeting_s / 3)  # it has three parts
     assert seconds_of(prompts.greeting(errand)) == pytest.approx(greeting_s, abs=0.01)
 

@@ -16,7 +16,7 @@ from connectors.voice.calls import SipProcess
 from connectors.voice.options import TrunkOptions
 from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import Trunk, trunks_for
-from tests.connectors.voice.calling import Cluster, caller_of, errand_to, registered, short_prompts, sip_process, until
+from tests.connectors.voice.calling import Cluster, caller_of, job_to, registered, short_prompts, sip_process, until
 from tests.connectors.voice.sip_server import LOGIN, OWN_LOGIN_USER, PASSWORD, USER, SipServer, sip_server
 from tests.services.certificates import Authority
 from tools.telephones.telephone import Telephones
@@ -44,7 +44,7 @@ class Pbx:
     async def call(self, *trunks: Trunk, process: SipProcess | None = None) -> tuple[str, str, str]:
         """The connector's only report."""
         cluster = Cluster()
-        await caller_of(list(trunks), self.prompts, process or self.process).carry_out(errand_to("001"), cluster.report)
+        await caller_of(list(trunks), self.prompts, process or self.process).carry_out(job_to("001"), cluster.report)
         [report] = cluster.reports
         return report
 

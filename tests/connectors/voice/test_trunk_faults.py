@@ -22,7 +22,7 @@ from tests.connectors.voice.calling import (
     LOG,
     Cluster,
     caller_of,
-    errand_to,
+    job_to,
     short_prompts,
     sip_process,
     trunk_to,
@@ -30,7 +30,7 @@ from tests.connectors.voice.calling import (
 )
 from tests.peers import faulty_peer
 from tools.telephones import telephone
-from tools.telephones.behaviour import Behaviour
+from tools.telephones.behavior import Behavior
 from tools.telephones.sound import HEAD_BYTES, Sound, offered
 from tools.telephones.telephone import Request, Telephones
 from watchword.v1 import errands_pb2 as errands
@@ -45,15 +45,15 @@ class Line:
     async def through(self, *trunks: Trunk, errand: errands.Errand | None = None) -> tuple[str, str]:
         """The outcome and the keys of the connector's only report."""
         cluster = Cluster()
-        await caller_of(list(trunks), self.prompts, self.process).carry_out(errand or errand_to("005"), cluster.report)
+        await caller_of(list(trunks), self.prompts, self.process).carry_out(errand or job_to("005"), cluster.report)
         [report] = cluster.reports
         return report[:2]
 
-    async def to(self, behavior: Behaviour, ending: str = "001", **options: object) -> tuple[str, str]:
+    async def to(self, behavior: Behavior, ending: str = "001", **options: object) -> tuple[str, str]:
         """Call a telephone with this behavior. The trunk must count as working afterwards."""
         async with Telephones.open("127.0.0.1", behaviour=lambda _: behavior) as telephones:
             trunk = trunk_to(telephones, **options)
-            end = await self.through(trunk, errand=errand_to(ending, ring_ms=10_000, after_greeting_ms=10_000))
+            end = await self.through(trunk, errand=job_to(ending, ring_ms=10_000, after_greeting_ms=10_000))
         assert not trunk.error
         return end
 
@@ -80,21 +80,21 @@ def invitations(monkeypatch: pytest.MonkeyPatch) -> list[Request]:
 
 @pytest.mark.parametrize(("cause", "rings_first"), [(21, True), (21, False), (0, True)])
 async def test_a_call_declined_behind_a_pbx_counts_toward_the_pause(line: Line, cause: int, rings_first: bool) -> None:
-    outcome, _ = await line.to(Behaviour("declines", refusal=403, cause=cause, rings_first=rings_first))
+    outcome, _ = await line.to(Behavior("declines", refusal=403, cause=cause, rings_first=rings_first))
     event = event_of(State.CALLING, Outcome[outcome], right=False, tries=0, phones_left=False)
     assert Effect.PAUSE in step(State.CALLING, event).effect
 
 
 async def test_a_mailbox_that_hangs_up_is_not_a_user_who_refuses(line: Line) -> None:
-    silent_after_its_beep = Behaviour("mailbox", sound="recorder", hangs_up_s=1.0)
-    after_a_ringing_tone = Behaviour("mailbox", sound="voicemail", ringing_tone=True, hangs_up_s=1.0)
-    user = Behaviour("hangs up", ringing_tone=True, hangs_up_s=1.0)
+    silent_after_its_beep = Behavior("mailbox", sound="recorder", hangs_up_s=1.0)
+    after_a_ringing_tone = Behavior("mailbox", sound="voicemail", ringing_tone=True, hangs_up_s=1.0)
+    user = Behavior("hangs up", ringing_tone=True, hangs_up_s=1.0)
     ends = await asyncio.gather(*map(line.to, (silent_after_its_beep, after_a_ringing_tone, user)))
     assert [outcome for outcome, _ in ends] == ["VOICEMAIL", "VOICEMAIL", "HUNG_UP"]
 
 
 async def test_keys_as_tones_are_heard_unless_the_trunk_forbids_it(line: Line) -> None:
-    types = Behaviour("types a PIN", keys="1150#", in_band=True)
+    types = Behavior("types a PIN", keys="1150#", in_band=True)
     ends = await asyncio.gather(line.to(types), line.to(replace(types, hangs_up_s=0.1), dtmf="out-of-band"))
     assert ends == [("PRESSED", "1150"), ("HUNG_UP", "")]
 
@@ -111,7 +111,7 @@ async def test_an_extension_is_dialed_in_tones_and_their_echo_accepts_nobody(
             asyncio.get_running_loop().call_later(0.4, lambda: sound._transport and sound._transport.sendto(data, to))
 
     monkeypatch.setattr(Sound, "datagram_received", echo)
-    switchboard = Behaviour("switchboard", in_band=True, hangs_up_s=3.5)
+    switchboard = Behavior("switchboard", in_band=True, hangs_up_s=3.5)
     assert await line.to(switchboard, "001x12#", dtmf="inband") == ("HUNG_UP", "")
     assert Keys().feed(audioop.ulaw2lin(heard, 2)) == "12#"
 
@@ -140,11 +140,11 @@ async def test_the_invitation_has_what_the_network_and_the_server_need(
 async def test_calls_wait_if_the_rtp_ports_are_few(line: Line) -> None:
     cluster = Cluster()
     async with (
-        Telephones.open("127.0.0.1", behaviour=lambda _: Behaviour("busy", refusal=486, late_s=0.2)) as telephones,
+        Telephones.open("127.0.0.1", behaviour=lambda _: Behavior("busy", refusal=486, late_s=0.2)) as telephones,
         sip_process(begin=messages.Begin("127.0.0.1", rtp_ports=(20_100, 20_111))) as process,
     ):
         caller = caller_of([trunk_to(telephones)], line.prompts, process)
-        await asyncio.gather(*(caller.carry_out(errand_to("005"), cluster.report) for _ in range(12)))
+        await asyncio.gather(*(caller.carry_out(job_to("005"), cluster.report) for _ in range(12)))
     assert [report[0] for report in cluster.reports] == ["BUSY"] * 12
 
 
@@ -182,9 +182,9 @@ async def test_a_server_that_dies_during_a_call_does_not_count_as_working(
             telephones.close()
 
     async def end_after(status: int) -> tuple[str, str]:
-        async with Telephones.open("127.0.0.1", behaviour=lambda _: Behaviour("answers")) as telephones:
+        async with Telephones.open("127.0.0.1", behaviour=lambda _: Behavior("answers")) as telephones:
             trunk = trunk_to(telephones)
-            outcome, _ = await line.through(trunk, errand=errand_to(str(status)))
+            outcome, _ = await line.through(trunk, errand=job_to(str(status)))
         return outcome, trunk.route.error
 
     monkeypatch.setattr(Telephones, "_reply", reply_and_die)

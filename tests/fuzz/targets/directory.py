@@ -2,13 +2,13 @@
 
 from collections.abc import Iterable
 
-from cluster.services.users.people import person_values
+from cluster.services.users.user_details import detail_values
 from cluster.state.users.fields import FIELDS
 from connectors.directory import active_directory
 from connectors.directory.cluster import change_message
 from connectors.directory.options import AttributeOptions, ItemOptions
-from connectors.directory.people import desired_people
 from connectors.directory.plan import Action, Change
+from connectors.directory.users import desired_users
 from connectors.errors import DirectoryRefused
 from connectors.ldap_entries import LdapEntry
 
@@ -24,11 +24,11 @@ def fuzz_one(data: bytes) -> None:
     except DirectoryRefused as refused:
         assert str(refused).isprintable(), "an error message must be one printable line"
         return
-    desired = desired_people([(ITEM, [entry])], MAPPING, {})
+    desired = desired_users([(ITEM, [entry])], MAPPING, {})
     assert desired.people or desired.problems, "a person is left out without a reported problem"
     for wanted in desired.people.values():
         message = change_message(Change(Action.ADD, wanted.id, wanted.user_id, wanted.person, wanted.welcome))
-        for name, text in person_values(message.person):
+        for name, text in detail_values(message.person):
             assert FIELDS[name].parse(text) is not None, f"the cluster refuses {name}"
 
 

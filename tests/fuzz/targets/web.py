@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from frontends.entra.asked import Asked, NotAsked, asked, claims_of, key_id, person_of
+from frontends.entra.asked import Asked, NotAsked, asked, claims_of, key_id, user_of
 from frontends.entra.clouds import cloud_of
 from frontends.entra.options import EntraOptions
 from frontends.web.forms import FormError, FormSealer, fields_of
@@ -28,7 +28,7 @@ def fuzz_one(data: bytes) -> None:
         claims_of(hint, None)
         raise AssertionError("a hint without a key is accepted")
     with suppress(NotAsked):  # as if Microsoft had signed these fields
-        assert person_of({**form, "iat": 0}, OPTIONS, CLOUD, 0.0).account
+        assert user_of({**form, "iat": 0}, OPTIONS, CLOUD, 0.0).account
 
 
 def seeds() -> dict[str, bytes]:

@@ -24,7 +24,7 @@ from tools.development.mail import BOX
 from tools.development.users import STAFF
 from tools.development.web import APPS_FILE, DEMO_SECRET_FILE, DevelopmentWeb
 from tools.output import shown_path
-from tools.telephones.behaviour import BY_HAND, PREFIX
+from tools.telephones.behavior import BY_HAND, PREFIX
 from tools.telephones.handset import Handset
 from tools.telephones.sound import KEYS
 from watchword.client import Client
@@ -33,7 +33,7 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
 
 USER: Final = "alex"
-PERSON: Final = Person(display_name="Alex Morgan", mail="alex@example.org")
+DETAILS: Final = Person(display_name="Alex Morgan", mail="alex@example.org")
 LOOK_S: Final = 0.5
 ANSWER_S: Final = 1.0
 FOLDER: Final = Path(__file__).parent
@@ -87,7 +87,7 @@ class DemoPages:
         self._templates = Environment(
             loader=FileSystemLoader(FOLDER / "pages"), autoescape=True, undefined=StrictUndefined, trim_blocks=True
         )
-        self._templates.globals.update(user=USER, person=PERSON, web=web, number=f"{PREFIX}{BY_HAND}")
+        self._templates.globals.update(user=USER, person=DETAILS, web=web, number=f"{PREFIX}{BY_HAND}")
 
     def routes(self) -> list[BaseRoute]:
         return [
@@ -121,7 +121,7 @@ class DemoPages:
         return HTMLResponse(self._templates.get_template(template).render(values), status)
 
     def _emails(self) -> list[Email]:
-        return emails_to(PERSON.mail, self._demo.web.place.path / "mail" / BOX)
+        return emails_to(DETAILS.mail, self._demo.web.place.path / "mail" / BOX)
 
     def _values(self) -> dict[str, Any]:
         apps = self._demo.web.directory / APPS_FILE
@@ -148,7 +148,7 @@ class DemoPages:
             if self._progress.invited:
                 await self._client.send_enrolment(USER)
             else:
-                new = PersonChange(user_id=USER, presence=PRESENCE_NEW, person=PERSON, welcome=True)
+                new = PersonChange(user_id=USER, presence=PRESENCE_NEW, person=DETAILS, welcome=True)
                 await self._client.put_people([new])
         except WatchwordError as error:
             return await self._start(request, f"The email was not sent: {error}")

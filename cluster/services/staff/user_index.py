@@ -1,0 +1,518 @@
+"""A search index that finds users by any part of their names, email address or phone number, and by their state.
+
+The index has one line of text and one byte of flags for each user, grouped into parts of a few dozen users. A trigram
+index says in which parts any three characters occur, so a search examines few parts, and a count examines only the
+flags. Updates are incremental: the state's tables consist of pieces that are copied on write (`copy_on_write`), so a
+piece that is still the same object has not changed. All work is done by generators that yield often: see `core.slices`.
+"""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from functools import cache, reduce
+from itertools import compress, islice, zip_longest
+from operator import and_, or_
+from typing import Any, Final, NamedTuple
+from unicodedata import combining, normalize
+
+import msgspec
+
+from cluster.services.rules import traits
+from cluster.state.apply import State
+from cluster.state.challenges.records import LEASE_OF
+from cluster.state.clients.records import LEASES
+from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.results import ACCEPTANCES
+from cluster.state.core.store import Table
+from cluster.state.rules.records import MEMBERSHIPS
+from cluster.state.sessions.records import LINKS, OWN_ACCESS
+from cluster.state.settings.records import OathPin
+from cluster.state.sign_in import attempts, working_factors
+from cluster.state.sign_in.records import ATTEMPTS, FAILURES, PINS, RECOVERY_CODES
+from cluster.state.staff.records import STAFF
+from cluster.state.tokens.records import TOKENS, TokenStatus
+from cluster.state.users import blocks, former_users
+from cluster.state.users.group_methods import groups_of, methods_of
+from cluster.state.users.records import (
+    BLOCKS,
+    FORMER_USERS,
+    GROUP_METHODS,
+    NOBODY,
+    USER_DETAILS,
+    USERS,
+    Method,
+    UserDetails,
+)
+from factors.lockout import is_locked
+from watchword.v1 import console_pb2 as console
+
+PARTS: Final = 1_024  # each part is searched without yielding
+USERS_A_STEP: Final = 20  # users indexed without yielding
+QUICK_PARTS: Final = 32  # parts searched without yielding, unless many users are found
+USERS_FOUND: Final = 200
+_PHONE: Final = re.compile(r"\(?[+0-9][0-9 ()/.-]{2,}")
+_BLANKS: Final = re.compile(r"[ ()/.-]")
+_UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
+_STROKES: Final = str.maketrans("øłđı", "oldi")  # letters that Unicode does not decompose
+# The flags of a user, as bits of a byte. _BARE means that the user has no active device.
+_DISABLED, _BARE, _CALLS, _TEXTS, _SIGNED_IN, _INVITED, _WITH_PIN = 1, 2, 4, 8, 16, 32, 64
+_PINS_REQUIRED: Final = 128  # a flag of the cluster, used with _CALLS and _TEXTS: see _set_up
+_BY_METHOD: Final = {Method.PHONE_CALL: _CALLS, Method.TEXT_MESSAGE: _TEXTS}
+LOCKED: Final = console.PERSON_STATE_LOCKED
+DISABLED: Final = console.PERSON_STATE_DISABLED
+BLOCKED: Final = console.PERSON_STATE_BLOCKED
+NO_FACTOR: Final = console.PERSON_STATE_NO_FACTOR
+LINK_UNUSED: Final = console.PERSON_STATE_LINK_UNUSED
+NEVER_SIGNED_IN: Final = console.PERSON_STATE_NEVER_SIGNED_IN
+IS_STAFF: Final = console.PERSON_STATE_STAFF
+NO_PIN: Final = console.PERSON_STATE_NO_PIN
+STATES: Final[tuple[int, ...]] = (
+    *(LOCKED, BLOCKED, DISABLED, NO_FACTOR, NO_PIN),
+    *(LINK_UNUSED, NEVER_SIGNED_IN, IS_STAFF),
+)
+# Few users are in these states. Each has its own table, but a row there does not always mean that the user is in the
+# state, so a predicate decides.
+_IS_IN: Final[Mapping[int, tuple[Table[Any], Callable[[State, bytes, int], bool]]]] = {
+    LOCKED: (FAILURES, lambda state, key, now_ms: is_locked(attempts.lockout_of(state, key), now_ms)),
+    BLOCKED: (BLOCKS, blocks.is_blocked),
+    IS_STAFF: (STAFF, lambda state, key, _now_ms: state.packed(STAFF, key) is not None),
+}
+
+_NOTHING: Final[dict[bytes, bytes]] = {}
+
+Steps = Generator[None, None, None]
+
+
+class _Try(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The leading fields of an Attempt. The rest is not decoded."""
+
+    at_ms: int
+    reason: int
+
+
+class _Owned(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The leading fields of a Token."""
+
+    user_id: str
+    type: int
+    status: int
+
+
+_tries: Final = msgspec.msgpack.Decoder(list[_Try]).decode
+_owned: Final = msgspec.msgpack.Decoder(_Owned).decode
+_ACCEPTED: Final = frozenset(map(int, ACCEPTANCES))
+
+
+class Wanted(NamedTuple):
+    """A search. Each word has one or two forms, and at least one form of each word must occur."""
+
+    words: tuple[tuple[str, ...], ...] = ()
+    group: str = ""
+    states: tuple[int, ...] = ()
+
+
+class Found(NamedTuple):
+    """A page of matching users, in order, and the total number of matches."""
+
+    user_ids: tuple[str, ...]
+    is_last: bool
+    total: int
+
+
+class _User(NamedTuple):
+    """A user's index entry. `text` and `groups` are case-folded, and each group is enclosed in tabs."""
+
+    text: str
+    groups: str
+    known: int
+    traits: int  # the same for users whom the access rules can't tell apart
+
+
+class _Part(NamedTuple):
+    """A part of the index: the users' keys, their texts and groups as lines in the same order, and their flags."""
+
+    keys: tuple[bytes, ...] = ()
+    texts: str = ""
+    groups: str = ""
+    known: bytearray = bytearray()
+    traits: tuple[int, ...] = ()
+
+    def users(self) -> dict[bytes, _User]:
+        lines = self.texts.split("\n"), self.groups.split("\n")
+        rows = zip(self.keys, *lines, self.known, self.traits, strict=False)
+        return {key: _User(text, groups, known, alike) for key, text, groups, known, alike in rows}
+
+    def matching(self, search: Wanted, states: bytes) -> Sequence[bytes]:
+        """Return the keys of the users that match the search. `states` maps each flag byte to 1 if it matches."""
+        for forms in search.words:
+            if forms[0] not in self.texts and forms[-1] not in self.texts:
+                return ()
+        found = self.known.translate(states) if search.states else b"\1" * len(self.keys)
+        if 1 not in found:
+            return ()
+        places: Iterable[int] = compress(range(len(found)), found)
+        lines = self.texts.split("\n") if search.words else []
+        for one, *other in search.words:
+            places = [at for at in places if one in lines[at] or (other and other[0] in lines[at])]
+        if search.group:
+            wanted_group, lines = f"\t{search.group}\t", self.groups.split("\n")
+            places = [at for at in places if wanted_group in lines[at]]
+        return tuple(map(self.keys.__getitem__, places))
+
+
+def wanted(text: str, group: str, states: Iterable[int]) -> Wanted:
+    """Build a search from the text that was entered."""
+    folded = fold(text).strip()
+    if _PHONE.fullmatch(folded):
+        digits = _BLANKS.sub("", folded)
+        # 0049 means +49, and a national number's leading 0 is omitted after the country code.
+        forms = (digits, f"+{digits[2:]}") if digits.startswith("00") else (digits.removeprefix("0"),)
+        return Wanted((forms,), fold(group), tuple(states))
+    return Wanted(tuple((word,) for word in folded.split()), fold(group), tuple(states))
+
+
+def signed_in_ms(state: State, key: bytes) -> int:
+    """The time of the last acceptance among a user's latest attempts; 0 without one."""
+    packed = state.packed(ATTEMPTS, key)
+    if packed is not None:
+        for each in reversed(_tries(packed)):
+            if each.reason in _ACCEPTED:
+                return each.at_ms
+    return 0
+
+
+def fold(text: str) -> str:
+    return text.lower() if text.isascii() else normalize("NFC", text).casefold()
+
+
+def _spellings(name: str) -> str:
+    """Return a folded name with the spellings that staff type for it: Müller is also found as Muller and Mueller."""
+    folded = fold(name)
+    if folded.isascii():
+        return folded
+    bare = "".join(each for each in normalize("NFKD", folded) if not combining(each)).translate(_STROKES)
+    return "\t".join(dict.fromkeys((folded, bare, folded.translate(_UMLAUTS))))
+
+
+class _Places:
+    """A trigram index, which maps three consecutive characters to a bit mask of the parts that contain them.
+
+    Entries are never removed, so a lookup may return false positives.
+    """
+
+    def __init__(self) -> None:
+        self._parts: dict[tuple[str, ...], int] = {}
+
+    def add(self, number: int, texts: str) -> None:
+        parts, bit = self._parts, 1 << number
+        for three in set(zip(texts, texts[1:], texts[2:], strict=False)):
+            parts[three] = parts.get(three, 0) | bit
+
+    def of(self, words: Iterable[Sequence[str]]) -> Sequence[int]:
+        """The numbers of the parts in which one form of each word may occur."""
+        found = every = (1 << PARTS) - 1
+        for forms in words:
+            found &= reduce(or_, (self._of_text(form, every) for form in forms))
+        return [number for number, bit in enumerate(reversed(f"{found:b}")) if bit == "1"]
+
+    def _of_text(self, text: str, every: int) -> int:
+        threes = zip(text, text[1:], text[2:], strict=False)
+        return reduce(and_, (self._parts.get(three, 0) for three in threes), every)
+
+
+class UserIndex:
+    """The index of all users. Use it only on the event loop, and run only one `refresh` at a time."""
+
+    def __init__(self) -> None:
+        self._parts: list[_Part] = [_Part()] * PARTS
+        self._places = _Places()
+        self._seen: dict[Table[Any], Frozen] = {}
+        self._kinds: dict[tuple[object, ...], tuple[int, str]] = {}  # see _kind_of
+        self._traits: dict[traits.Traits, int] = {}  # numbered as they appear
+        self._names: dict[bytes, bytes] = {}  # ids of present and former users, by pseudonym
+
+    # Changes
+
+    def refresh(self, state: State) -> Steps:
+        """Index the users that have changed since the last refresh. The first refresh indexes all users."""
+        tables: tuple[Table[Any], ...] = (GROUP_METHODS, FORMER_USERS, *_OWNERS)
+        pieces = {table: state.pieces(table) for table in tables}
+        before = self._seen
+        for piece, former in _changed(pieces[FORMER_USERS], before.get(FORMER_USERS, ())):
+            for key in _keys(piece, former):
+                self._name(state, key)
+            yield
+        changed: dict[int, set[bytes]] = defaultdict(set)
+        if pieces[GROUP_METHODS] != before.get(GROUP_METHODS):
+            before, self._kinds = {}, {}  # the allowed methods have changed
+            for number, part in enumerate(self._parts):  # some of these users may have been deleted meanwhile
+                changed[number].update(part.keys)
+                yield
+        for table, owners in _OWNERS.items() if before else [(USERS, _keys)]:
+            for piece, former in _changed(pieces[table], before.get(table, ())):
+                for key in owners(piece, former):
+                    if table is ATTEMPTS:
+                        self._note_attempt(state, key)
+                    else:
+                        changed[hash(key) % PARTS].add(key)
+                yield
+        for number, keys in changed.items():
+            yield from self._read(state, number, keys)
+        self._seen = pieces
+
+    def _note_attempt(self, state: State, key: bytes) -> None:
+        """Update a user after a sign-in attempt, the most frequent change. Only the first acceptance changes a flag."""
+        part = self._parts[hash(key) % PARTS]
+        if key in part.keys:
+            place = part.keys.index(key)
+            if not part.known[place] & _SIGNED_IN and signed_in_ms(state, key):
+                part.known[place] |= _SIGNED_IN
+
+    def _read(self, state: State, number: int, keys: set[bytes]) -> Steps:
+        """Reindex these users of a part."""
+        users, new = self._parts[number].users(), list[str]()
+        for count, key in enumerate(keys):
+            if count % USERS_A_STEP == 0:
+                yield
+            user = self._user_of(state, key)
+            if user is None:
+                if users.pop(key, None) is not None:
+                    self._name(state, key)
+                continue
+            former = users.get(key)
+            if former is None:
+                self._name(state, key)
+            if former is None or former.text != user.text:
+                new.append(user.text)
+            users[key] = user
+        self._places.add(number, "\n".join(new))
+        texts, groups, known, alike = zip(*users.values(), strict=True) if users else ((), (), (), ())
+        self._parts[number] = _Part(tuple(users), "\n".join(texts), "\n".join(groups), bytearray(known), alike)
+
+    def _user_of(self, state: State, key: bytes) -> _User | None:
+        user = state.read(USERS, key)
+        if user is None:
+            return None
+        details = state.read(USER_DETAILS, key) or NOBODY
+        known = 0 if user.enabled else _DISABLED
+        for each in user.token_ids:
+            token = state.packed(TOKENS, each.encode())
+            if token is not None and _owned(token).status == TokenStatus.ACTIVE:
+                break
+        else:
+            known |= _BARE
+        allowed, groups = self._kind_of(state, details)
+        if details.phone or details.backup_phone or details.phones_before:
+            known |= allowed
+        if signed_in_ms(state, key):
+            known |= _SIGNED_IN
+        if state.packed(PINS, key) is not None:
+            known |= _WITH_PIN
+        access = state.read(OWN_ACCESS, key)
+        link = state.read(LINKS, access.link) if access is not None and access.link else None
+        if link is not None and not link.holder and not link.for_pin:
+            known |= _INVITED
+        texts = key.decode(), fold(details.mail), details.phone, details.backup_phone, _spellings(details.display_name)
+        alike = self._traits.setdefault(traits.of_user(state, key, user, details), len(self._traits))
+        return _User("\t".join(texts), groups, known, alike)
+
+    def _kind_of(self, state: State, details: UserDetails) -> tuple[int, str]:
+        """Return the flags of the allowed phone methods, and the groups as in `_User`. The result is cached."""
+        kind = (details.method, details.allowed, details.group, details.further_groups)
+        if (known := self._kinds.get(kind)) is None:
+            methods = methods_of(state, details)
+            names = groups_of(details)
+            allowed = sum(bit for method, bit in _BY_METHOD.items() if method in methods)
+            known = self._kinds[kind] = allowed, fold("\t".join(("", *names, ""))) if names else ""
+        return known
+
+    def _known_of(self, key: bytes) -> int:
+        part = self._parts[hash(key) % PARTS]
+        return part.known[part.keys.index(key)] if key in part.keys else 0
+
+    # Names
+
+    def name_of(self, state: State, pseudonym: str) -> str:
+        """Return the name of the current or former user with this pseudonym from the audit trail, or ""."""
+        key = self._names.get(bytes.fromhex(pseudonym))
+        return "" if key is None or not former_users.is_named(state, key) else key.decode()
+
+    def _name(self, state: State, key: bytes) -> None:
+        """Add the pseudonym of a new user, or remove that of a user whose name was erased."""
+        if former_users.is_named(state, key):
+            self._names[state.pseudonyms.digest(key)] = key
+        else:
+            self._names.pop(state.pseudonyms.digest(key), None)
+
+    # Searches. They need a completed `refresh`; a later one may run concurrently.
+
+    def find(self, state: State, search: Wanted, after: str, limit: int, now_ms: int) -> Generator[None, None, Found]:
+        """Up to `limit` users whose ids come after `after`."""
+        begin, best, total = after.encode(), list[bytes](), 0
+        if not any(search):
+            keys = (key for key in state.keys_from(USERS, begin) if key != begin)
+            best, total = list(islice(keys, limit + 1)), state.count(USERS)
+        else:
+            for matching in self._matching(state, search, now_ms):
+                total += len(matching)
+                last = best[-1] if len(best) > limit else None
+                if first := [key for key in matching if key > begin and (last is None or key < last)]:
+                    best = sorted(best + first)[: limit + 1]
+                yield
+        return Found(tuple(key.decode() for key in best[:limit]), len(best) <= limit, total)
+
+    def _matching(self, state: State, search: Wanted, now_ms: int) -> Generator[Sequence[bytes], None, None]:
+        """Yield the keys of the matching users, in batches."""
+        states = _bytes_in(frozenset(search.states), _set_up(state, now_ms))
+        numbers: Iterable[int] = self._places.of(search.words)
+        few: set[bytes] | None = None
+        if small := [each for each in search.states if each in _IS_IN]:
+            few = set()
+            for some in _in_small_table(state, small, now_ms):
+                few.update(some)
+                yield ()
+            numbers = {hash(key) % PARTS for key in few}.intersection(numbers)
+        found: list[bytes] = []
+        for count, number in enumerate(numbers):
+            found += self._parts[number].matching(search, states)
+            if len(found) > USERS_FOUND or count % QUICK_PARTS == 0:
+                yield found if few is None else [key for key in found if key in few]
+                found = []
+        yield found if few is None else [key for key in found if key in few]
+
+    def count(self, state: State, now_ms: int) -> Generator[None, None, dict[int, int]]:
+        """The number of users in each state."""
+        counts = dict.fromkeys(STATES, 0)
+        set_up = _set_up(state, now_ms)
+        for which in STATES:
+            if which in _IS_IN:
+                for some in _in_small_table(state, [which], now_ms):
+                    counts[which] += len(some)
+                    yield
+                continue
+            states = _bytes_in(frozenset({which}), set_up)
+            for number, part in enumerate(self._parts):
+                counts[which] += part.known.translate(states).count(1)
+                if number % QUICK_PARTS == 0:
+                    yield
+        return counts
+
+    def samples(self, apart: set[bytes]) -> Generator[None, None, traits.Samples]:
+        """Return one user for each set of traits, with the number of users who have them. Those `apart` count alone."""
+        counts, examples = Counter[int](), dict[int, bytes]()
+        for part in self._parts:
+            keys, alike = part.keys, part.traits
+            if not apart.isdisjoint(keys):
+                others = [key not in apart for key in keys]
+                keys, alike = tuple(compress(keys, others)), tuple(compress(alike, others))
+            counts.update(alike)
+            examples.update(zip(alike, keys, strict=True))
+            yield
+        return [*((examples[each], count) for each, count in counts.items()), *((key, 1) for key in apart)]
+
+    def first_with(
+        self, holds: Callable[[bytes], bool], after: bytes, limit: int
+    ) -> Generator[None, None, list[bytes]]:
+        """Return the first keys after `after` for which a condition holds. It is tested once for equal traits."""
+        verdicts, found = dict[int, bool](), list[bytes]()
+        for part in self._parts:
+            for each in set(part.traits).difference(verdicts):
+                verdicts[each] = holds(part.keys[part.traits.index(each)])
+            found += filter(after.__lt__, compress(part.keys, map(verdicts.__getitem__, part.traits)))
+            if len(found) > 2 * limit:
+                found = sorted(found)[:limit]
+            yield
+        return sorted(found)[:limit]
+
+    def states_of(self, state: State, user_id: str, now_ms: int) -> list[int]:
+        """The states of one user."""
+        key = user_id.encode()
+        known = _states_in(self._known_of(key), _set_up(state, now_ms))
+        return [each for each in STATES if each in known or (each in _IS_IN and _IS_IN[each][1](state, key, now_ms))]
+
+
+def _in_small_table(state: State, states: Sequence[int], now_ms: int) -> Generator[Sequence[bytes], None, None]:
+    """Yield the keys of the users who are in all of these states, in batches."""
+    for piece in state.pieces(_IS_IN[states[0]][0]):
+        if piece:
+            yield [
+                key
+                for key in piece
+                if all(_IS_IN[each][1](state, key, now_ms) for each in states) and state.packed(USERS, key) is not None
+            ]
+
+
+def _set_up(state: State, now_ms: int) -> int:
+    """The bits of the phone methods that are set up, and _PINS_REQUIRED."""
+    pins = _PINS_REQUIRED if state.settings.oath_pin == OathPin.REQUIRED else 0
+    leases = ((bit, state.read(LEASES, LEASE_OF[method].encode())) for method, bit in _BY_METHOD.items())
+    since_ms = now_ms - working_factors.SET_UP_MS
+    return pins + sum(bit for bit, lease in leases if lease is not None and lease.is_held(since_ms))
+
+
+def _is_known(which: int, known: int, set_up: int) -> bool:
+    """Return whether a user with the flags `known` is in the state. `set_up` has the cluster's flags."""
+    is_bare = bool(known & _BARE) and not known & set_up
+    match which:
+        case console.PERSON_STATE_DISABLED:
+            return bool(known & _DISABLED)
+        case console.PERSON_STATE_NO_FACTOR:
+            return is_bare
+        case console.PERSON_STATE_NO_PIN:
+            return bool(set_up & _PINS_REQUIRED) and not known & _WITH_PIN and not is_bare
+        case console.PERSON_STATE_LINK_UNUSED:
+            return bool(known & _INVITED)
+        case console.PERSON_STATE_NEVER_SIGNED_IN:
+            return not known & _SIGNED_IN
+    return True
+
+
+@cache
+def _states_in(known: int, set_up: int) -> frozenset[int]:
+    return frozenset(each for each in STATES if each not in _IS_IN and _is_known(each, known, set_up))
+
+
+@cache
+def _bytes_in(states: frozenset[int], set_up: int) -> bytes:
+    """Return a table for `bytes.translate` that maps a flag byte to 1 if its user is in all of these states."""
+    return bytes(all(_is_known(each, known, set_up) for each in states) for known in range(256))
+
+
+# Finding the users whose records have changed, from the pieces of a table
+
+
+def _changed(pieces: Frozen, former: Frozen) -> list[tuple[Mapping[bytes, bytes], Mapping[bytes, bytes]]]:
+    """Return the pieces that are no longer the same object, each paired with its predecessor."""
+    return [pair for pair in zip_longest(pieces, former, fillvalue=_NOTHING) if pair[0] is not pair[1]]
+
+
+def _keys(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterable[bytes]:
+    changed = [key for key, record in piece.items() if former.get(key) is not record]
+    new = sum(key not in former for key in changed)
+    return changed if len(piece) - new == len(former) else [*changed, *(former.keys() - piece.keys())]
+
+
+def _of_tokens(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
+    """Yield the users of tokens whose traits may have changed. Removing a token also changes the user's record."""
+    for key, record in piece.items():
+        if (earlier := former.get(key)) is not record:
+            token = _owned(record)
+            if token.user_id and (earlier is None or traits.of_token(record) != traits.of_token(earlier)):
+                yield token.user_id.encode()
+
+
+def _of_links(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
+    for key in _keys(piece, former):
+        yield LINKS.decode(piece.get(key) or former[key]).user_id.encode()
+
+
+_OWNERS: Final[Mapping[Table[Any], Callable[[Mapping[bytes, bytes], Mapping[bytes, bytes]], Iterable[bytes]]]] = {
+    USERS: _keys,
+    USER_DETAILS: _keys,
+    ATTEMPTS: _keys,
+    PINS: _keys,
+    MEMBERSHIPS: _keys,
+    RECOVERY_CODES: _keys,
+    TOKENS: _of_tokens,
+    LINKS: _of_links,
+}

@@ -1,0 +1,147 @@
+"""Builds the helpdesk's view of a user: the sign-in problems, and the actions that the caller may take."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from cluster.services.challenges.phones import country_of
+from cluster.services.core.state_gateway import TRIAL, StateGateway
+from cluster.services.errors import CallError
+from cluster.services.users.user_details import mail_message
+from cluster.services.views import attempt_message, browser_messages, token_message, user_message, with_block
+from cluster.state.apply import State
+from cluster.state.browsers.commands import ForgetBrowser
+from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyCaller
+from cluster.state.clients import reads as client_reads
+from cluster.state.core.commands import Command
+from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE, Code
+from cluster.state.mail.commands import RetryMail
+from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
+from cluster.state.sessions import links
+from cluster.state.sessions.commands import SendEnrollment
+from cluster.state.sign_in import problems
+from cluster.state.sign_in import reads as sign_in_reads
+from cluster.state.sign_in.commands import IssueBypass
+from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
+from cluster.state.sign_in.problems import Problem, Remedy
+from cluster.state.sign_in.reads import AttemptView
+from cluster.state.tokens import reads as token_reads
+from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken, EnableToken, ReleasePhones, ReportLost
+from cluster.state.tokens.reads import TokenView
+from cluster.state.tokens.records import TokenStatus
+from cluster.state.users import reads as user_reads
+from cluster.state.users.commands import BlockUser, DisableUser, EnableUser, PutUser, UnblockUser, UnlockUser
+from cluster.state.users.reads import UserView, get_details
+from cluster.state.users.records import Method
+from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1 import console_pb2 as messages
+from watchword.v1 import people_pb2
+
+_METHODS: Final = {PHONE_CALL: Method.PHONE_CALL, TEXT_MESSAGE: Method.TEXT_MESSAGE}
+_BACKUP: Final = "backup phone: "  # how the note of an attempt marks the backup phone
+
+
+def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: bool) -> messages.ExplainPersonResponse:
+    state = gateway.state
+    found = problems.explain(state, user_id, now_ms, country_of, has_quorum=has_quorum)
+    answer = messages.ExplainPersonResponse(
+        hindrances=[_problem(state, each) for each in found.problems],
+        works=map(people_pb2.Method.ValueType, found.works),
+    )
+    user = user_reads.get_user(state, user_id, now_ms)
+    if user is None:
+        return answer
+    tokens, tries = token_reads.list_tokens(state, user_id) or (), sign_in_reads.list_attempts(state, user_id)
+    answer.user.CopyFrom(with_block(user_message(user), state, now_ms))
+    answer.tokens.extend(map(token_message, tokens))
+    answer.attempts.extend(map(attempt_message, tries))
+    answer.phones.extend(_phones(state, user_id, tries))
+    answer.mails.extend(_mails(state, user_id))
+    answer.browsers.extend(browser_messages(state, user_id, now_ms))
+    answer.may_forget_browsers = bool(answer.browsers) and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
+    answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))
+    return answer
+
+
+def _problem(state: State, found: Problem) -> messages.Hindrance:
+    at = found.at
+    return messages.Hindrance(
+        kind=messages.HindranceKind.ValueType(found.kind),
+        total=found.total,
+        since_ms=found.since_ms,
+        until_ms=found.until_ms,
+        count=found.times,
+        client=None if at is None else authentication.ClientInfo(application=at.application, address=at.address),
+        token_id=found.token_id,
+        detail=found.detail,
+        by=client_reads.full_client(state, found.by),
+        remedies=map(messages.Remedy.ValueType, found.remedies),
+    )
+
+
+def _phones(state: State, user_id: str, tries: Sequence[AttemptView]) -> Iterator[messages.PersonPhone]:
+    """Yield the phones, each with its latest call or text message. Only the note identifies the backup phone."""
+    details = get_details(state, user_id)
+    for number in details.phones:
+        is_backup = number != details.phones[0]
+        reached = (each for each in tries if each.token_id in _METHODS and (not is_backup or _BACKUP in each.note))
+        latest = next(reached, None)
+        phone = messages.PersonPhone(number=number, backup=is_backup, country=country_of(number))
+        if latest is not None:
+            phone.last_ms = latest.at_ms
+            phone.last_method = people_pb2.Method.ValueType(_METHODS[latest.token_id])
+            phone.last_reason = authentication.Reason.ValueType(latest.reason)
+            phone.last_note = latest.note
+        yield phone
+
+
+def _mails(state: State, user_id: str) -> Iterator[people_pb2.Mail]:
+    for mail_id in state.read(USER_MAILS, user_id.encode()) or ():
+        waiting, failed = state.read(MAILS, mail_id), state.read(MAILS_FAILED, mail_id)
+        if (mail := waiting or failed) is not None:
+            yield mail_message(mail_id, mail, failed=failed is not None)
+
+
+def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView]) -> list[Remedy]:
+    """Return the actions that would succeed, or that lack only input such as a code. Nothing is changed."""
+
+    def may(command: Command, generated: bytes = b"") -> Code:
+        try:
+            result = gateway.trial(command, generated)
+        except CallError:  # some nodes don't know the command yet
+            return Code.PERMISSION_DENIED
+        # The caller may do it after signing in again.
+        return Code.OK if result.field == "session_over" else result.code
+
+    user_id, token_id = user.user_id, tokens[0].token_id if tokens else ""
+    state = gateway.state
+    is_for_pin = links.needed(state, user_id.encode(), state.position.stamp_ms) is MailKind.CHOOSE_PIN
+    exact = {
+        Remedy.UNLOCK: may(UnlockUser(user_id)),
+        Remedy.DISABLE if user.enabled else Remedy.ENABLE: may(
+            DisableUser(user_id) if user.enabled else EnableUser(user_id)
+        ),
+        Remedy.UNBLOCK: may(UnblockUser(user_id)),
+        Remedy.BLOCK: may(BlockUser(user_id, 0, TRIAL)),
+        Remedy.BYPASS: may(IssueBypass(user_id, 600, TRIAL), bytes(BYPASS_GENERATED_BYTES)),
+        Remedy.SEND_PIN_LINK if is_for_pin else Remedy.SEND_LINK: may(SendEnrollment(user_id)),
+        Remedy.CHANGE_PERSON: may(PutUser(user_id, values=(("pin_mode", str(int(not user.person.pin_mode))),))),
+        Remedy.RELEASE_PHONES: may(ReleasePhones(user_id)),
+        Remedy.REPORT_LOST: may(ReportLost(user_id)),
+        Remedy.OPEN_COUNTRY: may(SetCountries((CountryRule("DE", calls=True, texts=True, home=False),))),
+        Remedy.RETRY_MAIL: may(RetryMail()),
+        Remedy.ENABLE_TOKEN: may(EnableToken(token_id)),
+        Remedy.DISABLE_TOKEN: may(DisableToken(token_id)),
+        Remedy.DELETE_TOKEN: may(DeleteToken(token_id)),
+    }
+    if state.settings.oath_pin and links.lacks_pin(state, user_id.encode()):
+        del exact[Remedy.BYPASS]  # a bypass is entered after the PIN, which the user lacks
+    found = [remedy for remedy, code in exact.items() if code is Code.OK]
+    if Remedy.DELETE_TOKEN in found:  # these need the same permissions
+        found.append(Remedy.RESYNC_TOKEN)
+        if any(token.status is TokenStatus.PENDING for token in tokens):
+            found.append(Remedy.CONFIRM_TOKEN)
+    if may(AssignToken("0", user_id)) is not Code.PERMISSION_DENIED:
+        found.append(Remedy.ASSIGN_TOKEN)
+    if may(VerifyCaller(user_id, Method.APP)) is not Code.PERMISSION_DENIED:
+        found.append(Remedy.VERIFY_CALLER)
+    return sorted(found)

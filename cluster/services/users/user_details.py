@@ -1,0 +1,344 @@
+"""The People service: users from directories and files, email to them, and the stored state of connectors."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final, TypeAlias
+
+import msgspec
+from google.protobuf.descriptor import FieldDescriptor
+from grpc import aio
+
+from cluster.services import limits
+from cluster.services.challenges.phones import country_of, dialled_digits, last_digits
+from cluster.services.core import fields
+from cluster.services.core.deadline import budget_s
+from cluster.services.core.gate import current_caller
+from cluster.services.core.paging import decode_page_token, encode_page_token
+from cluster.services.core.refusals import refusal, status_of_one
+from cluster.services.core.state_gateway import StateGateway
+from cluster.services.errors import CallError, invalid
+from cluster.services.roles import READERS
+from cluster.services.sign_in import hashing
+from cluster.services.sign_in.hashing import HashPool
+from cluster.state.apply import State
+from cluster.state.challenges.commands import BeginFacts, TellFormerPhone
+from cluster.state.challenges.records import LEASE_OF, RANDOM_BYTES
+from cluster.state.clients import reads as client_reads
+from cluster.state.clients.commands import ApproveConnector, PutConnector
+from cluster.state.core import expiring
+from cluster.state.core.records import Role
+from cluster.state.core.results import Code, Result
+from cluster.state.mail import reads as mail_reads
+from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
+from cluster.state.mail.records import INVITED, Mail
+from cluster.state.sessions import links
+from cluster.state.sessions.records import LINKS
+from cluster.state.settings.records import OathPin
+from cluster.state.sign_in import working_factors
+from cluster.state.users import reads as user_reads
+from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser
+from cluster.state.users.details import changed_fields
+from cluster.state.users.fields import ALLOWED, FIELDS, PHONES
+from cluster.state.users.records import Method
+from factors import pin as pins
+from watchword.v1 import people_pb2 as messages
+from watchword.v1 import people_pb2_grpc
+
+# ruff: noqa: N802 - methods are named as in the contract
+
+Context: TypeAlias = aio.ServicerContext[Any, Any]
+
+TRIES_MAX: Final = 3
+CHECKED_AT_ONCE: Final = 20  # takes one or two milliseconds
+_OUTCOMES: Final = frozenset(map(int, Outcome))
+_PRESENCES: Final = frozenset(map(int, Presence))
+_encode: Final = msgspec.msgpack.Encoder().encode
+
+
+class PeopleService(people_pb2_grpc.PeopleServicer):
+    """Implements People. `random_bytes` generates initial PINs."""
+
+    def __init__(self, gateway: StateGateway, hashes: HashPool, random_bytes: Callable[[int], bytes]) -> None:
+        self._gateway = gateway
+        self._hashes = hashes
+        self._random_bytes = random_bytes
+
+    async def PutPeople(self, request: messages.PutPeopleRequest, context: Context) -> messages.PutPeopleResponse:
+        _check_count(request)
+        request_id = fields.visible_ascii("request_id", request.request_id, limits.USERS_REQUEST_ID_CHARACTERS_MAX)
+        until = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
+        lease = lease_of(request)
+        answers = [
+            self._put(change, f"{request_id}.{place}", lease, until) for place, change in enumerate(request.changes)
+        ]
+        return messages.PutPeopleResponse(results=await asyncio.gather(*answers))
+
+    async def CheckPeople(self, request: messages.PutPeopleRequest, context: Context) -> messages.PutPeopleResponse:
+        _check_count(request)
+        lease = lease_of(request)
+        await self._gateway.fresh(context)
+        results = []
+        for place, change in enumerate(request.changes):
+            if place and place % CHECKED_AT_ONCE == 0:
+                await asyncio.sleep(0)
+            results.append(self._check(change, lease))
+        return messages.PutPeopleResponse(results=results)
+
+    def _command(self, change: messages.PersonChange, lease: tuple[str, int]) -> PutUser:
+        """Until all nodes are upgraded, a display name is ignored, so that files with such a column still import."""
+        if self._gateway.state.identity.command_version < FIELDS["display_name"].since:
+            change.person.ClearField("display_name")
+        return details_command(change, lease)
+
+    def _check(self, change: messages.PersonChange, lease: tuple[str, int]) -> messages.PersonResult:
+        try:
+            command = self._command(change, lease)
+            result = self._gateway.trial(command)
+        except CallError as error:
+            return details_result(error)
+        # STALE means that the change would need an initial PIN, which a check does not generate.
+        answer = details_result(None if result.code is Code.STALE else details_refusal(result))
+        answer.exists = user_reads.has_user(self._gateway.state, command.user_id)
+        answer.unchanged = answer.exists and result.code is Code.OK and not result.events
+        if answer.exists and result.code in (Code.OK, Code.STALE) and not answer.unchanged:
+            answer.changed_fields.extend(changed_fields(self._gateway.state, command))
+        return answer
+
+    async def _tell_former_phone(self, user_id: str, before_ms: int, request_id: str, until: float) -> None:
+        """Text the previous number if a directory has just changed it. Unlike the email, this is best effort."""
+        details = user_reads.get_details(self._gateway.state, user_id)
+        if details.phones_changed_ms <= before_ms or not details.phones_before:
+            return
+        countries = tuple((number, country_of(number)) for number in details.phones_before)
+        facts = _encode(BeginFacts(self._random_bytes(RANDOM_BYTES), countries))
+        left_s = until - asyncio.get_running_loop().time()
+        with suppress(CallError):
+            client = current_caller().identity
+            await self._gateway.answer(TellFormerPhone(user_id), f"{request_id}t", client, left_s, facts)
+
+    async def _put(
+        self, change: messages.PersonChange, request_id: str, lease: tuple[str, int], until: float
+    ) -> messages.PersonResult:
+        """Apply one change and return its result."""
+        try:
+            command = self._command(change, lease)
+            before_ms = user_reads.get_details(self._gateway.state, command.user_id).phones_changed_ms
+            result = Result(Code.STALE)
+            for attempt in range(TRIES_MAX):
+                # Without a welcome email a PIN is rarely needed, so generate one only after a STALE result.
+                generated = await self._initial_pin(command) if command.welcome or attempt else b""
+                left_s = until - asyncio.get_running_loop().time()
+                result = await self._gateway.answer(command, request_id, current_caller().identity, left_s, generated)
+                if result.code is not Code.STALE:
+                    break
+            if command.lease and result.code is Code.OK:
+                await self._tell_former_phone(command.user_id, before_ms, request_id, until)
+        except CallError as error:
+            return details_result(error)
+        return details_result(details_refusal(result))
+
+    async def _initial_pin(self, command: PutUser) -> bytes:
+        """Return a packed InitialPin if the command needs one, and empty bytes otherwise."""
+        if self._gateway.trial(command).code is not Code.STALE:
+            return b""
+        state = self._gateway.state
+        phones = {text for name, text in command.values if name in PHONES}
+        for user_id in (command.user_id, command.former_user_id):
+            phones.update(user_reads.get_details(state, user_id).phones)
+        numbers = [digits for phone in sorted(phones) for digits in dialled_digits(phone)]
+        pin = pins.draw(self._random_bytes, state.settings.pin_rules, numbers)
+        salt = self._random_bytes(pins.SALT_BYTES)
+        return _encode(InitialPin(pin, await self._hashes.in_turn(lambda: hashing.new_hash(pin, salt))))
+
+    # Mail
+
+    async def TakeMail(self, request: messages.TakeMailRequest, context: Context) -> messages.TakeMailResponse:
+        command = TakeMail(*held_lease(request.lease), fields.within("most", request.most, 1, limits.MAILS_TAKEN_MAX))
+        drawn = self._random_bytes(links.RANDOM_BYTES)  # for the secrets of links
+        await self._gateway.change(command, request.request_id, context, drawn)
+        state = self._gateway.state
+        taken = mail_reads.begun_by(state, request.request_id, command.epoch)
+        mails = [_taken_message(state, key, mail) for key, mail in taken]
+        return messages.TakeMailResponse(mails=mails, waiting=max(0, mail_reads.waiting(state) - len(taken)))
+
+    async def FinishMail(self, request: messages.FinishMailRequest, context: Context) -> messages.FinishMailResponse:
+        if request.outcome not in _OUTCOMES:
+            raise invalid("outcome", "must be one of the values defined in watchword.v1")
+        command = FinishMail(
+            *held_lease(request.lease),
+            mail_id(request.mail_id),
+            Outcome(request.outcome),
+            fields.within("retry_after_ms", request.retry_after_ms, 0, limits.MAIL_WAIT_MS_MAX),
+            fields.shown_text("error", request.error, limits.MAIL_ERROR_CHARACTERS_MAX),
+        )
+        await self._gateway.change(command, request.request_id, context)
+        return messages.FinishMailResponse()
+
+    async def ListMail(self, request: messages.ListMailRequest, context: Context) -> messages.ListMailResponse:
+        limit = fields.within("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
+        after = mail_id(decode_page_token(request.page_token), "page_token") if request.page_token else b""
+        state = await self._gateway.fresh(context)
+        found, next_after = mail_reads.list_mails(state, after, limit, failed=request.failed)
+        return messages.ListMailResponse(
+            mails=[mail_message(key, mail, failed=request.failed) for key, mail in found],
+            next_page_token=encode_page_token(next_after.hex()) if next_after else "",
+            waiting=mail_reads.waiting(state),
+            failed=mail_reads.failed(state),
+        )
+
+    async def RetryMail(self, request: messages.RetryMailRequest, context: Context) -> messages.RetryMailResponse:
+        command = RetryMail(mail_id(request.mail_id) if request.mail_id else b"")
+        await self._gateway.change(command, request.request_id, context)
+        return messages.RetryMailResponse()
+
+    # Connectors
+
+    async def GetConnector(
+        self, request: messages.GetConnectorRequest, context: Context
+    ) -> messages.GetConnectorResponse:
+        name = fields.lease_name(request.name)
+        found = client_reads.get_connector(await self._gateway.fresh(context), name)
+        if found is None:
+            return messages.GetConnectorResponse()
+        return messages.GetConnectorResponse(
+            connector=messages.Connector(
+                name=name,
+                memory=found.memory if self._may_read_memory(name) else b"",
+                updated_ms=found.updated_ms,
+                approved=found.approved,
+                approved_by=found.approved_by,
+            )
+        )
+
+    def _may_read_memory(self, name: str) -> bool:
+        """Return whether the caller may read this connector's stored state.
+
+        The push connector's state has a private key, which its successor needs. The others may have user names, which
+        phone connectors must not see.
+        """
+        readers = {Role.CALLER} if name == LEASE_OF[Method.APP] else READERS | {Role.CONNECTOR}
+        return not readers.isdisjoint(self._gateway.state.roles_of(current_caller().identity))
+
+    async def PutConnector(
+        self, request: messages.PutConnectorRequest, context: Context
+    ) -> messages.PutConnectorResponse:
+        if len(request.memory) > limits.CONNECTOR_MEMORY_BYTES_MAX:
+            raise invalid("memory", f"must be at most {limits.CONNECTOR_MEMORY_BYTES_MAX:,} bytes")
+        command = PutConnector(*held_lease(request.lease), request.memory)
+        await self._gateway.change(command, request.request_id, context)
+        return messages.PutConnectorResponse()
+
+    async def ApproveConnector(
+        self, request: messages.ApproveConnectorRequest, context: Context
+    ) -> messages.ApproveConnectorResponse:
+        run = fields.visible_ascii("run", request.run, limits.RUN_CHARACTERS_MAX)
+        command = ApproveConnector(fields.lease_name(request.name), run)
+        await self._gateway.change(command, request.request_id, context)
+        return messages.ApproveConnectorResponse()
+
+
+def _check_count(request: messages.PutPeopleRequest) -> None:
+    if len(request.changes) > limits.USERS_MAX:
+        raise invalid("changes", f"must be at most {limits.USERS_MAX}")
+
+
+def details_refusal(result: Result) -> CallError | None:
+    """Convert a result to an error like `refusal`, and add the requirements for an invalid field."""
+    if result.code is Code.INVALID_ARGUMENT and result.field in FIELDS and FIELDS[result.field].requirement:
+        return invalid(f"person.{result.field}", FIELDS[result.field].requirement)
+    return refusal(result)
+
+
+def details_result(refused: CallError | None) -> messages.PersonResult:
+    """The result of one change. An error that concerns all changes is raised instead."""
+    return messages.PersonResult(error=status_of_one(refused) if refused else None)
+
+
+def lease_of(request: messages.PutPeopleRequest) -> tuple[str, int]:
+    """Name and epoch of the request's lease; empty and 0 without one. Raises CallError (INVALID_ARGUMENT)."""
+    return held_lease(request.lease) if request.HasField("lease") else ("", 0)
+
+
+def held_lease(lease: messages.HeldLease) -> tuple[str, int]:
+    """Validate and return the name and epoch of a lease. Raises CallError (INVALID_ARGUMENT)."""
+    return fields.lease_name(lease.name), fields.within("lease.epoch", lease.epoch, 1, limits.LEASE_EPOCH_MAX)
+
+
+def mail_id(text: str, field: str = "mail_id") -> bytes:
+    """Decode the id of an email. Raises CallError (INVALID_ARGUMENT)."""
+    try:
+        key = bytes.fromhex(text)
+    except ValueError:
+        key = b""
+    if len(key) != limits.MAIL_ID_BYTES:
+        raise invalid(field, f"must be the {2 * limits.MAIL_ID_BYTES} hexadecimal digits of an email's id")
+    return key
+
+
+def details_command(change: messages.PersonChange, lease: tuple[str, int]) -> PutUser:
+    """Validate a change and build its command. Raises CallError (INVALID_ARGUMENT)."""
+    if change.presence not in _PRESENCES:
+        raise invalid("presence", "must be one of the values defined in watchword.v1")
+    source_id = fields.bounded("source_id", change.source_id, limits.SOURCE_ID_CHARACTERS_MAX)
+    former = fields.bounded("former_source_id", change.former_source_id, limits.SOURCE_ID_CHARACTERS_MAX)
+    make: Callable[..., PutUser] = partial(MoveUser, former_source_id=former) if former else PutUser
+    return make(
+        fields.user_id(change.user_id),
+        Presence(change.presence),
+        detail_values(change.person),
+        *lease,
+        source_id,
+        change.welcome,
+        change.follow_source,
+        fields.user_id(change.former_user_id) if change.former_user_id else "",
+    )
+
+
+def detail_values(details: messages.Person) -> tuple[tuple[str, str], ...]:
+    """The fields that are set, as (name, text), sorted by name."""
+    values = []
+    for field, value in details.ListFields():
+        if field.type == FieldDescriptor.TYPE_STRING:
+            text = fields.shown_text(f"person.{field.name}", value, limits.USER_TEXT_BYTES_MAX)
+        elif field.name == ALLOWED:
+            text = " ".join(map(str, sorted(set(value.methods))))
+        else:
+            text = str(int(value))
+        values.append((field.name, text))
+    return tuple(sorted(values))
+
+
+def _taken_message(state: State, key: bytes, mail: Mail) -> messages.Mail:
+    """Return an email with its secrets, and with what its text says about the user."""
+    message, user_key = mail_message(key, mail), mail.user_id.encode()
+    details = user_reads.get_details(state, mail.user_id)
+    message.pin, message.codes_alone = mail.pin, state.settings.oath_pin != OathPin.REQUIRED
+    if mail.link:
+        link = state.read(LINKS, expiring.key_of(mail.link))
+        message.link_secret, message.link_expires_ms = links.text_of(mail.link), link.until_ms if link else 0
+    message.display_name, message.phone_ending = details.display_name, last_digits(details.phone).lstrip("…")
+    message.method = messages.Method.ValueType(working_factors.asked_first(state, user_key, details))
+    message.was_enrolled = working_factors.has_enrolled(state, user_key)
+    message.reminder = not message.was_enrolled and state.packed(INVITED, user_key) is not None
+    if mail.device:
+        message.device_change, message.device_kind, message.device_name = mail.device
+    return message
+
+
+def mail_message(key: bytes, mail: Mail, *, failed: bool = False) -> messages.Mail:
+    return messages.Mail(
+        mail_id=key.hex(),
+        kind=messages.MailKind.ValueType(mail.kind),
+        user_id=mail.user_id,
+        to=mail.to,
+        language=mail.language,
+        changed=mail.changed,
+        created_ms=mail.created_ms,
+        begun_ms=mail.begun_ms,
+        next_ms=mail.next_ms,
+        attempts=mail.attempts,
+        failed=failed,
+        error=mail.error,
+    )

@@ -1,0 +1,177 @@
+"""Actions on a user that need input first, such as a reason, a code or a serial number."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from connectors.typed_values import typed_serial
+from frontends.console.devices import device_of
+from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
+from frontends.console.remedies import USER
+from frontends.pins import without_separators
+from frontends.web.forms import form_of
+from frontends.web.languages import said
+from watchword import errors
+
+# The durations offered for a bypass and for a block. These are enough for a helpdesk call.
+BYPASS_S: Final = {300: said("5 minutes"), 3_600: said("1 hour"), 28_800: said("8 hours"), 86_400: said("1 day")}
+BLOCK_S: Final = {3_600: said("1 hour"), 86_400: said("1 day"), 604_800: said("7 days"), 7_776_000: said("90 days")}
+
+
+class Field(NamedTuple):
+    """A form field. `name` is the name of the call's argument."""
+
+    name: str
+    label: str
+    hint: str = ""
+    is_digits: bool = False
+
+
+class Asked(NamedTuple):
+    """A form that collects input and performs one action. `done` is the notice to show afterward."""
+
+    title: str
+    text: str
+    fields: tuple[Field, ...]
+    button: str
+    done: str
+
+
+CODE: Final = Field("code", said("Code"), is_digits=True)
+FORMS: Final[Mapping[str, Asked]] = {
+    "resync": Asked(
+        said("Resync the device"),
+        said("Ask the user for two consecutive codes from the device."),
+        (Field("first", said("First code"), is_digits=True), Field("second", said("Second code"), is_digits=True)),
+        said("Resync"),
+        "device_in_step",
+    ),
+    "confirm": Asked(
+        said("Confirm the device"),
+        said("Ask the user for the code that the device currently shows."),
+        (CODE,),
+        said("Confirm"),
+        "device_confirmed",
+    ),
+    "give-token": Asked(
+        said("Assign a hardware token"),
+        said("Enter the serial number of a token that is in stock."),
+        (Field("serial", said("Serial number")),),
+        said("Assign"),
+        "device_given",
+    ),
+    "remove-device": Asked(
+        said("Remove this device?"),
+        said("The user can no longer sign in with it. This can’t be undone."),
+        (),
+        said("Remove"),
+        "device_removed",
+    ),
+    "take-token": Asked(
+        said("Unassign this token?"),
+        said("The user can no longer sign in with it, and it returns to the stock."),
+        (),
+        said("Unassign"),
+        "token_taken_back",
+    ),
+}
+# The notice to show if the cluster rejects the input.
+WRONG: Final = {"resync": "codes_differ", "confirm": "code_wrong", "give-token": "no_token"}
+
+
+@dataclass(frozen=True, slots=True)
+class UserForms:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *self.console.route(f"{USER}/bypass", self.console_bypass, self.console_bypass_given),
+            *self.console.route(f"{USER}/block", self.console_block, self.console_block_sent),
+            *self.console.route(f"{USER}/{{asked}}", self.console_ask, self.console_answered),
+        )
+
+    @signed_in
+    @recently_proved
+    async def console_bypass(self, request: Request, staff: Staff) -> Response:
+        return self.console.page("bypass", staff, user=request.query_params.get("user", ""), times=BYPASS_S)
+
+    @signed_in
+    @recently_proved
+    async def console_bypass_given(self, request: Request, staff: Staff) -> Response:
+        """Issue a bypass. There is no redirect, so no cookie or URL has the code. Reloading shows the same code."""
+        form = await form_of(request)
+        user, reason = form.get("user", ""), form.get("reason", "").strip()
+        if not reason:
+            return self.console.back(staff.visit, "reason_missing")
+        given = await staff.client.issue_bypass(
+            user, reason, seconds=chosen(form, BYPASS_S), request_id=self.console.request_id(form, "bypass", user)
+        )
+        code = f"{given.passcode[:4]}-{given.passcode[4:]}"
+        return self.console.page(
+            "bypass-given", staff, user=user, code=code, until_ms=given.expires_ms, refused_at=list(given.refused_at)
+        )
+
+    @signed_in
+    async def console_block(self, request: Request, staff: Staff) -> Response:
+        return self.console.page("block", staff, user=request.query_params.get("user", ""), times=BLOCK_S)
+
+    @signed_in
+    async def console_block_sent(self, request: Request, staff: Staff) -> Response:
+        form = await form_of(request)
+        user, reason = form.get("user", ""), form.get("reason", "").strip()
+        if not reason:
+            return self.console.back(staff.visit, "reason_missing")
+        await staff.client.block_user(
+            user, reason, seconds=chosen(form, BLOCK_S), request_id=self.console.request_id(form, "block", user)
+        )
+        return self.to_user(staff, user, "blocked")
+
+    @signed_in
+    async def console_ask(self, request: Request, staff: Staff) -> Response:
+        name, query = request.path_params["asked"], request.query_params
+        if name not in FORMS:
+            return self.console.back(staff.visit.but(next=""), "")
+        user, token = query.get("user", ""), query.get("token", "")
+        tokens = (await staff.client.get_user(user)).tokens if token else ()
+        device = next((device_of(each) for each in tokens if each.token_id == token), None)
+        if token and device is None:
+            return self.to_user(staff, user, "device_gone")
+        return self.console.page("ask", staff, asked=FORMS[name], name=name, user=user, token=token, device=device)
+
+    @signed_in
+    async def console_answered(self, request: Request, staff: Staff) -> Response:
+        name, form = request.path_params["asked"], await form_of(request)
+        user, token, client = form.get("user", ""), form.get("token", ""), staff.client
+        if name not in FORMS:
+            return self.console.back(staff.visit.but(next=""), "")
+        typed = {each.name: without_separators(form.get(each.name, "")) for each in FORMS[name].fields}
+        request_id = self.console.request_id(form, name, user, token, *typed.values())
+        try:
+            match name:
+                case "resync":
+                    await client.resync_token(token, typed["first"], typed["second"], request_id=request_id)
+                case "confirm":
+                    await client.confirm_token(token, typed["code"], request_id=request_id)
+                case "give-token":
+                    await client.assign_token(typed_serial(form["serial"]), user, request_id=request_id)
+                case "remove-device":
+                    await client.delete_token(token, request_id=request_id)
+                case "take-token":
+                    await client.unassign_token(form.get("serial", ""), request_id=request_id)
+        except (errors.InvalidArgument, errors.FailedPrecondition) as error:
+            if error.reason not in {"INVALID_FIELD", "INVALID_ARGUMENT", "CODE_NOT_ACCEPTED"}:
+                raise
+            return self.console.back(staff.visit, WRONG.get(name, "not_saved"))
+        return self.to_user(staff, user, FORMS[name].done)
+
+    def to_user(self, staff: Staff, user: str, notice: str) -> Response:
+        return self.console.go(address(USER, user=user), staff.visit.but(next="", notice=notice))
+
+
+def chosen(form: Mapping[str, str], times: Mapping[int, str]) -> int:
+    """Return the selected duration in seconds, or the first choice if the selection is invalid."""
+    return next((each for each in times if str(each) == form.get("seconds")), next(iter(times)))

@@ -1,0 +1,196 @@
+"""Formats the results of `watchword directory …` as JSON and as text."""
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+from connectors.directory.run_state import Memory
+from connectors.directory.users import Problem, UserDetails
+from tools.output import ExitCode
+from tools.session import Session
+from tools.times import moment
+
+if TYPE_CHECKING:
+    from connectors.directory.plan import Change
+    from connectors.directory.preview import Preview
+    from connectors.directory.run import Comparison
+
+SHOWN_MAX = 20
+TROUBLES = {
+    "no_id": "is skipped, since it has no entryUUID (Active Directory: objectGUID)",
+    "new_id": "has an entry with a new id, and is treated as a different user, without the tokens and the PIN",
+    "no_name": "has no name",
+    "name_taken": "has the same name as another entry",
+    "no_number": "has no valid phone number in",
+    "no_address": "has no valid email address in",
+    "many_groups": "has only the first group, since the combined group names are too long",
+    "marked": "may sign in, although the entry is marked as disabled or expired in",
+    "no_person": "is in a group, but is skipped, since its objectClass is not that of a user",
+    "no_members": "is a dynamic group, and the server lists no members of it",
+    "other_domain": "is skipped, since it belongs to another domain or forest; it is a member of",
+    "nowhere": "is in no entry; correct it, or let the account read it:",
+    "refused": "is refused by the cluster:",
+    "stays": "has left the directory, and is still enabled in the cluster",
+}
+
+
+def details_document(person: UserDetails) -> dict[str, Any]:
+    return {name: value for name, value in asdict(person).items() if value is not None}
+
+
+def problems_document(problems: Iterable[Problem]) -> list[dict[str, str]]:
+    return [{"who": each.who, "trouble": each.trouble.value, "where": each.where} for each in problems]
+
+
+def problem_lines(problems: list[dict[str, str]], count: int) -> list[str]:
+    if not count:
+        return []
+    lines = [f"problems ({count}):"]
+    lines += [f"  {each['who']}: {TROUBLES[each['trouble']]} {each['where']}".rstrip() for each in problems[:SHOWN_MAX]]
+    return [*lines, *(["  …"] if count > SHOWN_MAX else [])]
+
+
+def failed_servers_document(failed: Iterable[tuple[str, str]]) -> list[dict[str, str]]:
+    return [{"server": server, "problem": problem} for server, problem in failed]
+
+
+def failed_server_lines(failed: list[dict[str, str]]) -> list[str]:
+    return [f"warning: {each['server']} failed: {each['problem']}" for each in failed]
+
+
+def checked_document(checked: "Preview") -> dict[str, Any]:
+    return {
+        "server": checked.server,
+        "items": [
+            {
+                "name": item.name,
+                "entries": item.entries,
+                "people": item.people,
+                "sample": [{"user_id": each.user_id, "person": details_document(each.person)} for each in item.sample],
+            }
+            for item in checked.items
+        ],
+        "problems": problems_document(checked.problems),
+        "failed_servers": failed_servers_document(checked.failed_servers),
+    }
+
+
+def checked_lines(checked: "Preview") -> list[str]:
+    lines = [f"{checked.server} answers, and accepts the account"]
+    lines += failed_server_lines(failed_servers_document(checked.failed_servers))
+    for item in checked.items:
+        lines.append(f"{item.name}: {item.people} users")
+        for each in item.sample:
+            person = each.person
+            known = [each.user_id, person.display_name, person.phone, person.backup_phone, person.mail, person.language]
+            lines.append("  " + "  ".join(text for text in known if text) + ("" if person.enabled else "  (disabled)"))
+    return [*lines, *problem_lines(problems_document(checked.problems), len(checked.problems))]
+
+
+def print_comparison(session: Session, compared: "Comparison", *, done: bool) -> ExitCode:
+    """Print what was changed, or would be; the exit code tells whether an approval is needed."""
+    waiting = compared.waiting
+    changes = [
+        {
+            "action": each.action.value,
+            "user_id": each.user_id,
+            "fields": sorted((*details_document(each.person), *_id_of(each))),
+        }
+        for each in compared.changes
+    ]
+    document = {
+        "full": compared.full,
+        "people": compared.people,
+        "changes": changes,
+        "departures": len(compared.departures),
+        "run": waiting.run if waiting else None,
+        "problems": problems_document(compared.problems),
+    }
+    counts = Counter(map(_verb, compared.changes))
+    summary = ", ".join(f"{action} {number}" for action, number in counts.items()) or "nothing to change"
+    lines = [f"{compared.people} users {'compared' if compared.full else 'with changes'}: {summary}"]
+    if not done or waiting:
+        lines += map(_change_line, compared.changes[:SHOWN_MAX])
+        lines += ["  …"] if len(changes) > SHOWN_MAX else []
+    lines += problem_lines(problems_document(compared.problems), len(compared.problems))
+    if waiting:
+        lines.append(
+            f"{compared.put_off} users who left long ago are due for removal, more than the {compared.allowed} "
+            "allowed: only these removals wait"
+            if compared.put_off
+            else f"{waiting.departures} users would be disabled or removed, more than the {compared.allowed} allowed: "
+            "nothing was changed"
+        )
+        lines += _about_replaced(compared.replaced)
+        lines.append(
+            f"to approve: watchword directory approve {waiting.run}"
+            if done
+            else "`directory sync` will need an approval"
+        )
+    session.output.answer(document, *lines)
+    return ExitCode.REJECTED if waiting else ExitCode.OK
+
+
+def _about_replaced(count: int) -> list[str]:
+    if not count:
+        return []
+    return [
+        f"{count} of them have entries with new ids, and would lose their tokens",
+        "if the directory was moved, don't approve, but see: watchword directory plan --same-people --config FILE",
+    ]
+
+
+def _id_of(change: "Change") -> tuple[str, ...]:
+    """Return "id" as a changed field if the entry's ID changes."""
+    return ("id",) if change.former_id else ()
+
+
+def _verb(change: "Change") -> str:
+    """Name the action. An account that was disabled in the directory is shown like one that has left it."""
+    return "disable" if change.action.value == "change" and change.person.enabled is False else change.action.value
+
+
+def _change_line(change: "Change") -> str:
+    names = (
+        "disabled" if name == "enabled" and not value else name
+        for name, value in details_document(change.person).items()
+    )
+    return f"  {_verb(change)}\t{change.user_id}\t{' '.join(sorted((*names, *_id_of(change))))}"
+
+
+def status_document(memory: Memory, approved: str, *, running: bool) -> dict[str, Any]:
+    waiting = memory.waiting
+    return {
+        "ended_ms": memory.ended_ms,
+        "full_ms": memory.full_ms,
+        "people": memory.people,
+        "done": memory.done,
+        "changes": memory.changes,
+        "running": running,
+        "run": waiting.run if waiting and waiting.run != approved else None,
+        "departures": waiting.departures if waiting else 0,
+        "replaced": memory.replaced if waiting else 0,
+        "error": memory.error,
+        "failed_servers": failed_servers_document(memory.failed_servers),
+        "problem_count": memory.problems,
+        "problems": [{"who": each.who, "trouble": each.trouble, "where": each.where} for each in memory.told],
+    }
+
+
+def status_lines(document: dict[str, Any]) -> list[str]:
+    ended = moment(document["ended_ms"]) or "never"
+    lines = [f"last run: {ended}; last full comparison: {moment(document['full_ms']) or 'never'}"]
+    lines.append(f"{document['people']} users; {document['done']} of {document['changes']} changes made")
+    if document["running"]:
+        lines.append("a run is in progress")
+    if document["error"]:
+        lines.append(f"the last run failed: {document['error']}")
+    lines += failed_server_lines(document["failed_servers"])
+    if document["run"]:
+        lines.append(
+            f"run {document['run']} needs an approval: it would disable or remove {document['departures']} users"
+        )
+        lines += _about_replaced(document["replaced"])
+        lines.append(f"to approve: watchword directory approve {document['run']}")
+    return [*lines, *problem_lines(document["problems"], document["problem_count"])]

@@ -1,0 +1,139 @@
+"""`watchword user enroll`, `user lost` and `user release`: a user's first device, and the loss of a phone."""
+
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from tools.output import ExitCode
+from tools.prompt import confirmed, is_interactive
+from tools.session import Session, command
+from tools.times import moment
+from tools.users import token_view
+from tools.users.several_users import UsersArgument, change_users
+from tools.users.users import UserArgument, users
+from watchword.errors import InvalidArgument
+
+if TYPE_CHECKING:
+    from watchword.client import Client
+
+PHONES = {"phone": "phone", "backup-phone": "backup_phone"}  # the fields, by the word for --keep
+
+
+def register(_app: typer.Typer) -> None:
+    """The commands belong to the group `user`, which `tools.users.users` registers."""
+
+
+@command(users, "enroll")
+async def enroll(
+    session: Session,
+    user: UsersArgument,
+    show: Annotated[bool, typer.Option("--show", help="Print the link instead of sending it. Not for staff.")] = False,
+    portal: Annotated[
+        str, typer.Option(metavar="URL", help="With --show: the portal's URL. Default: the first of passkey_origins.")
+    ] = "",
+) -> ExitCode:
+    """Send users a new link to the portal by email.
+
+    This is for users who have no working method, for example after a lost phone. Users who lack only a required PIN
+    get a link with which they can choose one, and do nothing else. A helpdesk can't send a link to itself or to staff.
+    Anyone who has a link can enroll in that user's place, so hand over a link from --show in person.
+
+    With --json: {"user_id", "mailed"}, and with --show also "url" and "until_ms"; for several users as `watchword user
+    disable`
+    """
+
+    async def mailed(client: "Client", name: str) -> dict[str, Any]:
+        await client.send_enrolment(name)
+        return {"user_id": name, "mailed": True}
+
+    async def shown(client: "Client", name: str) -> dict[str, Any]:
+        base = portal or await _portal_of(client)
+        link = await client.show_link(name)
+        url = f"{base.rstrip('/')}/enrol?t={link.secret}"
+        return {"user_id": name, "mailed": False, "url": url, "until_ms": link.until_ms}
+
+    def line(each: dict[str, Any]) -> str:
+        if each["mailed"]:
+            return f"an enrollment link will be emailed to {each['user_id']}"
+        return f"the link for {each['user_id']} expires {moment(each['until_ms'])}:\n{each['url']}"
+
+    return await change_users(session, user, shown if show else mailed, line)
+
+
+command(users, "enrol", hidden=True)(enroll)  # the name in earlier releases
+
+
+async def _portal_of(client: "Client") -> str:
+    settings = await client.get_settings()
+    if not settings.passkey_domain:
+        raise InvalidArgument("the cluster does not know the portal's URL", field="portal", advice="add --portal URL")
+    return next(iter(settings.passkey_origins.split()), f"https://{settings.passkey_domain}")
+
+
+@command(users, "lost")
+async def lost(
+    session: Session,
+    user: UserArgument,
+    keep: Annotated[
+        list[str] | None,
+        typer.Option(metavar="TOKEN|phone|backup-phone", help="A device or number that is safe. May be repeated."),
+    ] = None,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation at a terminal.")] = False,
+) -> ExitCode:
+    """Revoke everything on a user's lost or stolen phone.
+
+    This deletes the user's authenticator apps, passkeys, recovery codes and bypass, and ends the user's sessions, links
+    and activation codes. The user's phone numbers get no calls or text messages until `watchword user release`,
+    whatever the directory says. Hardware tokens with a serial number stay.
+
+    No new link is sent, since the phone may give access to the user's mailbox. Secure that first, then run `watchword
+    user enroll`.
+
+    Exit codes: 1 if you did not confirm.
+
+    With --json: {"user_id", "lost", "deleted_tokens", "barred_phones"}
+    """
+    kept = {PHONES.get(each, each) for each in keep or ()}
+    async with session.client() as client:
+        found = await client.get_user(user)
+        tokens = [each for each in found.tokens if not each.serial and each.token_id not in kept]
+        if not yes and is_interactive():
+            for token in tokens:
+                session.output.note(f"to be deleted: {token_view.description(token)}")
+            for field in PHONES.values():
+                if field not in kept and getattr(found.user.person, field):
+                    session.output.note(f"to be barred: {getattr(found.user.person, field)}")
+            if not confirmed(f"Revoke these, and the sessions, recovery codes and bypass of {user}?", yes=False):
+                session.output.answer({"user_id": user, "lost": False}, "nothing was changed")
+                return ExitCode.REJECTED
+        await client.report_lost(user, keep=kept)
+        after = await client.get_user(user)
+    left = {each.token_id for each in after.tokens}
+    deleted, barred = [each for each in found.tokens if each.token_id not in left], list(after.user.barred_phones)
+    session.output.answer(
+        {"user_id": user, "lost": True, "deleted_tokens": [each.token_id for each in deleted], "barred_phones": barred},
+        f"revoked the sessions, links, recovery codes and bypass of {user}",
+        *(f"deleted: {token_view.description(each)}" for each in deleted),
+        *(f"kept: {token_view.description(each)}" for each in after.tokens),
+        *(f"barred until `watchword user release`: {number}" for number in barred),
+        *(
+            []
+            if left
+            else [f"when the mailbox is safe, send a new link: {session.command_line('user', 'enroll', user)}"]
+        ),
+    )
+    return ExitCode.OK
+
+
+@command(users, "release")
+async def release(session: Session, user: UserArgument) -> ExitCode:
+    """Allow calls and text messages to barred numbers again.
+
+    Run this when the user's phone has been found, or when the carrier has moved the number to a new SIM card.
+
+    With --json: {"user_id", "barred_phones"}
+    """
+    async with session.client() as client:
+        await client.release_phones(user)
+    session.output.answer({"user_id": user, "barred_phones": []}, f"no phone number of {user} is barred")
+    return ExitCode.OK

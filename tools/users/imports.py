@@ -1,0 +1,217 @@
+"""`watchword user import` and `watchword connector imports`, and the options that all imports share."""
+
+from dataclasses import asdict
+from functools import partial as with_arguments
+from hashlib import sha256
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from tools.connectors import ConfigOption, connectors, until_stopped
+from tools.output import ExitCode
+from tools.session import Session, command
+from tools.users.phones import known_country
+from tools.users.users import users
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from connectors.imports.plan import Outcome
+    from connectors.imports.users.import_run import UserImport
+    from tools.users.import_dialog import ImportDialog
+    from watchword.client import Client
+
+TIMEOUT_S = 30.0
+
+FileArgument = Annotated[Path, typer.Argument(metavar="FILE", show_default=False)]
+ColumnOption = Annotated[
+    list[str],
+    typer.Option(
+        "--column", help="The file's heading for a column, such as user=Login. May be repeated.", metavar="NAME=HEADING"
+    ),
+]
+IgnoreOption = Annotated[
+    bool, typer.Option("--ignore-columns", help="Use only the columns that are named or have a known heading.")
+]
+EncodingOption = Annotated[
+    str,
+    typer.Option(
+        "--encoding", help="The encoding of a text file, such as cp1252. Default: detected.", show_default=False
+    ),
+]
+SeparatorOption = Annotated[
+    str,
+    typer.Option(
+        "--separator",
+        help="The separator: comma, semicolon, tab, pipe, space or a character. Default: detected.",
+        show_default=False,
+    ),
+]
+HeaderOption = Annotated[
+    int,
+    typer.Option("--header-line", help="The line number of the header. Default: detected.", show_default=False),
+]
+SheetOption = Annotated[
+    str,
+    typer.Option(
+        "--sheet", help="The sheet to import, if an Excel file has several tables.", metavar="NAME", show_default=False
+    ),
+]
+CheckOption = Annotated[bool, typer.Option("--dry-run", help="Check every row, and change nothing.")]
+CountryOption = Annotated[
+    str,
+    typer.Option(
+        "--country",
+        help="The country of phone numbers without a country code, such as DE.",
+        metavar="CC",
+        show_default=False,
+    ),
+]
+WelcomeOption = Annotated[
+    bool,
+    typer.Option("--welcome", help="Send new users a welcome email, and a PIN to users who need one and have none."),
+]
+LeaversOption = Annotated[
+    bool, typer.Option("--disable-leavers", help="Disable users who have left, by their status, remark or exit date.")
+]
+ValueOption = Annotated[
+    list[str],
+    typer.Option(
+        "--value",
+        help="The meaning of a word in the file, such as enabled:Leave=no. May be repeated.",
+        metavar="NAME:WORD=VALUE",
+    ),
+]
+SkipOption = Annotated[list[str], typer.Option("--skip-lines", help="Skip these rows, such as 5,7-9.", metavar="LINES")]
+DisableOption = Annotated[
+    list[str], typer.Option("--disable-lines", help="Disable the users in these rows.", metavar="LINES")
+]
+YesOption = Annotated[
+    bool, typer.Option("--yes", help="Do not ask to confirm the plan. This accepts no proposed column.")
+]
+PartialOption = Annotated[bool, typer.Option("--partial", help="Import the correct rows even if others are wrong.")]
+
+
+def register(_app: typer.Typer) -> None:
+    """Add commands to the groups of other modules."""
+    command(users, "import", has_table=True)(import_users)
+    command(connectors, "imports")(connector)
+
+
+def named_columns(given: list[str], known: "Collection[str]") -> dict[str, str]:
+    """Parse `user=Login` as {"user": "Login"}. Raises InvalidArgument for an unknown column."""
+    from watchword.errors import InvalidArgument
+
+    found = dict(each.partition("=")[::2] for each in given)
+    unknown = [name for name, heading in found.items() if name not in known or not heading]
+    if unknown:
+        raise InvalidArgument(
+            f"--column {unknown[0]}: there is no such column", advice=f"write NAME=HEADING; names: {', '.join(known)}"
+        )
+    return found
+
+
+async def import_users(
+    session: Session,
+    file: FileArgument,
+    column: ColumnOption = [],  # noqa: B006  # typer's way
+    ignore_columns: IgnoreOption = False,
+    country: CountryOption = "",
+    welcome: WelcomeOption = False,
+    value: ValueOption = [],  # noqa: B006  # typer's way
+    skip_lines: SkipOption = [],  # noqa: B006  # typer's way
+    disable_lines: DisableOption = [],  # noqa: B006  # typer's way
+    disable_leavers: LeaversOption = False,
+    encoding: EncodingOption = "",
+    separator: SeparatorOption = "",
+    header_line: HeaderOption = 0,
+    sheet: SheetOption = "",
+    dry_run: CheckOption = False,
+    partial: PartialOption = False,
+    yes: YesOption = False,
+) -> ExitCode:
+    """Add and change users from a CSV or Excel file.
+
+    All rows are checked before anything is changed, and each error names its line. In a terminal, the import shows a
+    plan and asks you to confirm it. --dry-run shows how each row was read. To resume an interrupted import, repeat the
+    command. docs/import-reference.md describes the file.
+
+    Exit codes: 1 if a row is wrong, or if a proposed column or the plan was not confirmed. Nothing was changed then,
+    unless --partial was given, or the cluster refused the row only during the import.
+
+    With --json: {"rows", "wrong", "done", "problems": [{"line", "what"}], "file", "doubts", "plan"}, and after
+    --dry-run "people": [{"line", "user", "change", …}]
+    """
+    from connectors.imports.tables.source import SourceFile
+    from connectors.imports.tables.table import Layout
+    from connectors.imports.users.decisions import Decisions
+    from connectors.imports.users.import_run import UserImport
+    from connectors.imports.users.mapping import COLUMNS, UserMapping, likely_country, read_users
+    from tools.users.import_dialog import ImportDialog
+    from tools.users.import_preview import UserPreview
+
+    columns, country = named_columns(column, COLUMNS), country and known_country(country)
+    layout, decisions = Layout(separator, header_line, sheet), Decisions.of(value, skip_lines, disable_lines)
+    mapping = UserMapping(columns, ignore_columns, country, welcome, layout, disable_leavers, decisions)
+    options = {"column": column, "country": country, **asdict(layout), "ignore-columns": ignore_columns}
+    options |= {"welcome": welcome, "disable-leavers": disable_leavers, "value": value, "skip-lines": skip_lines}
+    options |= {
+        "disable-lines": disable_lines,
+        "encoding": encoding,
+        "partial": partial,
+        "dry-run": dry_run,
+        "yes": yes,
+    }
+    with ImportDialog(session, "user", file, options) as dialog, SourceFile(file, encoding, country) as source:
+        async with session.client(timeout_s=TIMEOUT_S) as client:
+            found = await dialog.settle(with_arguments(read_users, source, mapping), client)
+            work, preview = UserImport(source, found, dialog.report, dialog.progress), UserPreview(dialog, found)
+            if dry_run:
+                outcome = await work.check(client, show=preview.add)
+                preview.flush()
+                work.plan.notes += preview.notes
+            else:
+                outcome = await _change_users(session, work, client, file, dialog, partial=partial)
+        code = dialog.finish(outcome, work.plan, found.table.description, {"people": preview.documents})
+    needs_country = not country and any("--country" in each.what for each in dialog.problems)
+    if needs_country and (likely := likely_country(found.table)):
+        again = dialog.command({"country": likely})
+        session.output.note(f"other numbers and addresses belong to {likely}; if all do, run: {again}")
+    return code
+
+
+async def _change_users(
+    session: Session, work: "UserImport", client: "Client", file: Path, dialog: "ImportDialog", *, partial: bool
+) -> "Outcome":
+    """Import the file, or the rest of it after an interruption."""
+    import asyncio
+
+    from connectors.imports.users.checkpoint import Checkpoint
+
+    cluster = sha256(session.profile().ca_file.read_bytes()).hexdigest()
+    checkpoint = Checkpoint.beside(file, work.identity(cluster, partial=partial))
+    try:
+        outcome = await work.run(client, checkpoint, None, partial=partial, confirm=dialog.confirm)
+    except asyncio.CancelledError:
+        dialog.note("stopped; repeat the command to resume the import")
+        raise
+    checkpoint.remove()
+    return outcome
+
+
+async def connector(_session: Session, config: ConfigOption) -> ExitCode:
+    """Import each file that appears in a folder, until SIGTERM.
+
+    You can run it on several machines: one works at a time, and another takes over if it fails. The profile
+    needs the role connector, and for tokens the role operator too. docs/import.md describes the configuration.
+
+    Exit codes: 2 if the configuration is wrong.
+
+    For example: watchword connector imports --config /etc/watchword/imports.toml
+    """
+    from connectors.imports.drop_folder.configuration import load_configuration
+    from connectors.imports.drop_folder.watching import watch
+
+    configuration = load_configuration(config)
+    return await until_stopped(configuration.options.log_level, lambda log: watch(configuration, log))

@@ -1,0 +1,142 @@
+"""`watchword report`, for auditors and managers, and `watchword user forget`, which erases a name from reports."""
+
+import csv
+import io
+import sys
+from collections.abc import Callable
+from enum import StrEnum
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from frontends.report_columns import for_reading
+from tools.output import ExitCode
+from tools.session import Session, command
+from tools.times import moment, moment_ms
+from tools.users.several_users import UsersArgument, change_users
+from tools.users.users import users
+from watchword.errors import InvalidArgument
+
+if TYPE_CHECKING:
+    from watchword.client import Client
+    from watchword.v1.console_pb2 import GetReportResponse
+
+TIME = "_ms"  # the end of the names of columns with times
+PAGE = 1_000
+CORE = ("AT", "USER", "WHO", "CHANGE", "DEVICES", "METHODS", "ROLES", "STATE", "STATUS", "REASON", "BY")
+
+
+class ReportName(StrEnum):
+    FACTORS = "factors"
+    WITHOUT_FACTOR = "without-factor"
+    BYPASSES = "bypasses"
+    BLOCKS = "blocks"
+    STAFF = "staff"
+    LEAVERS = "leavers"
+
+
+def register(app: typer.Typer) -> None:
+    command(app, "report", has_table=True)(report)
+
+
+async def report(
+    session: Session,
+    kind: Annotated[ReportName, typer.Argument(metavar="REPORT", show_default=False)],
+    since: Annotated[
+        str, typer.Option("--from", metavar="TIME", help="The start time: 2026-11-01, or 30d for 30 days ago.")
+    ] = "",
+    until: Annotated[
+        str, typer.Option("--to", metavar="TIME", help="The end time (exclusive), in the same format.")
+    ] = "",
+    as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV for a spreadsheet.")] = False,
+) -> ExitCode:
+    """Report on factors, bypasses, blocks, staff or leavers.
+
+    REPORT is factors (each user's factors), without-factor, bypasses, blocks, staff (users and certificates with their
+    roles) or leavers. The factors, without-factor and staff reports show the current state. The others cover a period,
+    newest first. They come from one node's audit trail, with a warning if it lacks part of the period. Users deleted
+    more than former_names_days days ago appear under a pseudonym. Requires the operator or auditor role.
+
+    With --json: {"columns": [NAME], "rows": [{NAME: text}], "complete_since_ms"}; times are milliseconds since 1970
+
+    For example: watchword report bypasses --from 30d --csv > bypasses.csv
+    """
+    from watchword.v1 import console_pb2 as console
+
+    if as_csv and session.output.as_json:
+        return session.output.wrong_use("--csv and --json cannot be combined", "choose one of them")
+    request = console.GetReportRequest(
+        kind=console.ReportKind.Value(f"REPORT_KIND_{kind.name}"),
+        since_ms=moment_ms("from", since),
+        until_ms=moment_ms("to", until),
+        page_size=PAGE,
+    )
+    if request.until_ms and request.until_ms <= request.since_ms:
+        raise InvalidArgument("--to must be after --from", field="to", advice="exchange the two")
+    pages: list[GetReportResponse] = []
+    async with session.client() as client:
+        while not pages or pages[-1].next_page_token:
+            request.page_token = pages[-1].next_page_token if pages else ""
+            pages.append(await client.get_report(request))
+    columns, rows = tuple(pages[0].columns), [tuple(row.cells) for page in pages for row in page.rows]
+    complete_ms = max(page.complete_since_ms for page in pages)
+    if session.output.as_json:
+        found = [dict(zip(columns, row, strict=True)) for row in rows]
+        session.output.answer({"columns": list(columns), "rows": found, "complete_since_ms": complete_ms or None})
+        return ExitCode.OK
+    if not as_csv:
+        columns, rows = for_reading(columns, rows)
+    names = tuple(name.removesuffix(TIME).replace("_", " ") for name in columns)
+    if as_csv:
+        _print_csv(columns, names, rows)
+    else:
+        cells = [_cells(columns, row, moment) for row in rows]
+        session.output.table(tuple(map(str.upper, names)), cells, CORE, empty="nothing to report")
+    if complete_ms > request.since_ms:
+        session.output.note(
+            f"the node's audit trail is complete only since {moment(complete_ms)}: ask another node, too"
+        )
+    return ExitCode.OK
+
+
+@command(users, "forget")
+async def forget(session: Session, user: UsersArgument) -> ExitCode:
+    """Erase the names of deleted users.
+
+    Otherwise, reports and the audit trail show these names for former_names_days days. Existing backups still contain
+    them.
+
+    With --json: {"user_id", "forgotten"}; for several users as `watchword user disable`
+    """
+
+    async def forgotten(client: "Client", name: str) -> dict[str, Any]:
+        await client.forget_user(name)
+        return {"user_id": name, "forgotten": True}
+
+    return await change_users(session, user, forgotten, lambda each: f"erased the name {each['user_id']}")
+
+
+def _cells(
+    columns: tuple[str, ...],
+    row: tuple[str, ...],
+    time: Callable[[int], str],
+    text: Callable[[str], str] = str,
+) -> tuple[str, ...]:
+    pairs = zip(columns, row, strict=True)
+    return tuple(time(int(cell or 0)) if name.endswith(TIME) else text(cell) for name, cell in pairs)
+
+
+def _print_csv(columns: tuple[str, ...], names: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
+    """Print CSV with a byte-order mark, so that Excel detects UTF-8. Excel reads all cells except times as text."""
+    from connectors.imports.tables.cells import kept
+
+    table = io.StringIO(newline="")
+    writer = csv.writer(table)
+    writer.writerow(
+        f"{name} (UTC)" if column.endswith(TIME) else name for column, name in zip(columns, names, strict=True)
+    )
+    for row in rows:
+        cells = _cells(columns, row, lambda at_ms: moment(at_ms).rstrip("Z"), lambda cell: kept(cell) if cell else "")
+        writer.writerow(cells)
+    sys.stdout.flush()
+    sys.stdout.buffer.write(f"\ufeff{table.getvalue()}".encode())

@@ -1,0 +1,108 @@
+"""A user and the user's sign-ins, for --json and as lines and rows."""
+
+from typing import TYPE_CHECKING, Any
+
+from tools.times import moment
+from tools.users.detail_view import contact_lines, details_document
+
+if TYPE_CHECKING:
+    from watchword.v1 import administration_pb2 as administration
+
+COLUMNS = ("USER", "STATE", "TOKENS", "FAILURES", "LOCKED UNTIL", "CREATED")
+CORE = ("USER", "STATE", "TOKENS", "LOCKED UNTIL")
+CONTACT_FIELDS = ("display_name", "phone", "mail")  # `user list --wide` shows each of them that a listed user has
+ATTEMPT_COLUMNS = ("ATTEMPT", "DECISION", "REASON", "TOKEN", "ASKED BY", "APPLICATION", "ADDRESS", "NOTE")
+ATTEMPT_CORE = ("ATTEMPT", "DECISION", "REASON", "APPLICATION", "ADDRESS")
+
+
+def user_document(user: "administration.User") -> dict[str, Any]:
+    """A user for --json; times are milliseconds since 1970, or null."""
+    return {
+        "user_id": user.user_id,
+        "state": state_of(user),
+        "created_ms": user.created_ms,
+        "locked": user.lockout.locked,
+        "locked_until_ms": user.lockout.locked_until_ms or None,
+        "failures": user.lockout.failures,
+        "token_count": user.token_count,
+        "pin": {"changed_ms": user.pin.changed_ms, "due": user.pin.due} if user.HasField("pin") else None,
+        "recovery_codes": user.recovery_codes,
+        "bypass_until_ms": user.bypass_until_ms or None,
+        "locked_without_password_until_ms": user.locked_without_password_until_ms or None,
+        "blocked_until_ms": user.block.until_ms or None,
+        "paused_until_ms": user.paused_until_ms or None,
+        "role": role_of(user),
+        "barred_phones": list(user.barred_phones),
+        "person": details_document(user.person, user.source),
+    }
+
+
+def state_of(user: "administration.User") -> str:
+    from watchword.client import name_of
+    from watchword.v1.administration_pb2 import UserState
+
+    return name_of(UserState, user.state, "USER_STATE_").lower()
+
+
+def role_of(user: "administration.User") -> str | None:
+    """Return the user's console role, if any."""
+    from watchword.client import name_of
+    from watchword.v1.administration_pb2 import Role
+
+    return name_of(Role, user.role, "ROLE_").lower() or None
+
+
+def user_row(user: "administration.User") -> tuple[str, ...]:
+    lockout = user.lockout
+    until = (moment(lockout.locked_until_ms) or "until unlocked") if lockout.locked else ""
+    barred = "blocked" if user.HasField("block") else "locked" if lockout.locked else ""
+    return (
+        user.user_id,
+        barred if barred and state_of(user) == "enabled" else state_of(user),
+        str(user.token_count),
+        "" if lockout.locked else str(lockout.failures),  # a lock resets the count
+        until,
+        moment(user.created_ms),
+    )
+
+
+def detail_lines(user: "administration.User") -> list[str]:
+    """Describe the user's PIN, recovery codes, bypass and contact details."""
+    lines = [f"works in the console as {role_of(user)}"] if user.role else []
+    if user.HasField("pin"):
+        due = ", to be changed at the next sign-in" if user.pin.due else ""
+        lines.append(f"PIN since {moment(user.pin.changed_ms)}{due}")
+    if user.recovery_codes:
+        lines.append(f"recovery codes left: {user.recovery_codes}")
+    if user.bypass_until_ms:
+        lines.append(f"a bypass is valid until {moment(user.bypass_until_ms)}")
+    if user.locked_without_password_until_ms:
+        until = moment(user.locked_without_password_until_ms)
+        lines.append(f"locked until {until} where the code comes before the password")
+    if user.HasField("block"):
+        lines.append(f"blocked until {moment(user.block.until_ms)}: {user.block.reason}")
+    if user.paused_until_ms:
+        until = moment(user.paused_until_ms)
+        lines.append(f"calls, text messages and app requests are paused until {until}: too many were denied or ignored")
+    lines += [f"barred until `watchword user release`: {number}" for number in user.barred_phones]
+    return [*lines, *contact_lines(user.person, user.source)]
+
+
+def attempt_document(attempt: "administration.Attempt") -> dict[str, Any]:
+    from watchword.client import name_of
+    from watchword.v1.authentication_pb2 import Decision, Reason
+
+    return {
+        "at_ms": attempt.at_ms,
+        "decision": name_of(Decision, attempt.decision, "DECISION_") or None,
+        "reason": name_of(Reason, attempt.reason, "REASON_") or None,
+        "token_id": attempt.token_id or None,
+        "client_identity": attempt.client_identity,
+        "application": attempt.client.application or None,
+        "address": attempt.client.address or None,
+        "note": attempt.note or None,
+    }
+
+
+def attempt_row(attempt: dict[str, Any]) -> tuple[str, ...]:
+    return tuple(str(value or "") for value in (moment(attempt["at_ms"]), *list(attempt.values())[1:]))

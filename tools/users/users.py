@@ -1,0 +1,365 @@
+"""`watchword user …` and `watchword unlock`."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from enum import StrEnum
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from tools.completion import user_names
+from tools.output import ExitCode
+from tools.prompt import confirmed
+from tools.session import Session, command, group
+from tools.users import token_view
+from tools.users.detail_options import (
+    AllowOption,
+    BackupPhoneOption,
+    DisplayNameOption,
+    GroupOption,
+    LanguageOption,
+    MailOption,
+    MethodOption,
+    NotifyOption,
+    PhoneOption,
+    PinModeOption,
+    details_of,
+)
+from tools.users.detail_view import details_document
+from tools.users.several_users import UsersArgument, change_users
+from tools.users.user_view import (
+    ATTEMPT_COLUMNS,
+    ATTEMPT_CORE,
+    COLUMNS,
+    CONTACT_FIELDS,
+    CORE,
+    attempt_document,
+    attempt_row,
+    detail_lines,
+    user_document,
+    user_row,
+)
+from tools.words import bare_name
+from watchword.errors import InvalidArgument, WatchwordError
+
+if TYPE_CHECKING:
+    from watchword.client import Client
+    from watchword.v1 import administration_pb2 as administration
+    from watchword.v1.people_pb2 import Person, Presence
+
+UserArgument = Annotated[str, typer.Argument(metavar="USER", show_default=False, autocompletion=user_names)]
+
+users = group("user", "Add, show, change and disable users.")
+
+
+class State(StrEnum):
+    ENABLED = "enabled"
+    DISABLED = "disabled"
+
+
+def register(app: typer.Typer) -> None:
+    app.add_typer(users)
+    command(app, "unlock")(unlock)
+    command(users, "unlock")(unlock)
+
+
+@command(users, "add")
+async def add(
+    session: Session,
+    user: UserArgument,
+    display_name: DisplayNameOption = None,
+    phone: PhoneOption = None,
+    backup_phone: BackupPhoneOption = None,
+    mail: MailOption = None,
+    language: LanguageOption = None,
+    group: GroupOption = None,
+    method: MethodOption = None,
+    allow: AllowOption = None,
+    pin_mode: PinModeOption = None,
+    notify: NotifyOption = None,
+    welcome: Annotated[
+        bool,
+        typer.Option(
+            "--welcome", help="Send a welcome email with a link to the portal, or with a PIN if one is needed."
+        ),
+    ] = False,
+) -> ExitCode:
+    """Add a user.
+
+    The user can sign in after you add a token: `watchword token add USER`. With --welcome, users without a
+    phone number get a link to the portal, where they enroll their own device (docs/portal.md).
+
+    With --json: the user as described in docs/command-line.md, and "doubts" if there are warnings about a value
+    """
+    from watchword.v1.people_pb2 import PRESENCE_NEW
+
+    texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
+    person, notes = details_of(texts | {"display_name": display_name}, method, allow, pin_mode, notify)
+    async with session.client() as client:
+        if person.ListFields() or welcome:
+            await put_user(client, user, person, PRESENCE_NEW, welcome=welcome)
+            added = (await client.get_user(user)).user
+        else:
+            added = await client.add_user(user)
+        notes += await _namesakes(client, user)
+    if not (user.isascii() and user.isalnum()):
+        from connectors.typed_values import username_warning
+
+        notes += filter(None, [username_warning(user)])
+    following = session.command_line("token", "add", added.user_id)
+    steps = ["a welcome email will be sent"] if welcome else ["next:", f"  {following}"]
+    return _answer(session, user_document(added), notes, f"added {added.user_id}; {steps[0]}", *steps[1:])
+
+
+async def _namesakes(client: "Client", user: str) -> list[str]:
+    """Return a warning if a user exists with the same name but without the domain."""
+    if (name := bare_name(user)) != user:
+        with suppress(WatchwordError):
+            if other := (await client.get_user(name)).user.user_id:
+                return [f"there is also a user {other}; if that is the same person, delete the new one"]
+    return []
+
+
+@command(users, "set")
+async def set_(
+    session: Session,
+    user: UserArgument,
+    display_name: DisplayNameOption = None,
+    phone: PhoneOption = None,
+    backup_phone: BackupPhoneOption = None,
+    mail: MailOption = None,
+    language: LanguageOption = None,
+    group: GroupOption = None,
+    method: MethodOption = None,
+    allow: AllowOption = None,
+    pin_mode: PinModeOption = None,
+    notify: NotifyOption = None,
+    follow_directory: Annotated[
+        bool, typer.Option("--follow-directory", help="Discard local overrides and use the directory's values.")
+    ] = False,
+) -> ExitCode:
+    """Change a user's phone number, email address or other details.
+
+    An empty value ("") clears a field. If the user is managed by a directory, a value set here overrides the
+    directory's until you use --follow-directory.
+
+    With --json: {"phone", "backup_phone", "mail", "language", "group", "display_name", "method", "allowed",
+    "pin_mode", "notify", "source"}, and "doubts" if there are warnings about a value
+    """
+    from watchword.v1.people_pb2 import PRESENCE_EXISTING
+
+    texts = {"phone": phone, "backup_phone": backup_phone, "mail": mail, "language": language, "group": group}
+    person, notes = details_of(texts | {"display_name": display_name}, method, allow, pin_mode, notify)
+    if not person.ListFields() and not follow_directory:
+        raise InvalidArgument("there is nothing to change", advice="add an option; --help lists them")
+    async with session.client() as client:
+        await put_user(client, user, person, PRESENCE_EXISTING, follow_source=follow_directory)
+        found = (await client.get_user(user)).user
+    if not (user.isascii() and user.isalnum()):
+        from connectors.typed_values import username_warning
+
+        notes += filter(None, [username_warning(user)])
+    document = details_document(found.person, found.source)
+    now = f"; further methods are now: {', '.join(document['allowed']) or 'none'}" if allow else ""
+    return _answer(session, document, notes, f"changed {user}{now}")
+
+
+def _answer(session: Session, document: Mapping[str, Any], notes: Sequence[str], *lines: str) -> ExitCode:
+    for note in notes:
+        session.output.note(note)
+    session.output.answer({**document, "doubts": notes} if notes else document, *lines)
+    return ExitCode.OK
+
+
+async def put_user(
+    client: "Client",
+    user: str,
+    person: "Person",
+    presence: "Presence.ValueType",
+    *,
+    follow_source: bool = False,
+    welcome: bool = False,
+) -> None:
+    """Add or update one user, and raise the cluster's error if it refuses."""
+    from watchword.v1.people_pb2 import PersonChange
+
+    change = PersonChange(user_id=user, presence=presence, person=person, follow_source=follow_source, welcome=welcome)
+    (refusal,) = await client.put_people([change])
+    if refusal is not None:
+        raise refusal
+
+
+@command(users, "show", has_table=True)
+async def show(session: Session, user: UserArgument) -> ExitCode:
+    """Show a user's details, tokens and recent sign-ins.
+
+    With --json: an object that docs/command-line.md describes
+    """
+    from watchword.v1 import settings_pb2
+
+    async with session.client() as client:
+        found = await client.get_user(user)
+        is_required = (await client.get_settings()).oath_pin == settings_pb2.OATH_PIN_REQUIRED
+        summary = [] if session.output.as_json else await _problem_lines(client, user)
+    document = user_document(found.user)
+    document["tokens"] = [token_view.token_document(token) for token in found.tokens]
+    document["attempts"] = [attempt_document(attempt) for attempt in found.attempts]
+    if session.output.as_json:
+        session.output.answer(document)
+        return ExitCode.OK
+    session.output.answer({}, *summary)
+    session.output.table(COLUMNS, [user_row(found.user)], CORE)
+    missing = [f"no PIN, which this cluster requires: `watchword user enroll {user}` emails a link to choose one"]
+    session.output.answer(
+        {}, *(missing if is_required and not found.user.HasField("pin") else []), *detail_lines(found.user), ""
+    )
+    rows = [token_view.token_row(token) for token in found.tokens]
+    session.output.table(token_view.COLUMNS, rows, token_view.CORE, empty="no tokens")
+    session.output.answer({}, "")
+    attempts = [attempt_row(attempt) for attempt in document["attempts"]]
+    session.output.table(ATTEMPT_COLUMNS, attempts, ATTEMPT_CORE, empty="no sign-ins")
+    return ExitCode.OK
+
+
+async def _problem_lines(client: "Client", user: str) -> list[str]:
+    """Return the console's sentence about the user's main sign-in problem; nothing if the cluster can't provide it."""
+    from datetime import UTC, datetime
+
+    from frontends.console.clock import Clock
+    from frontends.console.sign_in_problems import title_of
+
+    try:
+        problems = (await client.explain_person(user)).hindrances
+    except WatchwordError:
+        return []
+    now = datetime.now(UTC).astimezone()
+    titles = (title_of(each, Clock(now.tzinfo or UTC, now), "a device").striptags() for each in problems)
+    return [next(titles, "No sign-in problems found."), ""]
+
+
+@command(users, "list", has_table=True)
+async def list_(
+    session: Session,
+    prefix: Annotated[str, typer.Option(help="Only users whose names begin with this text.", metavar="TEXT")] = "",
+    state: Annotated[State | None, typer.Option(help="Only users in this state.", show_default=False)] = None,
+    locked: Annotated[
+        bool | None,
+        typer.Option("--locked/--not-locked", help="Only users who are locked out, or are not.", show_default=False),
+    ] = None,
+    limit: Annotated[int, typer.Option(help="The number of users on a page.", min=1, max=1000, metavar="N")] = 100,
+    page: Annotated[
+        str,
+        typer.Option(
+            help="Continue from the page token printed with the previous page.", metavar="PAGE", show_default=False
+        ),
+    ] = "",
+    all_: Annotated[bool, typer.Option("--all", help="Show all pages.")] = False,
+) -> ExitCode:
+    """List users by name, one page at a time.
+
+    --wide also shows their display names, phone numbers and email addresses.
+
+    With --json: {"users": [USER], "next_page": PAGE or null}; docs/command-line.md describes USER
+    """
+    from watchword.v1.administration_pb2 import UserState
+
+    wanted = UserState.Value(f"USER_STATE_{state.name}" if state else "USER_STATE_UNSPECIFIED")
+    found: list[administration.User] = []
+    async with session.client() as client:
+        # A node scans only part of its users per call, so a page may be short or even empty.
+        while True:
+            missing = limit if all_ else limit - len(found)
+            answer = await client.list_users(
+                page_size=missing, page_token=page, prefix=prefix, state=wanted, locked=locked
+            )
+            found.extend(answer.users)
+            page = answer.next_page_token
+            if not page or (len(found) >= limit and not all_):
+                break
+    if session.output.as_json:
+        session.output.answer({"users": [user_document(user) for user in found], "next_page": page or None})
+    else:
+        known = [
+            field
+            for field in CONTACT_FIELDS
+            if session.output.wide and any(getattr(user.person, field) for user in found)
+        ]
+        rows = [(*user_row(user), *(getattr(user.person, field) for field in known)) for user in found]
+        session.output.table(
+            (*COLUMNS, *(field.upper().replace("_", " ") for field in known)), rows, CORE, empty="no users"
+        )
+        if page:
+            session.output.note(f"there are more users: --page {page}, or --all")
+    return ExitCode.OK
+
+
+@command(users, "disable")
+async def disable(session: Session, user: UsersArgument) -> ExitCode:
+    """Stop users from signing in; their tokens are kept.
+
+    With --json: {"user_id", "state"}; for several users {"users": [{"user_id", "state"}], "failed": [{"user_id",
+    "error", "message", "advice"}]}
+
+    For example: watchword user disable - < leavers.txt
+    """
+
+    async def disabled(client: "Client", name: str) -> dict[str, Any]:
+        await client.disable_user(name)
+        return {"user_id": name, "state": "disabled"}
+
+    return await change_users(session, user, disabled, lambda each: f"disabled {each['user_id']}")
+
+
+@command(users, "enable")
+async def enable(session: Session, user: UsersArgument) -> ExitCode:
+    """Let disabled users sign in again.
+
+    With --json: {"user_id", "state"}; for several users as `watchword user disable`
+    """
+
+    async def enabled(client: "Client", name: str) -> dict[str, Any]:
+        await client.enable_user(name)
+        return {"user_id": name, "state": "enabled"}
+
+    return await change_users(session, user, enabled, lambda each: f"enabled {each['user_id']}")
+
+
+@command(users, "delete")
+async def delete(
+    session: Session,
+    user: UserArgument,
+    yes: Annotated[
+        bool, typer.Option("--yes", help="Do not ask for a confirmation. Required without a terminal.")
+    ] = False,
+) -> ExitCode:
+    """Delete a user.
+
+    This cannot be undone. Hardware tokens with a serial number stay in the cluster, and can be assigned to another
+    user.
+
+    Exit codes: 1 if you did not confirm.
+
+    With --json: {"user_id", "deleted"}
+    """
+    if not confirmed(f"Delete {user}?", yes):
+        session.output.answer({"user_id": user, "deleted": False}, "nothing was deleted")
+        return ExitCode.REJECTED
+    async with session.client() as client:
+        await client.delete_user(user)
+    session.output.answer({"user_id": user, "deleted": True}, f"deleted {user}")
+    return ExitCode.OK
+
+
+async def unlock(session: Session, user: UsersArgument) -> ExitCode:
+    """Unlock users and reset their failed sign-in count.
+
+    It is not an error if a user is not locked out.
+
+    With --json: {"user_id", "locked"}; for several users as `watchword user disable`
+    """
+
+    async def unlocked(client: "Client", name: str) -> dict[str, Any]:
+        await client.unlock_user(name)
+        return {"user_id": name, "locked": False}
+
+    return await change_users(session, user, unlocked, lambda each: f"unlocked {each['user_id']}")
