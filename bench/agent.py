@@ -11,13 +11,13 @@ from typing import Any
 
 import psutil
 
+from agent.directory import OPTIONS_FILE
 from bench.cluster_under_test import READY_S, ClusterUnderTest
 from bench.front_ends import program
 from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from frontends.site.texts import dumped
-from tools.agent.directory import OPTIONS_FILE
 from tools.cluster.services_view import is_pending
 from tools.site import changes
 from watchword.client import Client

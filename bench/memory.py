@@ -22,6 +22,7 @@ from typing import Any
 import httpx
 import psutil
 
+from agent.program_files import HAPROXY_PATH
 from bench import agent, callers
 from bench.cluster_under_test import READY_S, ClusterUnderTest
 from bench.overload import MIB
@@ -30,7 +31,6 @@ from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
 from frontends.web.signing import new_key_file
 from tests.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
-from tools.agent.program_files import HAPROXY_PATH
 from watchword.client import Client
 
 USERS = 400  # by default, OpenLDAP returns at most 500

@@ -33,8 +33,8 @@ from bench.overload import Load
 from bench.ports import LOOPBACK
 from bench.priority import CONNECTOR, LAST, weigh, weighing
 from bench.stream import profile_of
+from demo.telephones.telephone import Telephones
 from tools.cluster.client_files import making_files
-from tools.telephones.telephone import Telephones
 from watchword.client import Client
 from watchword.errors import Unavailable
 from watchword.v1.administration_pb2 import ROLE_CALLER

@@ -8,7 +8,7 @@ from typing import Protocol
 
 from fido2.utils import websafe_encode
 
-from tools.telephones.passkey import Browser
+from demo.telephones.passkey import Browser
 from watchword.v1 import app_pb2 as app
 
 APPROVE, DECLINE, NOT_ME = app.ANSWER_APPROVE, app.ANSWER_DECLINE, app.ANSWER_NOT_ME

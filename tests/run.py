@@ -36,7 +36,7 @@ PROGRAMS = (
     "connectors.voice.running",
     "frontends.radius.running",
     "frontends.web_server.running",
-    "tools.telephones",
+    "demo.telephones",
 )
 
 
@@ -45,9 +45,9 @@ def import_all() -> None:
     from tools.nodes.node_process import load_node
 
     load_node()
-    importlib.import_module("tools.development.up")
-    importlib.import_module("tools.agent.agent")
-    importlib.import_module("tools.development.web")
+    importlib.import_module("demo.up")
+    importlib.import_module("agent.agent")
+    importlib.import_module("demo.web")
     for name in (*(f"tools.{name}" for name in MODULES), *PROGRAMS):
         importlib.import_module(name)
     importlib.import_module("frontends.web.pages").templates()

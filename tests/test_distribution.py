@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
-NAMES = ("cluster", "connectors", "datastore", "factors", "frontends", "tools", "watchword")
+NAMES = ("agent", "cluster", "connectors", "datastore", "demo", "factors", "frontends", "tools", "watchword")
 PINS = ("requirements.txt", "requirements-dev.txt")
 PIN = re.compile(r"^([A-Za-z0-9._-]+)==([^ ;\\]+)", re.MULTILINE)
 

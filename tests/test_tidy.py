@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
-PACKAGES = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "tools")
+PACKAGES = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "agent", "demo", "tools")
 FUNCTION_LINES_MAX = 70
 
 # "path:function" -> why the function may be longer.
@@ -140,7 +140,7 @@ def test_broad_excepts_have_a_reason() -> None:
 def test_only_tools_print() -> None:
     prints = [
         f"{path}:{node.lineno}"
-        for path in sources(*(package for package in PACKAGES if package != "tools"))
+        for path in sources(*(package for package in PACKAGES if package not in {"agent", "demo", "tools"}))
         for node in nodes(path)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "print"
     ]

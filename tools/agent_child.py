@@ -47,8 +47,8 @@ def check(command: list[str], file: Path) -> int:
 
 
 def start_haproxy(file: Path, *, only_check: bool) -> int:
+    from agent import haproxy
     from frontends.errors import ConfigurationError
-    from tools.agent import haproxy
     from tools.output import Output
 
     try:
@@ -89,7 +89,7 @@ def _arguments_of_unit() -> list[str]:
     """Write the order's files, as the unit's own user."""
     import msgspec
 
-    from tools.agent.program_files import CAUSE, OPTIONS_FILE, Order, write_files
+    from agent.program_files import CAUSE, OPTIONS_FILE, Order, write_files
 
     order = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=Order)
     os.dup2(os.open(os.devnull, os.O_RDONLY), sys.stdin.fileno())
@@ -110,11 +110,11 @@ def main() -> None:
     if mode == "check":
         sys.exit(check(command, Path(file)))
     if mode == "probe":
-        from tools.agent.probes import probe
+        from agent.probes import probe
 
         sys.exit(probe(command, Path(file)))
     if mode == "acme":
-        from tools.agent.acme import order
+        from agent.acme import order
 
         sys.exit(order(Path(file)))
     from tools.main import main as run_command

@@ -50,7 +50,7 @@ OTHER_WORDS: Final = {
 OWN: Final = {"help", "version"}
 # The modules that define commands, each with its top-level command names.
 MODULES: Final = {
-    "development.commands": {"up"},
+    "up": {"up"},
     "install.commands": {"setup", "join", "restart", "leave", "kit"},
     "nodes.commands": {"init", "node", "serve"},
     "failover.commands": {"failover", "rejoin"},
@@ -90,7 +90,7 @@ MODULES: Final = {
     "site.secrets": {"secret"},
     "site.applications": {"application"},
     "site.machines": {"machine"},
-    "agent.commands": {"agent"},
+    "agent": {"agent"},
     "container.commands": {"container"},
     "nodes.diagnose": {"config", "diagnose"},
 }

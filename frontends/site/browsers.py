@@ -18,7 +18,7 @@ CERTIFICATE_OPTIONS: Final = ("certificate_file", "key", "acme")
 
 @dataclass(frozen=True, slots=True)
 class Derived(Reference):
-    """A file that the agent computes from a generated secret: `tools.agent.browser_certificates` says how.
+    """A file that the agent computes from a generated secret: `agent.browser_certificates` says how.
 
     `acme`: the URL of the ACME directory, if a CA issues the certificate.
     """

@@ -15,6 +15,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Page
 
+from demo.telephones.behavior import NO, NOT_ME, YES
+from demo.web import key_digest
 from tests.chromium import chromium
 from tests.end_to_end.running import Cluster, Process, code, enrol, free_ports, wait_for
 from tests.portal.test_browser import scan
@@ -25,8 +27,6 @@ from tests.web.accessibility import look
 from tests.web.browsing import activated, approve, authenticator, haproxy, kill, press, run, sees
 from tests.web.hand_written import app_configuration
 from tests.web.test_browser import context
-from tools.development.web import key_digest
-from tools.telephones.behavior import NO, NOT_ME, YES
 from watchword.challenge import Challenge
 from watchword.v1 import settings_pb2
 

@@ -80,7 +80,7 @@ def flipped(data: bytes) -> bytes:
 def other_cluster(tmp_path: Path) -> Path:
     """The files of a new cluster."""
     from datastore.files import RealFiles
-    from tools.development.files import open_or_make
+    from demo.files import open_or_make
 
     return open_or_make(RealFiles(), tmp_path / "other", 3, 20_000).path
 

@@ -17,9 +17,9 @@ from contextlib import AsyncExitStack
 import pyotp
 import pytest
 
+from demo.telephones.behavior import PREFIX
 from tests.end_to_end.running import COMMAND, Cluster
 from tests.end_to_end.test_reload import events
-from tools.telephones.behavior import PREFIX
 from watchword.challenge import Challenge
 from watchword.client import Client
 from watchword.v1 import people_pb2 as people

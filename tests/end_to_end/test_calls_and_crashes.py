@@ -14,10 +14,10 @@ from itertools import chain
 import pytest
 import pytest_asyncio
 
+from demo.telephones.behavior import PREFIX, Behavior, behavior_of
+from demo.telephones.telephone import Telephones
 from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
 from tests.end_to_end.test_calls import add, call
-from tools.telephones.behavior import PREFIX, Behavior, behavior_of
-from tools.telephones.telephone import Telephones
 from watchword.v1.settings_pb2 import (
     CALL_EXPECTS_HASH,
     CALL_EXPECTS_NUMBER,

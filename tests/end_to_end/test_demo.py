@@ -9,12 +9,12 @@ import pytest
 from playwright.sync_api import Page, expect
 from starlette.responses import PlainTextResponse
 
+from demo.telephones.handset import Handset
+from demo.tour.server import guarded
 from tests.chromium import chromium
 from tests.end_to_end.running import Cluster, wait_for
 from tests.web.accessibility import examine
 from tests.web.browsing import press, sees
-from tools.development.demo.server import guarded
-from tools.telephones.handset import Handset
 
 URL = "http://127.0.0.1:7417"
 WAIT_MS = 60_000

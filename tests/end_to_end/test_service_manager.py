@@ -12,8 +12,8 @@ import pytest
 
 from cluster.node.service_manager import ServiceManager
 from datastore.files import RealFiles
+from demo.files import open_or_make
 from tests.end_to_end.running import Process, free_ports
-from tools.development.files import open_or_make
 
 pytestmark = pytest.mark.timeout(120)
 

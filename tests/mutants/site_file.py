@@ -4,6 +4,7 @@ import re
 
 from jinja2 import Environment
 
+from agent import plans
 from connectors.mail import templates
 from frontends.radius import dictionary_lines
 from frontends.site import reading, schema, services, texts
@@ -11,7 +12,6 @@ from frontends.web_server.guard import Guard
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
-from tools.agent import plans
 from tools.site import folders
 from watchword import toml_files
 

@@ -2,12 +2,12 @@
 
 import pytest
 
+from agent.backups import NodeBackups
+from agent.offsite import OffsiteWatch
+from agent.units import unit_of
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.machine_options import MachineOptions
 from tests.site.documents import WHOLE, changed, delivery, plans, refusal
-from tools.agent.backups import NodeBackups
-from tools.agent.offsite import OffsiteWatch
-from tools.agent.units import unit_of
 from tools.cluster import services_view
 from watchword.v1.site_pb2 import ListMachinesResponse, Machine, MachineReport, OffsiteCopy, RecoveryKit
 

@@ -9,7 +9,19 @@ import pytest
 from tests.end_to_end.running import Process, free_ports
 from tests.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
 
-FOLDERS = ("cluster", "connectors", "datastore", "factors", "frontends", "languages", "proto", "tools", "watchword")
+FOLDERS = (
+    "agent",
+    "cluster",
+    "connectors",
+    "datastore",
+    "demo",
+    "factors",
+    "frontends",
+    "languages",
+    "proto",
+    "tools",
+    "watchword",
+)
 # Files for developers, and those of the client's own distribution. Translations are installed whatever their form.
 NOT_INSTALLED = {".md", ".sh", ".pyi", ".toml", ".typed", ""}
 

@@ -13,6 +13,8 @@ import structlog
 from connectors.jobs import Report, serve_jobs
 from connectors.voice.configuration import load_configuration
 from connectors.voice.running import run
+from demo.telephones.behavior import Behavior
+from demo.telephones.telephone import Telephones
 from frontends.radius.cluster import WatchwordCluster
 from tests.app_phone import Phone
 from tests.connectors.voice.calling import short_prompts, until
@@ -20,8 +22,6 @@ from tests.end_to_end.running import Cluster
 from tests.radius.in_process import Running, serving
 from tests.radius.serving import frontend
 from tools.cluster.client_files import making_files
-from tools.telephones.behavior import Behavior
-from tools.telephones.telephone import Telephones
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_CALLER

@@ -14,13 +14,13 @@ from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.state.site.records import SERVICE_ROLES
+from demo.telephones.passkey import Browser
 from factors.otp import Algorithm, Otp, code_at
 from tests.services.certificates import client_uri
 from tests.services.running_server import run_server
 from tests.services.test_clients import ROOT, ClusterAuthority
 from tests.services.test_site import RecordingNode, Site
 from tools.main import run
-from tools.telephones.passkey import Browser
 from watchword.access import AccessContext, Requirement
 from watchword.client import Client
 from watchword.v1 import administration_pb2 as administration

@@ -5,9 +5,9 @@ from hashlib import sha256
 import msgspec
 import pytest
 
+from demo.telephones.passkey import Browser
 from frontends.site import editable, services
 from tests.services.test_self_service import ORIGIN, People, enrolled, node, people, refused
-from tools.telephones.passkey import Browser
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2, console_pb2, console_pb2_grpc, settings_pb2, site_pb2, site_pb2_grpc
 from watchword.v1 import self_service_pb2 as portal

@@ -9,9 +9,9 @@ from cluster.services.tokens.passkeys import origins_of
 from cluster.state.settings.records import Settings
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.records import TokenType
+from demo.telephones.passkey import Browser
 from tests.services.running_server import RunningServer
 from tests.services.test_self_service import CONFIRMED, ORIGIN, People, enrolled, node, people, refused
-from tools.telephones.passkey import Browser
 from watchword.v1 import (
     authentication_pb2,
     challenges_pb2,

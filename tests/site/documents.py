@@ -13,14 +13,14 @@ import pytest
 import tomli_w
 from msgspec import inspect
 
+from agent.plans import plans_of
+from agent.program_files import OPTIONS_FILE
 from cluster.state.site.records import SERVICE_ROLES
 from connectors.configuration import load_options
 from frontends.site import schema, services
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError, parsed
 from frontends.web.signing import new_key_file
-from tools.agent.plans import plans_of
-from tools.agent.program_files import OPTIONS_FILE
 from watchword.v1.site_pb2 import Delivery
 
 EXAMPLE = """\

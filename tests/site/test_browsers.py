@@ -12,6 +12,12 @@ import pytest
 import structlog
 from cryptography import x509
 
+from agent.browser_certificates import Issued, issued_pem, report_of
+from agent.children import Children
+from agent.plans import plans_of
+from agent.processes import Supervised
+from agent.renewal import served_of
+from agent.units import instance_of, unit_of
 from frontends.site import services
 from frontends.site.machine_options import MachineOptions
 from tests.debian_packages import program
@@ -21,12 +27,6 @@ from tests.services.certificates import Authority
 from tests.site.documents import WHOLE, changed, delivery, needs, options_of, plans, refusal
 from tests.site.machines import Machine, Site
 from tests.site.pebble import pebble
-from tools.agent.browser_certificates import Issued, issued_pem, report_of
-from tools.agent.children import Children
-from tools.agent.plans import plans_of
-from tools.agent.processes import Supervised
-from tools.agent.renewal import served_of
-from tools.agent.units import instance_of, unit_of
 
 pytestmark = pytest.mark.timeout(600)
 

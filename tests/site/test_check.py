@@ -10,18 +10,18 @@ from pathlib import Path
 
 import pytest
 
+from agent.children import Child
+from agent.plans import plans_of
+from agent.probes import probe
+from agent.program_files import OPTIONS_FILE
+from demo.telephones.message_center import MessageCenter
 from frontends.site.machine_options import MachineOptions
 from tests.connectors.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
 from tests.connectors.mail.stand_ins import MailServer
 from tests.end_to_end.conftest import start
 from tests.end_to_end.running import Cluster
 from tests.site.one_machine import OneMachine
-from tools.agent.children import Child
-from tools.agent.plans import plans_of
-from tools.agent.probes import probe
-from tools.agent.program_files import OPTIONS_FILE
 from tools.site.check import rows_of
-from tools.telephones.message_center import MessageCenter
 from watchword.v1.site_pb2 import ConnectionReport, DeliveredSecret, Delivery, Machine, MachineReport
 
 __all__ = ["start"]

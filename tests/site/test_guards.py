@@ -8,6 +8,7 @@ from pathlib import PurePosixPath
 import msgspec
 import pytest
 
+from agent.plans import fallback
 from connectors.errors import ConfigurationError
 from frontends.site import schema, services, texts
 from frontends.site.reading import SiteError, parsed
@@ -25,7 +26,6 @@ from tests.site.documents import (
     refusal,
     text_options,
 )
-from tools.agent.plans import fallback
 from tools.site import folders
 from watchword import toml_files
 

@@ -11,6 +11,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.plans import plans_of
+from agent.program_files import OPTIONS_FILE
 from cluster.state.site.records import SERVICE_ROLES
 from frontends.radius import dictionary
 from frontends.site import services
@@ -21,8 +23,6 @@ from tests.end_to_end.conftest import start
 from tests.end_to_end.running import Cluster, Process, code, enrol
 from tests.radius import manual
 from tests.radius.asking import ACCEPT, Gateway, access_request, free_udp_ports, proven
-from tools.agent.plans import plans_of
-from tools.agent.program_files import OPTIONS_FILE
 from tools.site.conversion import Imported, converted
 from tools.site.hand_written import read_source
 from watchword.v1.site_pb2 import Delivery

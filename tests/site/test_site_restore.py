@@ -11,6 +11,7 @@ import httpx
 import jwt
 import pytest
 
+from demo.telephones.passkey import Browser
 from tests.connectors.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
 from tests.connectors.directory.servers import certified, ldif
 from tests.connectors.mail.stand_ins import MailServer
@@ -19,7 +20,6 @@ from tests.oidc.flow import BACK, VERIFIER, action_of, challenge, hidden
 from tests.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request
 from tests.site.machines import Site
 from tests.web.entra import CLIENT, ISSUER, REDIRECT, TENANT, StandIn, claims_by_certificate, form_in
-from tools.telephones.passkey import Browser
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.long]

@@ -6,7 +6,7 @@ import sys
 # In a process of its own, which could hang.
 SIGNALLED_AT_EVERY_LINE = """
 import signal, sys
-from tools.development.up import StopRequest
+from demo.up import StopRequest
 
 def signalled(*_):
     signal.raise_signal(signal.SIGTERM)

@@ -18,13 +18,13 @@ from typing import Final
 
 import tomli_w
 
+from agent.directory import IN_MEMORY, OPTIONS_FILE, file_system_of
+from agent.program_files import HAPROXY_PATH
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.state.core.names import NODE_NAME, PORT_MAX, Address, is_ip_address, parse_address
 from cluster.state.members.records import MEMBERS_MAX
 from datastore.files import RealFiles, write_file
 from datastore.private_files import replace_file
-from tools.agent.directory import IN_MEMORY, OPTIONS_FILE, file_system_of
-from tools.agent.program_files import HAPROXY_PATH
 from tools.nodes.joining import Options, options_of
 from watchword.errors import InvalidArgument
 

@@ -11,12 +11,12 @@ from typing import Any, Final
 
 import httpx
 
+from agent import backups, directory
 from connectors.mail.configuration import is_this_machine, load_configuration
 from connectors.mail.delivery import MailServer
 from connectors.outgoing import problem_of
 from datastore.backup_files import BackupFiles
 from frontends.addresses import parse_network
-from tools.agent import backups, directory
 from tools.backup.directory import list_backups
 from tools.host import Host
 from tools.install import nodes

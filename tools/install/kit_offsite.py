@@ -10,9 +10,9 @@ from typing import Final
 
 import msgspec
 
+from agent.directory import load_kept
 from frontends.site import reading, services
 from frontends.site.offsite import SERVICE, OffsiteOptions
-from tools.agent.directory import load_kept
 from tools.host import Host
 from tools.install.kit_file import Kit
 from tools.offsite.store import Access, Store, StoreFailed, secret_in

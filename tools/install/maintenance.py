@@ -7,8 +7,8 @@ from typing import Final
 
 import httpx
 
+from agent.directory import profile_path
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
-from tools.agent.directory import profile_path
 from tools.cluster.renewal import installed
 from tools.cluster.view import UNREACHABLE, Answer, ClusterView, not_asked, view_of
 from tools.host import AGENT, DRILL_TIMER, NODE, Host, set_aside

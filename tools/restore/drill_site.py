@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import PurePath
 
+from agent.plans import plans_of
 from cluster.state.core.context import Reads
 from cluster.state.core.results import Refused
 from cluster.state.site import revisions
@@ -12,7 +13,6 @@ from cluster.state.site.records import NEEDS, REVISIONS, SECRETS, Parts
 from frontends.site import services
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError
-from tools.agent.plans import plans_of
 from watchword.v1.site_pb2 import DeliveredSecret, Delivery
 
 _APPLY = "apply the site file again with `watchword site apply`, and make a new backup"

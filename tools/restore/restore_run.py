@@ -28,8 +28,8 @@ from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyEncryptionKey, key_text, new_kek, write_kek_file
 from datastore.recipients import OpeningKeys
+from demo import files as development_files
 from tools.backup.copy_summary import advised
-from tools.development import files as development_files
 from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import service
 from tools.nodes.errors import print_node_error

@@ -14,8 +14,8 @@ from connectors.voice.calls import SipProcess
 from connectors.voice.options import Options, TrunkOptions
 from connectors.voice.prompts import PARTS, Prompts
 from connectors.voice.trunks import Trunk
-from tools.telephones.behavior import PREFIX
-from tools.telephones.telephone import Telephones
+from demo.telephones.behavior import PREFIX
+from demo.telephones.telephone import Telephones
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import Outcome
 

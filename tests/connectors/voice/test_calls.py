@@ -14,6 +14,9 @@ from connectors.voice.caller import Caller
 from connectors.voice.calls import SipProcess
 from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import trunks_for
+from demo.telephones.behavior import BEHAVIORS, Behavior
+from demo.telephones.sound import HEAD_BYTES, PACKET_SAMPLES, RATE_HZ, Sound, ulaw
+from demo.telephones.telephone import Telephones
 from tests.connectors.voice.calling import (
     LOUD,
     Cluster,
@@ -24,9 +27,6 @@ from tests.connectors.voice.calling import (
     trunk_to,
     until,
 )
-from tools.telephones.behavior import BEHAVIORS, Behavior
-from tools.telephones.sound import HEAD_BYTES, PACKET_SAMPLES, RATE_HZ, Sound, ulaw
-from tools.telephones.telephone import Telephones
 from watchword.v1 import errands_pb2 as errands
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

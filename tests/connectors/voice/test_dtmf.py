@@ -11,7 +11,7 @@ from connectors.languages import built_in
 from connectors.voice.dtmf import Keys, tones_of
 from connectors.voice.sip import sound_of
 from connectors.voice.tones import RATE_HZ, SAMPLE_BYTES
-from tools.telephones.sound import KEYS, RINGING_TONE, TRITONE, VOICEMAIL, key_tones, silence
+from demo.telephones.sound import KEYS, RINGING_TONE, TRITONE, VOICEMAIL, key_tones, silence
 
 
 def linear(sound: bytes) -> bytes:

@@ -3,7 +3,7 @@
 import pytest
 
 from connectors.voice.tones import FRAME_BYTES, RATE_HZ, SAMPLE_BYTES, Ear
-from tools.telephones.sound import TRITONE, VOICEMAIL
+from demo.telephones.sound import TRITONE, VOICEMAIL
 
 BYTES_A_SECOND = RATE_HZ * SAMPLE_BYTES
 

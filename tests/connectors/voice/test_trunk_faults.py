@@ -17,6 +17,10 @@ from connectors.voice.configuration import load_configuration
 from connectors.voice.dtmf import Keys
 from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import Trunk
+from demo.telephones import telephone
+from demo.telephones.behavior import Behavior
+from demo.telephones.sound import HEAD_BYTES, Sound, offered
+from demo.telephones.telephone import Request, Telephones
 from factors.challenge import Effect, Outcome, State, event_of, step
 from tests.connectors.voice.calling import (
     LOG,
@@ -29,10 +33,6 @@ from tests.connectors.voice.calling import (
     until,
 )
 from tests.peers import faulty_peer
-from tools.telephones import telephone
-from tools.telephones.behavior import Behavior
-from tools.telephones.sound import HEAD_BYTES, Sound, offered
-from tools.telephones.telephone import Request, Telephones
 from watchword.v1 import errands_pb2 as errands
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -1,0 +1,153 @@
+"""Orders one certificate by ACME (RFC 8555) with HTTP-01, in an unprivileged job of the agent.
+
+HAProxy answers the challenge on any machine, so this only talks to the CA. It writes the `Issued` as a line of JSON.
+certbot's library would add a second HTTP client and pyOpenSSL for these few requests.
+"""
+
+import asyncio
+import json
+import sys
+from pathlib import Path
+from typing import Any, Final
+
+import httpx
+import msgspec
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
+
+from agent.account_keys import account_key, encoded, jwk_of
+from agent.browser_certificates import Issued, issued_pem
+from agent.program_files import CAUSE
+from cluster.state.site.records import ISSUED_BYTES_MAX
+from connectors.configuration import load_options, read_secret_bytes
+from connectors.errors import ConfigurationError
+from connectors.outgoing import ServerFailed, http_access, http_client, problem_of
+from frontends.site.schema import AcmeOptions
+from tools.cluster.client_files import key_pem
+
+ORDER_S: Final = 180.0
+POLL_S: Final = 1.0
+POLL_S_MAX: Final = 30.0
+NONCE_TRIES: Final = 10
+ANSWER_BYTES_MAX: Final = 1 << 18
+
+
+class JobOptions(AcmeOptions, frozen=True, kw_only=True):
+    host: str
+    account: str
+
+
+class Account:
+    """Sends signed requests. Its methods raise ServerFailed and httpx's errors."""
+
+    def __init__(self, http: httpx.AsyncClient, key: ec.EllipticCurvePrivateKey) -> None:
+        self._http, self._key = http, key
+        self._signer: dict[str, Any] = {"jwk": jwk_of(key)}
+        self._nonce = ""
+        self.urls: dict[str, Any] = {}
+
+    async def open(self, directory: str, email: str) -> None:
+        """Create the account, or find the one that has this key."""
+        self.urls = _accepted(await self._send("GET", directory)).json()
+        contact = {"contact": [f"mailto:{email}"]} if email else {}
+        answer = await self.post(self.urls["newAccount"], {"termsOfServiceAgreed": True, **contact})
+        self._signer = {"kid": answer.headers["location"]}
+
+    async def post(self, url: str, payload: dict[str, Any] | None = None) -> httpx.Response:
+        """Without a payload, this reads the resource. A CA may refuse any nonce, and then sends another."""
+        for _ in range(NONCE_TRIES):
+            if not self._nonce:
+                await self._send("HEAD", self.urls["newNonce"])
+            answer = await self._send("POST", url, self._signed(url, payload))
+            if answer.status_code != 400 or b"urn:ietf:params:acme:error:badNonce" not in answer.content:
+                break
+        return _accepted(answer)
+
+    async def settled(self, url: str, *waiting: str) -> dict[str, Any]:
+        """Read an order or an authorization until its status is none of `waiting`."""
+        while True:
+            answer = await self.post(url)
+            found: dict[str, Any] = answer.json()
+            if found["status"] == "invalid":
+                errors = [each["error"] for each in (found, *found.get("challenges", ())) if each.get("error")]
+                raise ServerFailed(f"validation has failed: {errors[0].get('detail') if errors else 'no reason given'}")
+            if found["status"] not in waiting:
+                return found
+            pause = answer.headers.get("retry-after", "")
+            await asyncio.sleep(min(max(POLL_S, int(pause[:6]) if pause.isdecimal() else 0), POLL_S_MAX))
+
+    def _signed(self, url: str, payload: dict[str, Any] | None) -> bytes:
+        header = encoded(json.dumps({"alg": "ES256", "nonce": self._nonce, "url": url, **self._signer}).encode())
+        body = "" if payload is None else encoded(json.dumps(payload).encode())
+        numbers = decode_dss_signature(self._key.sign(f"{header}.{body}".encode(), ec.ECDSA(hashes.SHA256())))
+        signature = encoded(b"".join(each.to_bytes(32) for each in numbers))
+        return json.dumps({"protected": header, "payload": body, "signature": signature}).encode()
+
+    async def _send(self, method: str, url: str, content: bytes | None = None) -> httpx.Response:
+        if not url.startswith("https://"):
+            raise ServerFailed("it names a URL without TLS")
+        headers = {"accept-encoding": "identity"} | ({"content-type": "application/jose+json"} if content else {})
+        async with self._http.stream(method, url, content=content, headers=headers) as answer:
+            body = b""
+            async for part in answer.aiter_raw():
+                if len(body := body + part) > ANSWER_BYTES_MAX:
+                    raise ServerFailed("its answer is too large")
+        self._nonce = answer.headers.get("replay-nonce", "")
+        return httpx.Response(answer.status_code, headers=answer.headers, content=body)
+
+
+def _accepted(answer: httpx.Response) -> httpx.Response:
+    if answer.is_success:
+        return answer
+    is_problem = answer.headers.get("content-type", "").startswith("application/problem+json")
+    raise ServerFailed(answer.json().get("detail", "") if is_problem else f"it answers with HTTP {answer.status_code}")
+
+
+async def _order(account: Account, options: JobOptions) -> Issued:
+    await account.open(options.directory, options.email)
+    created = await account.post(account.urls["newOrder"], {"identifiers": [{"type": "dns", "value": options.host}]})
+    for url in created.json()["authorizations"]:
+        authorization = await account.settled(url)
+        if authorization["status"] == "pending":
+            challenges = [each for each in authorization["challenges"] if each["type"] == "http-01"]
+            if not challenges:
+                raise ServerFailed("it does not offer the challenge HTTP-01")
+            if challenges[0]["status"] == "pending":
+                await account.post(challenges[0]["url"], {})
+            await account.settled(url, "pending")
+    order = await account.settled(created.headers["location"], "pending")
+    key = ec.generate_private_key(ec.SECP256R1())
+    # Some CAs require the common name, which has at most 64 characters.
+    subject = [x509.NameAttribute(x509.NameOID.COMMON_NAME, options.host)] if len(options.host) <= 64 else []
+    request = x509.CertificateSigningRequestBuilder(x509.Name(subject))
+    request = request.add_extension(x509.SubjectAlternativeName([x509.DNSName(options.host)]), critical=False)
+    csr = request.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.DER)
+    await account.post(order["finalize"], {"csr": encoded(csr)})
+    order = await account.settled(created.headers["location"], "ready", "processing")
+    return Issued(options.directory, key_pem(key).decode(), (await account.post(order["certificate"])).text)
+
+
+async def _value(file: Path) -> bytes:
+    options = load_options(file, JobOptions, "docs/site.md")
+    key = account_key(read_secret_bytes(options.account, file.parent, "account"))
+    async with http_client(http_access(options, file.parent, "acme.")) as http, asyncio.timeout(ORDER_S):
+        value = msgspec.json.encode(await _order(Account(http, key), options))
+    if len(value) > ISSUED_BYTES_MAX or issued_pem(value, options.host, options.directory) is None:
+        raise ServerFailed("its certificate is too large, or is not the one that was ordered")
+    return value
+
+
+def order(file: Path) -> int:
+    """Returns the exit code."""
+    try:
+        line, code = asyncio.run(_value(file)).decode(), 0
+    except ConfigurationError as error:
+        line, code = f"{CAUSE}{error}", 2
+    except (ServerFailed, OSError, httpx.HTTPError) as error:
+        line, code = f"{CAUSE}the ACME server: {' '.join(problem_of(error).split())}", 1
+    except (ValueError, LookupError, TypeError, AttributeError, httpx.InvalidURL):
+        line, code = f"{CAUSE}the ACME server's answer is malformed: check the option directory", 1
+    print(line, file=sys.stderr, flush=True)
+    return code

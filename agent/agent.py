@@ -1,0 +1,277 @@
+"""Follows the cluster, and keeps this machine's programs as the site file says.
+
+A change is checked before a running program is stopped. Machines restart programs in turns, under a lease. If a change
+fails here, this machine returns to its last good revision and reports the cause, and the others don't take the change.
+"""
+
+import asyncio
+import socket
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Final
+
+from structlog.typing import FilteringBoundLogger
+
+from agent import certificates
+from agent.authority import AuthorityFollower
+from agent.backups import NodeBackups
+from agent.checks import Checks
+from agent.directory import Kept, load_kept, save_kept
+from agent.leases import holding
+from agent.offsite import OffsiteWatch
+from agent.plans import Plan, fallback, plans_of
+from agent.processes import Launcher, Supervised, short
+from agent.renewal import Renewal
+from cluster.state.site.records import TURN
+from frontends.site import offsite
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import SiteError
+from watchword.client import Client
+from watchword.errors import WatchwordError
+from watchword.profile import Profile
+from watchword.v1.site_pb2 import Delivery, MachineReport, SiteProgress
+from watchword.version import __version__
+
+FOLLOW_S: Final = 1.0
+TURN_WAIT_S: Final = 300.0  # after this time a machine goes on without its turn, so that no other can stop it for good
+SETTLE_S: Final = 3.0  # lets gateways that have failed over finish, before the next machine restarts
+REVIEW_S: Final = 86_400.0  # between two checks for certificates that need renewal
+REPORT_S: Final = 30.0  # an unchanged report is repeated, since a restore forgets it; that costs no log entry
+
+
+class Agent:
+    def __init__(
+        self, directory: Path, launcher: Launcher, options: MachineOptions, profile: Profile, log: FilteringBoundLogger
+    ) -> None:
+        self._directory = directory
+        self._launcher = launcher
+        self._options = options
+        self._profile = profile
+        self._log = log
+        kept = load_kept(directory)
+        if kept is None:
+            log.warning("last_good_unreadable")
+        self._kept = kept or Kept()
+        self._good = Delivery.FromString(self._kept.delivery)
+        self._client = self._connected()
+        self._following = asyncio.Lock()  # held while `_follow` uses the client
+        self._running: dict[str, Supervised] = {}
+        self._backups = NodeBackups(options)
+        self._offsite = OffsiteWatch(options, self._backups, lambda: self._running.get(offsite.SERVICE))
+        self._checks = Checks(lambda: [*self._running.values()], self._backups)
+        self._renewal = Renewal(lambda: self._client, launcher, options, log)
+        self._authority = AuthorityFollower(profile, log)
+        self._progress: SiteProgress | None = None  # as the nodes last told it
+        self._dealt_with: SiteProgress | None = None
+        self._problem = ""  # why the latest change has failed here
+        self._reported = (MachineReport(), 0.0)
+        self._trouble = ""  # with the cluster, as it was last logged
+
+    def _connected(self) -> Client:
+        return Client(replace(self._profile, endpoints=self._kept.endpoints or self._profile.endpoints))
+
+    async def run(self, on_started: Callable[[], object]) -> None:
+        """Run until cancelled, and then stop all programs. `on_started` is called when the last good revision runs."""
+        following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
+        try:
+            with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
+                await self._switch(await self._plans(self._good, None))
+            on_started()
+            reviewed_s = time.monotonic()
+            while True:
+                if time.monotonic() > reviewed_s + REVIEW_S:
+                    self._dealt_with, reviewed_s = None, time.monotonic()
+                try:
+                    await self._step()
+                except WatchwordError as error:
+                    self._note_trouble(error)
+                    await asyncio.sleep(FOLLOW_S)
+                await asyncio.sleep(FOLLOW_S / 10)
+        finally:
+            following.cancel()
+            renewing.cancel()
+            await asyncio.wait({renewing})
+            await asyncio.gather(*(each.stop() for each in self._running.values()))
+            await self._client.close()
+
+    async def _follow(self) -> None:
+        """Keep telling the nodes that this agent runs, also while it restarts programs."""
+        while True:
+            try:
+                async with self._following:
+                    self._progress = self._checks.noted(await self._client.follow_site(self._offsite.copy()))
+            except WatchwordError as error:
+                self._progress = None
+                self._note_trouble(error)
+                if error.reason == "CERTIFICATE_REVOKED" and self._running:
+                    await self._forget()
+            await asyncio.sleep(FOLLOW_S)
+
+    async def _forget(self) -> None:
+        """The machine was removed: stop its programs, and delete their secrets."""
+        running, self._running = self._running, {}
+        await asyncio.gather(*(each.stop() for each in running.values()))
+        self._kept, self._dealt_with = Kept(endpoints=self._kept.endpoints), None
+        self._keep(Delivery())
+        await self._renewal.take(self._good, 0)
+
+    def _note_trouble(self, error: WatchwordError) -> None:
+        if error.reason != self._trouble:
+            self._log.warning("cluster_not_followed", why=str(error))
+        self._trouble = error.reason
+
+    async def _step(self) -> None:
+        """Deal with the latest change, if there is one, and report. Raises WatchwordError."""
+        if (progress := self._progress) is None:
+            return
+        if await self._authority.install(self._client, self._kept, progress.authority):
+            self._dealt_with = None
+        if progress != self._dealt_with:
+            await certificates.renew_own(self._client, self._profile)
+            await self._learn(progress.endpoints)
+            if progress.changed_ms:
+                await self._take()
+            else:  # there is no site file, for instance after a restore to a time before it
+                self._problem = await self._switch([]) or await self._backups.take(Delivery())
+                self._keep(Delivery())
+                await self._renewal.take(self._good, 0)
+                self._dealt_with = progress
+        await self._offsite.review(self._client)
+        await self._report()
+        await self._authority.report(self._client, [each.plan for each in self._running.values()])
+        self._trouble = ""
+
+    async def _learn(self, members: Sequence[str]) -> None:
+        """Use the addresses of all nodes, beside those in the profile."""
+        endpoints = tuple(sorted({*self._profile.endpoints, *members}))
+        if endpoints != self._kept.endpoints:
+            self._kept.endpoints = endpoints
+            async with self._following:
+                await self._client.close()
+                self._client = self._connected()
+
+    async def _take(self) -> None:
+        delivery = await self._client.deliver_site()
+        if not await self._disturbs(delivery):
+            await self._run(delivery)
+            return
+        async with holding(lambda: self._client, TURN, TURN_WAIT_S):
+            # It may have failed elsewhere meanwhile.
+            if self._checks.noted(await self._client.follow_site()) != delivery.progress:
+                delivery = await self._client.deliver_site()
+            listening = {each for each in self._running.values() if each.plan.listen or each.plan.command == "web"}
+            await self._run(delivery)
+            await self._report()
+            if listening - set(self._running.values()):
+                await asyncio.sleep(SETTLE_S)
+
+    async def _disturbs(self, delivery: Delivery) -> bool:
+        """Whether a program would start or restart on a machine that runs a revision already."""
+        try:
+            return bool(self._good.revision and self._changed(await self._plans(delivery, self._client)))
+        except SiteError:
+            return True
+
+    async def _run(self, delivery: Delivery) -> None:
+        """Run the delivery, or else as much of the last good revision as it leaves."""
+        has_good = bool(self._good.revision)
+        is_held = has_good and bool(delivery.progress.held_by) and delivery.revision != self._good.revision
+        self._problem = (
+            "" if is_held else await self._backups.take(delivery, only_check=True) or await self._try(delivery)
+        )
+        if self._problem:
+            self._log.error("change_failed", revision=delivery.revision, why=self._problem)
+        if not is_held and not (self._problem and has_good):
+            self._keep(delivery if not self._problem else Delivery())
+        elif not await self._try(earlier := fallback(self._good, delivery)):
+            self._keep(earlier)
+        await self._renewal.take(self._good, delivery.progress.changed_ms)
+        self._dealt_with = self._progress = delivery.progress
+
+    async def _try(self, delivery: Delivery) -> str:
+        """Returns why the delivery can't be run, or ""."""
+        try:
+            return await self._switch(await self._plans(delivery, self._client)) or await self._backups.take(delivery)
+        except SiteError as error:
+            return short(str(error))
+
+    async def _plans(self, delivery: Delivery, client: Client | None) -> list[Plan]:
+        """Raises SiteError, and with a client WatchwordError."""
+        plans = await asyncio.to_thread(plans_of, delivery, self._options, self._launcher.state)
+        found = [await certificates.certified(each, self._kept, self._profile, client) for each in plans]
+        found = [await self._offsite.completed(each, delivery) for each in found if each is not None]
+        return [each for each in found if each is not None]
+
+    def _changed(self, plans: Sequence[Plan]) -> list[Plan]:
+        """Those that don't run as planned."""
+        return [
+            each for each in plans if (now := self._running.get(each.name)) is None or now.plan != each or now.problem
+        ]
+
+    async def _switch(self, plans: Sequence[Plan]) -> str:
+        """Make the programs run as planned. Returns the first problem, or ""."""
+        for name in self._running.keys() - {each.name for each in plans}:
+            await self._running.pop(name).stop()
+        new: list[Supervised] = []
+        try:
+            for plan in self._changed(plans):
+                new.append(Supervised(plan, self._launcher, self._log))
+            replacing = [each for each in new if (now := self._running.get(each.plan.name)) and not now.problem]
+            checks = await asyncio.gather(*(each.check() for each in replacing))
+            causes = dict(zip(replacing, checks, strict=True))
+            if not any(checks):
+                causes = dict(zip(new, await asyncio.gather(*map(self._replace, new)), strict=True))
+        except OSError as error:
+            return short(f"the programs' files can't be written ({error.strerror})")
+        finally:
+            await asyncio.gather(*(each.stop() for each in new if self._running.get(each.plan.name) is not each))
+        return next((f"{each.plan.name[:64]}: {cause}" for each, cause in causes.items() if cause), "")
+
+    async def _replace(self, program: Supervised) -> str:
+        if (former := self._running.get(program.plan.name)) is not None:
+            await former.stop()
+        self._running[program.plan.name] = program
+        return await program.start()
+
+    def _keep(self, delivery: Delivery) -> None:
+        """Make the delivery the last good one."""
+        self._good, self._kept.delivery = delivery, delivery.SerializeToString()
+        used = {"+".join(each.plan.services) for each in self._running.values()}
+        self._kept.certificates = {name: each for name, each in self._kept.certificates.items() if name in used}
+        try:
+            save_kept(self._directory, self._kept)
+        except OSError as error:
+            self._log.error("last_good_not_saved", why=error.strerror)
+
+    async def _report(self) -> None:
+        if self._dealt_with is None:
+            return
+        report = MachineReport(
+            changed_ms=self._dealt_with.changed_ms,
+            revision=self._good.revision,
+            release=__version__,
+            problem=self._problem,
+        )
+        for name, each in sorted(self._running.items()):
+            addresses = [self._reached_at(address) for address in each.plan.listen]
+            report.programs.add(name=name, services=each.plan.services, addresses=addresses, problem=each.problem)
+            if name == offsite.SERVICE:
+                self._offsite.add_to(report.programs[-1])
+        report.programs.extend(await self._backups.reports(self._client))
+        report.certificates.extend(self._renewal.reports())
+        self._checks.add_to(report)
+        if report != self._reported[0] or time.monotonic() > self._reported[1] + REPORT_S:
+            await self._client.report_machine(report)
+            self._reported = report, time.monotonic()
+
+    def _reached_at(self, listen: str) -> str:
+        """HOST:PORT, as other machines reach a program that listens there."""
+        host, _, port = listen.rpartition(":")
+        with suppress(ValueError):
+            if self._options.host or ip_address(host.strip("[]")).is_unspecified:
+                host = self._options.host or socket.gethostname()
+        return short(f"[{host}]:{port}" if ":" in host and not host.startswith("[") else f"{host}:{port}")

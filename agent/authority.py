@@ -1,0 +1,55 @@
+"""Takes an agent and its programs through the replacement of the certificate authority."""
+
+from collections.abc import Iterable
+from datetime import UTC, datetime
+
+from structlog.typing import FilteringBoundLogger
+
+from agent.directory import Kept
+from agent.plans import Plan
+from cluster.node.certificates.replacement import Held, due, report, request_fingerprint
+from tools.authority.profiles import held_by, write_held
+from tools.cluster.client_files import CA
+from tools.times import now_ms
+from watchword.client import Client
+from watchword.credentials import load_credentials
+from watchword.profile import Profile
+from watchword.v1.authority_pb2 import GetAuthorityResponse
+
+
+class AuthorityFollower:
+    """Its methods raise WatchwordError."""
+
+    def __init__(self, profile: Profile, log: FilteringBoundLogger) -> None:
+        self._profile, self._log = profile, log
+        self._stamp, self._status = b"", GetAuthorityResponse()
+        self._own = Held(b"", ())
+        self._reported: tuple[bytes, Held] | None = None
+
+    async def install(self, client: Client, kept: Kept, stamp: bytes) -> bool:
+        """Put the files that are due into the profile and into `kept`. Returns whether programs need new files."""
+        if stamp == self._stamp:
+            return False
+        status, own, names = await client.get_authority(), held_by(self._profile), sorted(kept.certificates)
+        held = Held(own.roots, (*own.chains, *(kept.certificates[name][1] for name in names)))
+        wanted = due(status, held, now_ms())
+        if wanted != held:
+            write_held(self._profile, wanted)
+            for name, chain in zip(names, wanted.chains[1:], strict=True):
+                kept.certificates[name] = kept.certificates[name][0], chain
+            client.use_credentials(load_credentials(self._profile, datetime.now(UTC)))
+        self._stamp, self._status, self._own = stamp, status, Held(wanted.roots, wanted.chains[:1])
+        return wanted != held
+
+    async def report(self, client: Client, running: Iterable[Plan]) -> None:
+        """Tell the cluster what the agent and the running programs use."""
+        if not self._status.step:
+            return
+        files = [each.files for each in running if CA in each.files and "client.pem" in each.files]
+        roots = b"".join({self._own.roots, *(each[CA] for each in files)})
+        in_use = Held(roots, (*self._own.chains, *sorted({each["client.pem"] for each in files})))
+        if self._reported != (self._stamp, in_use) and (request := report(self._status, in_use, now_ms())):
+            if request.certificates:
+                self._log.warning("authority_request", fingerprint=request_fingerprint(request.certificates))
+            await client.report_holder(request)
+        self._reported = self._stamp, in_use

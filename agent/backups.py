@@ -1,0 +1,202 @@
+"""Hands the site's table `[backups]` to this machine's node, and finds out whether its backups work."""
+
+import asyncio
+import os
+import pwd
+import sys
+import tempfile
+import time
+from asyncio.subprocess import DEVNULL, PIPE
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import tomli_w
+
+from agent.processes import short
+from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
+from cluster.node.errors import NodeError
+from datastore.errors import UnusableKey
+from datastore.recipients import parse_recipient
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import SiteError, Tables, tables_in
+from tools.ownership import other_owner
+from watchword.client import Client
+from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
+from watchword.v1.site_pb2 import ConnectionReport, Delivery, ProgramReport
+
+SERVICE: Final = "backups"
+ASK_S: Final = 3.0  # between two questions to the node
+RELOAD_S: Final = 5.0  # how long a report waits for the node to take a new table
+MOUNT_S: Final = 10.0
+_HEADING: Final = "# The agent writes this file from the site file. Change it with `watchword site edit`.\n"
+_PROBLEMS: Final = ("archive_", "backup_", "pruning_", "configuration_refused")  # how the node's names begin
+_WRITE: Final = """import os, sys, tempfile
+try:
+    with tempfile.TemporaryFile(dir=sys.argv[1], buffering=0) as file:
+        file.write(b"watchword")
+        os.fsync(file.fileno())
+except OSError as error:
+    sys.exit(f"it can't be written ({error.strerror})")
+"""
+_UNKNOWN: Final = "this machine's node does not answer, or its configuration can't be read"
+_NOT_BEGUN: Final = "the node has not begun to use the backup folder"
+
+
+def table_for(delivery: Delivery, allowed: Sequence[str]) -> Tables | None:
+    """The table for the node, with links resolved; None if it gets none. Blocks on the disk. Raises SiteError."""
+    table = tables_in(delivery.file).get(SERVICE) if SERVICE in delivery.services else None
+    if table is None:
+        return None
+    directory = allowed_folder(table.get("directory", ""), allowed)
+    for recipient in table.get("recipients", ()):
+        try:
+            parse_recipient("it", recipient)
+        except UnusableKey as error:
+            raise SiteError(f"backups.recipients: {error}") from error
+    return {**{option: each for option, each in table.items() if option != "offsite"}, "directory": str(directory)}
+
+
+def allowed_folder(given: str, allowed: Sequence[str]) -> Path:
+    """The folder with links resolved. Blocks on the disk. Raises SiteError."""
+    if not (given.startswith("/") and given.isprintable()):
+        raise SiteError("backups.directory: this must be an absolute path", advice='write it like "/mnt/backups"')
+    directory = Path(os.path.realpath(given))
+    if not any(directory.is_relative_to(os.path.realpath(each)) for each in allowed):
+        raise SiteError(
+            f"backups.directory: {given[:120]} is outside the folders that this machine allows",
+            advice=f"use a folder in {', '.join(allowed) or 'backup_folders'}, or change backup_folders in agent.toml",
+        )
+    return directory
+
+
+def write_table(path: Path, table: Tables | None) -> None:
+    """Replace or remove the file. Its folder belongs to the node's user, so no link is followed. Raises OSError."""
+    if table is None:
+        if os.path.lexists(path):
+            path.unlink()
+        return
+    descriptor, beside = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
+    try:
+        with open(descriptor, "wb") as file:
+            os.fchmod(descriptor, 0o644)  # it has no secret, and the node may not own its folder
+            if owner := other_owner(path.parent):
+                os.fchown(descriptor, *owner)
+            file.write((_HEADING + tomli_w.dumps({SERVICE: table})).encode())
+            file.flush()
+            os.fsync(descriptor)
+        Path(beside).replace(path)
+    finally:
+        Path(beside).unlink(missing_ok=True)
+
+
+def problem_in(node: NodeStatus | None) -> str:
+    """What is wrong with a node's backups, or "". An agent gets only the names of the node's problems."""
+    if node is None:
+        return _UNKNOWN
+    if names := [each.name for each in node.problems if each.name.startswith(_PROBLEMS)]:
+        return f"the node reports {', '.join(names)}; `watchword status` has the details"
+    return "" if node.archive.HasField("archived_index") else _NOT_BEGUN
+
+
+async def write_to(folder: Path, owner: tuple[int, int] | None) -> str:
+    """Why `owner` can't write there, or "". A child process tries it, since a mount may hang. Raises OSError."""
+    account: dict[str, Any] = {"user": owner[0], "group": owner[1], "extra_groups": _groups_of(*owner)} if owner else {}
+    process = await asyncio.create_subprocess_exec(
+        sys.executable, "-IS", "-c", _WRITE, folder, stdin=DEVNULL, stderr=PIPE, env={}, **account
+    )
+    try:
+        _, said = await asyncio.wait_for(process.communicate(), 2 * MOUNT_S)
+    finally:
+        with suppress(ProcessLookupError):
+            process.kill()
+    return (said.decode(errors="replace").strip() or "the check did not finish") if process.returncode else ""
+
+
+def _groups_of(user: int, group: int) -> list[int]:
+    try:
+        return os.getgrouplist(pwd.getpwuid(user).pw_name, group)
+    except KeyError:
+        return []
+
+
+class NodeBackups:
+    """The service `backups` of one machine. It does nothing on a machine without a node."""
+
+    def __init__(self, options: MachineOptions) -> None:
+        self._options = options
+        self._table: Tables | None = None  # as it was last written
+        self._is_wanted = False
+        self._problem = _NOT_BEGUN
+        self._asked_s = self._written_s = float("-inf")
+
+    async def take(self, delivery: Delivery, *, only_check: bool = False) -> str:
+        """Give the node the delivery's table, or remove it. Returns why that is not possible, or ""."""
+        if not self._options.node:
+            return ""
+        self._is_wanted = SERVICE in delivery.services
+        path = Path(self._options.node).with_name(SITE_BACKUPS)
+        try:
+            table = await self.table_of(delivery)
+            if not only_check:
+                await asyncio.to_thread(write_table, path, table)
+                if table != self._table:
+                    self._table, self._written_s, self._asked_s = table, time.monotonic(), float("-inf")
+        except SiteError as error:
+            return short(str(error))
+        except OSError as error:
+            return short(f"backups: {path} can't be written ({error.strerror})")
+        return ""
+
+    async def table_of(self, delivery: Delivery) -> Tables | None:
+        """Raises SiteError."""
+        try:
+            async with asyncio.timeout(MOUNT_S):
+                return await asyncio.to_thread(table_for, delivery, self._options.backup_folders)
+        except TimeoutError:
+            raise SiteError("backups.directory: the folder is not responding", advice="check the mount") from None
+
+    async def reports(self, client: Client) -> Iterable[ProgramReport]:
+        """The service's entry in the machine's report, if this machine has the service."""
+        if not self._is_wanted:
+            return ()
+        if time.monotonic() > self._asked_s + ASK_S:
+            found = problem_in(await self._node_status(client))
+            while found == _NOT_BEGUN and time.monotonic() < self._written_s + RELOAD_S:
+                await asyncio.sleep(0.25)
+                found = problem_in(await self._node_status(client))
+            self._problem, self._asked_s = found, time.monotonic()
+        return (ProgramReport(name=SERVICE, services=[SERVICE], problem=short(self._problem)),)
+
+    async def probe(self) -> list[ConnectionReport]:
+        """Write to the folder that the node uses. The node's own problems count too, since it may have a sandbox."""
+        if not self._is_wanted:
+            return []
+        folder = None
+        try:
+            node = await asyncio.to_thread(load_configuration, Path(self._options.node))
+            folder = node.backups
+            problem = await write_to(folder, other_owner(node.directory)) if folder else "the node has no folder"
+        except NodeError as error:
+            problem = str(error)
+        except TimeoutError:
+            problem = "it is not responding; check the mount"
+        except OSError as error:
+            problem = f"it can't be tried as the node's user ({error.strerror})"
+        detail = short(problem or self._problem)
+        row = ConnectionReport(program=SERVICE, kind="folder", server=short(str(folder or "")), detail=detail)
+        row.state = "failed" if detail else "ok"
+        return [row]
+
+    async def _node_status(self, client: Client) -> NodeStatus | None:
+        return status.node if (status := await self.status(client)) else None
+
+    async def status(self, client: Client) -> GetStatusResponse | None:
+        """The answer of this machine's node, if it gives one."""
+        with suppress(NodeError):
+            name = (await asyncio.to_thread(load_configuration, Path(self._options.node))).options.name
+            for answer in (await client.get_statuses(timeout_s=ASK_S)).values():
+                if isinstance(answer, GetStatusResponse) and answer.node.id == name:
+                    return answer
+        return None

@@ -1,0 +1,82 @@
+"""The certificates of an agent and of its programs. Keys are made on this machine, and renewal is automatic."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from agent.directory import Kept
+from agent.plans import Plan
+from cluster.node.certificates.checks import is_under
+from cluster.node.certificates.tls_files import load_tls_files
+from cluster.node.configuration.options import load_configuration
+from cluster.node.key_ring import load_keks
+from datastore.files import RealFiles
+from frontends.site.services import NO_CLIENTS, PROFILE
+from tools.cluster.client_files import CA, key_pem, profile_text, replace_certificate, request_of, signed_request
+from tools.nodes import service
+from tools.site.machines import enroll
+from watchword.client import Client
+from watchword.credentials import Credentials, load_credentials
+from watchword.profile import Profile
+
+
+def is_due(chain: bytes, now: datetime) -> bool:
+    """Whether two thirds of the certificate's time are over."""
+    certificate = x509.load_pem_x509_certificates(chain)[0]
+    begins, ends = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    return now > ends - (ends - begins) / 3
+
+
+def is_of(chain: bytes, agent_chain: bytes) -> bool:
+    """Whether a program's certificate belongs to this enrollment of the machine."""
+    own, agent = (
+        x509.load_pem_x509_certificates(each)[0]
+        .extensions.get_extension_for_class(x509.SubjectAlternativeName)
+        .value.get_values_for_type(x509.UniformResourceIdentifier)[0]
+        for each in (chain, agent_chain)
+    )
+    return own.startswith(f"{agent}/")
+
+
+async def enroll_by_node(config: Path, directory: Path) -> None:
+    """Get the agent's first certificate with that of this machine's node. Raises NodeError or DatastoreError, too."""
+    node = load_configuration(config)
+    with service.credentials():
+        tls = load_tls_files(*node.tls_files, load_keks(node, RealFiles()))
+    profile = Profile((str(node.client),), *node.tls_files)
+    async with Client(profile, credentials=Credentials(tls.root_pem, tls.chain_pem, tls.key_pem)) as client:
+        await enroll(client, node.options.name, directory, profile.endpoints)
+
+
+async def renew_own(client: Client, profile: Profile) -> None:
+    """Renew the agent's certificate if that is due."""
+    if is_due(profile.certificate_file.read_bytes(), datetime.now(UTC)):
+        answer = await client.issue_certificate((), request_of(profile.key_file))
+        replace_certificate(profile.certificate_file, answer.certificate_chain)
+        client.use_credentials(load_credentials(profile, datetime.now(UTC)))
+
+
+async def certified(plan: Plan, kept: Kept, profile: Profile, client: Client | None) -> Plan | None:
+    """The plan with its profile; None if it has no certificate and there is no `client`. `kept` gains a new one."""
+    if plan.command in NO_CLIENTS:
+        return plan
+    name = "+".join(plan.services)
+    key, chain = kept.certificates.get(name, (b"", b""))
+    is_usable = bool(chain) and is_of(chain, profile.certificate_file.read_bytes())
+    is_trusted = is_under(chain, profile.ca_file.read_bytes())  # the authority may have been replaced
+    if client is not None and (not is_usable or not is_trusted or is_due(chain, datetime.now(UTC))):
+        private = ec.generate_private_key(ec.SECP256R1())
+        answer = await client.issue_certificate(plan.services, signed_request(private))
+        key, chain = kept.certificates[name] = key_pem(private), answer.certificate_chain
+    elif not is_usable:
+        return None
+    files = {
+        PROFILE: profile_text(kept.endpoints or profile.endpoints, "client").encode(),
+        CA: profile.ca_file.read_bytes(),
+        "client.pem": chain,
+        "client.key": key,
+    }
+    return replace(plan, files=plan.files | files)

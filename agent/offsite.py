@@ -1,0 +1,79 @@
+"""Gives the service `offsite` its folder, and finds out how old this machine's off-site copy is."""
+
+import asyncio
+import os
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+
+import msgspec
+
+from agent.backups import ASK_S, NodeBackups
+from agent.plans import Plan
+from agent.processes import Supervised, short
+from agent.program_files import OPTIONS_FILE
+from cluster.node.configuration.options import parse_configuration
+from cluster.node.errors import NodeError
+from frontends.site.machine_options import MachineOptions
+from frontends.site.offsite import SERVICE
+from tools.offsite.copying import FOLDER_FILE
+from tools.offsite.progress import Freshness, Progress, progress_in
+from watchword.client import Client
+from watchword.text_files import UnusableFile
+from watchword.toml_files import settings_in
+from watchword.v1.site_pb2 import Delivery, OffsiteCopy, ProgramReport
+
+
+class OffsiteWatch:
+    def __init__(self, options: MachineOptions, backups: NodeBackups, program: Callable[[], Supervised | None]) -> None:
+        self._options, self._backups, self._program = options, backups, program
+        self._freshness, self._progress, self._url = Freshness(), Progress(), ""
+        self._asked_s = float("-inf")
+
+    async def completed(self, plan: Plan, delivery: Delivery) -> Plan | None:
+        """The service's plan gets the folder that the node will use, or is dropped without one. Raises SiteError."""
+        if plan.command != SERVICE:
+            return plan
+        if not self._options.node:
+            return None
+        folder = await asyncio.to_thread(_own_folder, Path(self._options.node))
+        folder = folder or (await self._backups.table_of(delivery) or {}).get("directory")
+        return replace(plan, files=plan.files | {FOLDER_FILE: os.fsencode(folder)}) if folder else None
+
+    async def review(self, client: Client) -> None:
+        """Ask the service and the node how far they are, if that is due."""
+        program = self._program()
+        if (url := _url_of(program) if program else "") != self._url:
+            self._freshness, self._progress, self._url = Freshness(), Progress(), url
+        if program is None or time.monotonic() < self._asked_s + ASK_S:
+            return
+        self._asked_s, self._progress = time.monotonic(), progress_in(await program.status())
+        status = await self._backups.status(client)
+        if status is not None and status.node.serving:  # a node without a quorum doesn't know what it lacks
+            index = max(status.node.applied_index, status.node.commit_index)
+            self._freshness.note(f"{status.incarnation.counter}-{status.incarnation.id[:8]}", index, self._asked_s)
+        self._freshness.take(self._progress)
+
+    def copy(self) -> OffsiteCopy | None:
+        """What the agent tells the nodes; None until a copy is complete."""
+        if (as_of_s := self._freshness.as_of_s) is None:
+            return None
+        return OffsiteCopy(age_ms=round(1000 * (time.monotonic() - as_of_s)), weakness=short(self._progress.weakness))
+
+    def add_to(self, report: ProgramReport) -> None:
+        if (program := self._program()) is not None:
+            report.addresses.append(_url_of(program))
+            report.problem = report.problem or short(self._progress.problem)
+
+
+def _url_of(program: Supervised) -> str:
+    return str(msgspec.json.decode(program.plan.files[OPTIONS_FILE])["url"])
+
+
+def _own_folder(config: Path) -> Path | None:
+    """The folder in the node's own configuration, which takes precedence over the site's."""
+    with suppress(OSError, UnusableFile, NodeError):
+        return parse_configuration(settings_in(config.read_bytes()), config).backups
+    return None

@@ -1,0 +1,112 @@
+"""Turns what the cluster delivers into the files of a machine's programs. It is pure, and trusts no site file."""
+
+from dataclasses import dataclass, field
+from pathlib import PurePath
+from typing import Final
+
+import msgspec
+
+from agent.browser_certificates import derived_file
+from agent.program_files import OPTIONS_FILE
+from frontends.site import services
+from frontends.site.browsers import Derived
+from frontends.site.machine_options import MachineOptions
+from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in, tables_in, uses_in
+from frontends.site.texts import dumped
+from frontends.web_server.options import UNIX
+from tools.site import folders
+from watchword.v1.site_pb2 import Delivery
+
+ACCESS: Final = ("addresses", "networks", "exempt_networks", "redirect_uris")  # of an application
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """All that decides how one program runs. It restarts when this changes. `files`: by their relative paths."""
+
+    name: str
+    command: str
+    services: tuple[str, ...]
+    listen: tuple[str, ...]
+    files: dict[str, bytes] = field(repr=False)
+
+
+def plans_of(delivery: Delivery, machine: MachineOptions, kept: PurePath) -> list[Plan]:
+    """The programs, without their certificates. `kept`: for files that outlast a restart. Raises SiteError."""
+    tables = services.validated(delivery.file)
+    return [plan_of(each, delivery) for each in services.programs_of(tables, delivery.services, machine, kept)]
+
+
+def plan_of(program: services.Program, delivery: Delivery) -> Plan:
+    """Raises SiteError."""
+    secrets = {each.name: each for each in delivery.secrets}
+    with_previous = frozenset(each.name for each in delivery.secrets if each.previous)
+    files = {OPTIONS_FILE: msgspec.json.encode(plain(program.options, with_previous), order="sorted")}
+    for each in references_in(program.options):
+        if each.name not in secrets:
+            advice = "apply the site file with `watchword site apply`"
+            raise SiteError(f"{program.name}: the secret {each.name} was not delivered", advice=advice)
+        value = secrets[each.name].value
+        if each.kind == "folder":
+            files |= {f"{each.path}/{path}": contents for path, contents in folders.unpacked(each.name, value).items()}
+        else:
+            files[each.path] = derived_file(each, value) if isinstance(each, Derived) else value
+        if each.kind == "keys" and each.name in with_previous:
+            files[each.previous_path] = secrets[each.name].previous
+    listen = tuple(each for each in program.options.get("listen", ()) if not each.startswith(UNIX))
+    return Plan(program.name, program.command, program.services, listen, files)
+
+
+def fallback(good: Delivery, failed: Delivery) -> Delivery:
+    """What a machine runs after a change has failed: the last good revision, with the change's removals and secrets.
+
+    Otherwise a mistake elsewhere in the file would bring back a removed application or address, or a leaked secret.
+    """
+    tables = parsed(good.file)
+    try:
+        wanted = parsed(failed.file)
+    except SiteError:
+        wanted = tables
+    names = wanted["applications"] if isinstance(wanted.get("applications"), dict) else {}
+    applications = tables.get("applications", {})
+    kinds = {name: each.get("kind") for name, each in names.items() if isinstance(each, dict)}
+    left = {name: each for name, each in applications.items() if kinds.get(name) == each["kind"]}
+    left = _with_new_access(tables, left, failed)
+    file = good.file if left == applications else dumped(tables | {"applications": left}).encode()
+    secrets = {each.name: each for each in (*good.secrets, *failed.secrets)}
+    moved = _moved_passwords(good, failed)
+    secrets |= {each.name: each for each in good.secrets if each.name in moved}
+    still = [each for each in good.services if each in failed.services]
+    return Delivery(revision=good.revision, file=file, services=still, secrets=secrets.values())
+
+
+def _with_new_access(tables: Tables, applications: Tables, failed: Delivery) -> Tables:
+    """The applications with the failed change's secrets and addresses, unless that makes the site invalid."""
+    delivered = {each.name for each in failed.secrets}
+    changed = dict(applications)
+    try:
+        for name, each in services.validated(failed.file)["applications"].items():
+            if name not in changed:
+                continue
+            changed[name] = {option: value for option, value in changed[name].items() if option not in ACCESS}
+            changed[name] |= {option: each[option] for option in ACCESS if option in each}
+            if (secret := each.get("secret")) and secret.name in delivered:
+                changed[name]["secret"] = PREFIX + secret.name
+        if changed != applications:
+            services.validated(dumped(tables | {"applications": changed}).encode())
+    except SiteError:
+        return applications
+    return changed
+
+
+def _moved_passwords(good: Delivery, failed: Delivery) -> set[str]:
+    """The secrets that the last good revision sends to a server for which the change's values are not meant."""
+    before, after = _uses(good), _uses(failed)
+    return {name for name, uses in before.items() if any(" at " in each for each in {*uses} - {*after.get(name, ())})}
+
+
+def _uses(delivery: Delivery) -> dict[str, list[str]]:
+    try:
+        return uses_in(tables_in(delivery.file))
+    except SiteError:
+        return {}

@@ -1,0 +1,133 @@
+"""Keeps one program running. A `Launcher` starts its processes: `children` as the agent's own, `units` by systemd."""
+
+import asyncio
+import time
+from collections.abc import Callable, Iterable
+from pathlib import Path, PurePath
+from typing import Final, Protocol
+
+from structlog.typing import FilteringBoundLogger
+
+from agent.plans import Plan
+from agent.program_files import CAUSE, OPTIONS_FILE
+from cluster.state.site.records import PROBLEM_BYTES_MAX
+from watchword.toml_files import MANAGED
+
+START_S: Final = 45.0
+PROBE_S: Final = 60.0
+PAUSE_S_MAX: Final = 30.0  # between two starts of a program that keeps ending
+OUTPUT_BYTES_MAX: Final = 1 << 20
+TOO_SLOW: Final = f"it did not start listening within {START_S:.0f} s"
+
+
+class Launch(Protocol):
+    """The processes of one version of a program. Its methods raise OSError."""
+
+    async def run(self, on_ready: Callable[[int], object]) -> str:
+        """Run the program once, and return why it has ended. `on_ready` gets its process ID."""
+
+    async def run_job(self, mode: str, timeout_s: float) -> tuple[list[bytes], str]:
+        """Run another mode of `tools.agent_child`. Returns its lines, and why it has failed or else ""."""
+
+    async def status(self) -> str:
+        """What the running program has last said about itself: STATUS in sd_notify(3)."""
+
+    async def close(self) -> None:
+        """End what is left of the program, and remove its files."""
+
+
+class Launcher(Protocol):
+    @property
+    def state(self) -> PurePath:
+        """Where the syslog connector keeps its position."""
+
+    def launch_of(self, plan: Plan) -> Launch:
+        """Raises OSError."""
+
+
+def short(problem: str) -> str:
+    """A problem as one printable line that fits into a report."""
+    line = "".join(each if each.isprintable() else " " for each in problem)
+    return line.encode()[: PROBLEM_BYTES_MAX - 80].decode(errors="ignore").strip()
+
+
+def cause_in(lines: Iterable[bytes], directory: Path, code: int) -> str:
+    """Why a program with these lines of output has ended. `code` is negative for a signal."""
+    texts = [each.decode(errors="replace") for each in lines]
+    cause = next((each.removeprefix(CAUSE) for each in reversed(texts) if each.startswith(CAUSE)), "")
+    # The files in the runtime directory mean nothing to an operator; the secrets' names do.
+    cause = cause.replace(f"{directory / OPTIONS_FILE}: ", "")
+    cause = cause.replace(f"{directory}/secrets/", "secret:").replace(MANAGED, "")
+    return short(cause) or (f"it was ended by signal {-code}" if code < 0 else f"it ended with exit code {code}")
+
+
+def _not_started(error: OSError) -> str:
+    return short(f"it can't be started ({error.strerror or error})")
+
+
+class Supervised:
+    """One version of a program. `problem`: why it is not running; empty while it is."""
+
+    def __init__(self, plan: Plan, launcher: Launcher, log: FilteringBoundLogger) -> None:
+        """Raises OSError."""
+        self.plan = plan
+        self.problem = ""
+        self._log = log
+        self._launch = launcher.launch_of(plan)
+        self._task: asyncio.Task[None] | None = None
+        self._tried = asyncio.Event()
+
+    async def check(self) -> str:
+        """What is wrong with the configuration, or ""; a running version of the program is not disturbed."""
+        return (await self.run_job("check", START_S))[1]
+
+    async def probe(self) -> tuple[list[bytes], bool]:
+        """Try the program's outside connections. Returns the lines that `probes` wrote, and whether it finished."""
+        lines, problem = await self.run_job("probe", PROBE_S)
+        return lines, not problem
+
+    async def run_job(self, mode: str, timeout_s: float) -> tuple[list[bytes], str]:
+        try:
+            return await self._launch.run_job(mode, timeout_s)
+        except OSError as error:
+            return [], _not_started(error)
+
+    async def status(self) -> str:
+        try:
+            return "" if self.problem else await self._launch.status()
+        except OSError:
+            return ""
+
+    async def start(self) -> str:
+        """Returns when the program listens, or else with the cause. It is restarted until `stop` in either case."""
+        self._task = asyncio.create_task(self._supervise())
+        await self._tried.wait()
+        return self.problem
+
+    async def stop(self) -> None:
+        """End the program, and remove its files."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait({self._task})
+        try:
+            await self._launch.close()
+        except OSError as error:
+            self._log.error("service_ended", service=self.plan.name, why=f"it can't be stopped ({error.strerror})")
+
+    async def _supervise(self) -> None:
+        pause_s = 1.0
+        while True:
+            began_s = time.monotonic()
+            try:
+                self.problem = await self._launch.run(self._on_ready)
+            except OSError as error:
+                self.problem = _not_started(error)
+            self._log.error("service_ended", service=self.plan.name, why=self.problem)
+            self._tried.set()
+            pause_s = 1.0 if time.monotonic() - began_s > PAUSE_S_MAX else min(2 * pause_s, PAUSE_S_MAX)
+            await asyncio.sleep(pause_s / 2)
+
+    def _on_ready(self, pid: int) -> None:
+        self.problem = ""
+        self._log.info("service_started", service=self.plan.name, pid=pid)
+        self._tried.set()

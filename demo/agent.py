@@ -1,0 +1,148 @@
+"""The agent of a development cluster. It is the one of production, and runs the site's services on loopback.
+
+DIR/agent has its files (`agent.directory`), and one log for the agent and its services.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+import socket
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+import tomli_w
+
+from cluster.node.certificates.listening import listen
+from cluster.node.errors import AddressError
+from cluster.state.core.names import Address
+from demo.files import LOOPBACK, DevelopmentDirectory
+from demo.program import DevelopmentProgram, until_serving
+from tools.cluster.services_view import is_pending, problems_of
+from tools.output import Output, shown_path
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
+from watchword.profile import load_profile
+
+MACHINE: Final = "development"
+DIRECTORY: Final = "agent"
+LOOPBACK_V6: Final = "::1"  # for programs that resolve `localhost` to IPv6 only
+RETRY_S: Final = 0.3
+UPGRADE_S: Final = 10.0  # enough for the nodes of an earlier release's directory to agree on the new version
+
+# Adds to the site with an operator's client, before the agent starts. Returns further options for agent.toml.
+Preparation = Callable[[Client], Awaitable[dict[str, Any]]]
+
+
+@dataclass(slots=True)
+class DevelopmentAgent(DevelopmentProgram):
+    """`notifications` receives the agent's READY=1, as systemd does in production."""
+
+    option = ""
+    place: DevelopmentDirectory = field(kw_only=True)
+    preparations: Sequence[Preparation] = field(kw_only=True)
+    output: Output = field(kw_only=True)
+    notifications: socket.socket = field(kw_only=True)
+    has_started: bool = False
+    has_taken_site: bool = False
+
+    @classmethod
+    def make(cls, place: DevelopmentDirectory, preparations: Sequence[Preparation], output: Output) -> DevelopmentAgent:
+        directory = place.path / DIRECTORY
+        directory.mkdir(mode=0o700, exist_ok=True)
+        notifications = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        notifications.bind("")  # the kernel chooses an abstract name
+        return cls(directory, place=place, preparations=preparations, output=output, notifications=notifications)
+
+    def serve(self) -> int:
+        from tools.agent import serve
+
+        os.environ["NOTIFY_SOCKET"] = f"@{self.notifications.getsockname()[1:].decode()}"
+        try:
+            self._write_options(asyncio.run(self._prepare()))
+            return serve(self.directory, None, Output())
+        except WatchwordError as error:
+            return Output().error(error)
+
+    async def _prepare(self) -> dict[str, Any]:
+        """Enroll the machine if necessary, and run the preparations. Returns their options."""
+        from agent.directory import profile_path
+        from tools.site.machines import enroll
+
+        operator = load_profile(self.place.profile)
+        options: dict[str, Any] = {}
+        async with Client(operator) as client:
+            await until_serving(client)
+            deadline = time.monotonic() + UPGRADE_S
+            while not await self._is_enrolled():
+                shutil.rmtree(profile_path(self.directory).parent, ignore_errors=True)
+                (self.directory / "last-good").unlink(missing_ok=True)  # it may be newer than a restored site
+                try:
+                    await enroll(client, MACHINE, self.directory, operator.endpoints)
+                    break
+                except (Unavailable, FailedPrecondition):
+                    if time.monotonic() > deadline:
+                        raise
+                await asyncio.sleep(RETRY_S)
+            for prepare in self.preparations:
+                options |= await prepare(client)
+        return options
+
+    async def _is_enrolled(self) -> bool:
+        """Whether the cluster accepts the agent's certificate. After a restore, it may not."""
+        from agent.directory import profile_path
+
+        try:
+            async with Client(load_profile(profile_path(self.directory))) as client:
+                await client.follow_site()
+        except WatchwordError:
+            return False
+        return True
+
+    def _write_options(self, further: dict[str, Any]) -> None:
+        from agent.directory import OPTIONS_FILE
+
+        layout = self.place.layout
+        options = {
+            "radius_listen": [f"{LOOPBACK}:{port}" for port in layout.radius_ports],
+            "ldap_listen": [str(layout.ldap_proxy)],
+            "web_listen": _listened(layout.web_port),
+            "app_listen": _listened(layout.app_port),
+            "calls_address": LOOPBACK,
+        }
+        text = f"# Written at each start of `watchword up`.\n{tomli_w.dumps(options | further)}"
+        (self.directory / OPTIONS_FILE).write_text(text, encoding="utf-8")
+
+    def is_ready(self) -> bool:
+        """Whether the agent has dealt with the present site, or has ended."""
+        with suppress(BlockingIOError):
+            self.has_started = self.has_started or bool(self.notifications.recv(256))
+        if self.has_started and not self.has_taken_site:
+            with suppress(WatchwordError):
+                self.has_taken_site = asyncio.run(self._has_taken_site())
+        return self.has_taken_site or self.has_ended()
+
+    async def _has_taken_site(self) -> bool:
+        async with Client(load_profile(self.place.profile), timeout_s=2.0) as client:
+            found = await client.list_machines()
+        if any(each.name == MACHINE and is_pending(each, found) for each in found.machines):
+            return False
+        for problem in problems_of(found):
+            self.output.note(f"warning: {problem}")
+        return True
+
+    def lines(self) -> list[str]:
+        return [f"agent    runs the services of the site file; log: {shown_path(self.directory / 'log')}"]
+
+
+def _listened(port: int) -> list[str]:
+    """The port on loopback, and also on IPv6 if this machine has that."""
+    addresses = [Address(LOOPBACK, port)]
+    with suppress(AddressError):
+        listen(Address(LOOPBACK_V6, port), "web_listen", "").close()
+        addresses.append(Address(LOOPBACK_V6, port))
+    return [str(each) for each in addresses]

@@ -1,0 +1,247 @@
+"""The files of a development cluster, which `watchword up` makes at its first start.
+
+    DIR/development.toml   how many nodes, and the first port
+    DIR/client.toml        a connection profile with the roles operator and frontend
+    DIR/ca.pem developer.pem developer.key   the files that the profile names
+    DIR/kek.key            the key-encryption key; in production, keep it away from the data
+    DIR/root.key           the root authority's key; in production, keep it offline
+    DIR/node-1/ ...        one directory a node: watchword.toml, certificate, data file, journal, log, pid
+    DIR/agent/             the agent, which runs the services of the site file: agent.toml, certificate, log, pid
+
+Ports: clients from PORT on, peers from PORT + 6 on, metrics from PORT + 12 on; node-1 has the first of each.
+`Layout` has those of the services, from PORT + 18 on.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from cluster.node import bootstrap
+from cluster.node.certificates.listening import listen
+from cluster.node.clock import system_wall_ms
+from cluster.node.configuration.options import load_configuration
+from cluster.node.errors import ConfigurationError, DirectoryError
+from cluster.state.core.names import Address
+from cluster.state.core.records import Role
+from datastore.files import Files, write_file
+from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
+from demo.defaults import NODES, NODES_MAX, PORT, PORT_MAX
+from watchword.errors import ProfileError
+from watchword.profile import load_profile
+from watchword.toml_files import toml_of
+
+LOOPBACK = "127.0.0.1"
+SIMULATORS = "127.0.0.2"  # also loopback; the simulated servers need fixed ports, and LOOPBACK has none left
+LAYOUT_FILE = "development.toml"
+PROFILE_FILE = "client.toml"
+KEK_FILE = "kek.key"
+ROOT_KEY_FILE = "root.key"
+CLIENT_NAME = "developer"
+FIRST_NODE = "node-1"
+LOG_FILE = "log"
+OTHER_PORTS = "stop what uses it, or choose other ports with --port PORT"
+
+
+class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The number of nodes and the first port, which the first start decides."""
+
+    nodes: int
+    port: int
+
+    def node(self, number: int) -> bootstrap.NewNode:
+        """Node `number`, from 1."""
+        return bootstrap.NewNode(
+            name=f"node-{number}",
+            client=Address(LOOPBACK, self.port + number - 1),
+            peer=Address(LOOPBACK, self.port + NODES_MAX + number - 1),
+            metrics=Address(LOOPBACK, self.port + 2 * NODES_MAX + number - 1),
+            further_hosts=("localhost", "::1"),
+        )
+
+    def all_nodes(self) -> list[bootstrap.NewNode]:
+        return [self.node(number) for number in range(1, self.nodes + 1)]
+
+    @property
+    def web_port(self) -> int:
+        """The next port is that of the stand-in for Microsoft Entra ID."""
+        return self.port + 3 * NODES_MAX
+
+    @property
+    def app_port(self) -> int:
+        return self.web_port + 2
+
+    @property
+    def demo(self) -> Address:
+        """The demo page has the metrics port of the last possible node, if there is no such node."""
+        return Address(LOOPBACK if self.nodes < NODES_MAX else SIMULATORS, self.web_port - 1)
+
+    @property
+    def radius_ports(self) -> tuple[int, int]:
+        """For authentication and accounting. They are UDP ports, so they don't collide with those of the pages."""
+        return self.web_port, self.web_port + 1
+
+    @property
+    def mail_server(self) -> Address:
+        return Address(SIMULATORS, self.web_port)
+
+    @property
+    def sms_center(self) -> Address:
+        return Address(SIMULATORS, self.web_port + 1)
+
+    @property
+    def ldap_proxy(self) -> Address:
+        return Address(SIMULATORS, self.app_port)
+
+    @property
+    def sip_trunk(self) -> Address:
+        """A UDP port."""
+        return Address(LOOPBACK, self.app_port)
+
+
+@dataclass(frozen=True, slots=True)
+class DevelopmentDirectory:
+    """The directory of a development cluster."""
+
+    path: Path
+    layout: Layout
+
+    @property
+    def profile(self) -> Path:
+        return self.path / PROFILE_FILE
+
+    def configurations(self) -> dict[str, Path]:
+        """The configuration file of each node that has one, by the node's name."""
+        files = {node.name: self.path / node.name / bootstrap.CONFIGURATION_FILE for node in self.layout.all_nodes()}
+        return {name: file for name, file in files.items() if file.exists()}
+
+
+def layout_of(directory: Path) -> Layout | None:
+    """The layout of the development cluster in a directory; None if there is none. Raises ConfigurationError."""
+    file = directory / LAYOUT_FILE
+    return _read_layout(file) if file.exists() else None
+
+
+def open_or_make(files: Files, path: Path, nodes: int | None, port: int | None) -> DevelopmentDirectory:
+    """Open the cluster in `path`, or make one. Options that contradict an existing cluster are refused.
+
+    Raises:
+        ConfigurationError: an option contradicts the existing cluster, or is out of range.
+        AddressError: a port of the new cluster is in use; nothing was made.
+        DirectoryError: the directory has files of something else.
+        DatastoreError: a file could not be written.
+    """
+    path = path.absolute()
+    if not (path / LAYOUT_FILE).exists() and _has_only_a_node(path):
+        _adopt(files, path)
+    if (path / LAYOUT_FILE).exists():
+        files.check_directory(str(path))
+        return DevelopmentDirectory(path, _agreed(_read_layout(path / LAYOUT_FILE), nodes, port, path))
+    if path.is_symlink() or (path.exists() and not path.is_dir()):
+        raise DirectoryError(f"{path} is not a directory; name another one with --dir DIR")
+    if path.exists() and any(path.iterdir()):
+        raise DirectoryError(f"{path} has files, but no development cluster; name an empty directory with --dir DIR")
+    layout = Layout(nodes or NODES, port or PORT)
+    if not 1 <= layout.nodes <= NODES_MAX or not 1 <= layout.port <= PORT_MAX:
+        raise ConfigurationError(f"--nodes must be 1 to {NODES_MAX}, and --port at most {PORT_MAX}; choose others")
+    for node in layout.all_nodes():
+        addresses = {"client_address": node.client, "peer_address": node.peer, "metrics_address": node.metrics}
+        for option, address in addresses.items():
+            if address is not None:
+                listen(address, option, OTHER_PORTS).close()
+    _make(files, path, layout)
+    return DevelopmentDirectory(path, layout)
+
+
+def _has_only_a_node(path: Path) -> bool:
+    """Whether the directory is as `watchword restore --dir DIR/node-1` leaves an empty one."""
+    if not os.path.exists(path / FIRST_NODE / bootstrap.CONFIGURATION_FILE):
+        return False
+    return {each.name for each in path.iterdir()} <= {FIRST_NODE, KEK_FILE, PROFILE_FILE}
+
+
+def _adopt(files: Files, path: Path) -> None:
+    """Write the profile and the layout for a restored node. Raises ConfigurationError or DirectoryError."""
+    node = load_configuration(path / FIRST_NODE / bootstrap.CONFIGURATION_FILE)
+    if node.client.host not in {LOOPBACK, "localhost"} or node.client.port > PORT_MAX:
+        raise ConfigurationError(
+            f"{node.path}: client_address {node.client} is not that of a development cluster; use `watchword serve`"
+        )
+    layout = Layout(1, node.client.port)
+    if not (path / PROFILE_FILE).exists():
+        try:
+            operator = load_profile(path / FIRST_NODE / PROFILE_FILE)
+        except ProfileError as error:
+            raise DirectoryError(
+                f"{path} has a node, but no operator's profile; restore it again with --operator {CLIENT_NAME}"
+            ) from error
+        own = (operator.certificate_file, operator.key_file)
+        for file in own:  # the node's directory is deleted before the next restore
+            write_file(files, path / file.name, file.read_bytes())
+        text = profile_text(path, layout, own[0].name, own[1].name, has_kek=(path / KEK_FILE).exists())
+        write_file(files, path / PROFILE_FILE, text.encode())
+    write_file(files, path / bootstrap.CA_FILE, (path / FIRST_NODE / bootstrap.CA_FILE).read_bytes())
+    write_file(files, path / LAYOUT_FILE, f"nodes = 1\nport = {layout.port}\n".encode())
+
+
+def _read_layout(file: Path) -> Layout:
+    try:
+        return msgspec.convert(toml_of(file.read_bytes()), Layout)
+    except (OSError, ValueError, msgspec.ValidationError) as error:
+        raise ConfigurationError(
+            f"{file} must have the two lines nodes = N and port = PORT; correct it, or use another --dir"
+        ) from error
+
+
+def _agreed(layout: Layout, nodes: int | None, port: int | None, path: Path) -> Layout:
+    for option, wanted, there in (("--nodes", nodes, layout.nodes), ("--port", port, layout.port)):
+        if wanted is not None and wanted != there:
+            raise ConfigurationError(
+                f"the cluster in {path} has {option} {there}, not {wanted}; leave the option out,"
+                " or name another directory with --dir DIR"
+            )
+    return layout
+
+
+def _make(files: Files, path: Path, layout: Layout) -> None:
+    """Make all files in a temporary directory and rename it, so that there is never half a cluster."""
+    making = path.with_name(f"{path.name}.making-{os.getpid()}")
+    files.make_directory(str(making))
+    now_ms = system_wall_ms()
+    kek = new_kek(os.urandom)
+    write_kek_file(files, str(making / KEK_FILE), key_text(kek))
+    cluster = bootstrap.new_cluster(
+        layout.all_nodes(), {CLIENT_NAME: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms
+    )
+    write_file(files, making / ROOT_KEY_FILE, cluster.root.key_pem)
+    write_file(files, making / bootstrap.CA_FILE, cluster.root.chain_pem)
+    certificate, key = bootstrap.write_client_files(files, making, cluster, CLIENT_NAME, now_ms)
+    for member_id, node in cluster.members.items():
+        directory = making / node.name
+        keys = KeyRing.generate(kek, os.urandom)
+        bootstrap.write_first_files(files, directory, cluster, member_id, keys, os.urandom, now_ms)
+        text = bootstrap.configuration_text(node, f"file:../{KEK_FILE}", log={"file": LOG_FILE})
+        write_file(files, directory / bootstrap.CONFIGURATION_FILE, text.encode())
+    profile = profile_text(path, layout, certificate, key)
+    write_file(files, making / PROFILE_FILE, profile.encode())
+    write_file(files, making / LAYOUT_FILE, f"nodes = {layout.nodes}\nport = {layout.port}\n".encode())
+    with contextlib.suppress(FileNotFoundError):
+        path.rmdir()  # an empty directory may be there
+    bootstrap.rename_into_place(files, making, path)
+
+
+def profile_text(path: Path, layout: Layout, certificate: str, key: str, *, has_kek: bool = True) -> str:
+    """`client.toml`. Its paths are absolute, so that programs find the files from any directory."""
+    endpoints = ", ".join(f'"{node.client}"' for node in layout.all_nodes())
+    names = {
+        "ca_file": bootstrap.CA_FILE,
+        "certificate_file": certificate,
+        "key_file": key,
+        **({"kek_file": KEK_FILE} if has_kek else {}),
+    }
+    lines = [f"{field} = {msgspec.json.encode(str(path / name)).decode()}" for field, name in names.items()]
+    return "\n".join([f"endpoints = [{endpoints}]", *lines]) + "\n"

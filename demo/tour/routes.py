@@ -1,0 +1,218 @@
+"""The demo's pages: the steps for a newcomer, with the inbox, the phone, the nodes and the sample application."""
+
+import asyncio
+import ssl
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from starlette.requests import Request
+from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse, Response
+from starlette.routing import BaseRoute, Mount, Route
+from starlette.staticfiles import StaticFiles
+
+from cluster.node.bootstrap import CA_FILE
+from demo.mail import BOX
+from demo.telephones.behavior import BY_HAND, PREFIX
+from demo.telephones.handset import Handset
+from demo.telephones.sound import KEYS
+from demo.tour.application import CALLBACK, NotSignedIn, SampleApplication
+from demo.tour.inbox import Email, emails_to
+from demo.tour.nodes import KILL, START, NodeSwitches
+from demo.users import STAFF
+from demo.web import APPS_FILE, DEMO_SECRET_FILE, DevelopmentWeb
+from frontends.mailbox.service import codes_of
+from frontends.web.pages import TEMPLATES
+from tools.output import shown_path
+from watchword.client import Client
+from watchword.errors import NotFound, WatchwordError
+from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
+
+USER: Final = "alex"
+DETAILS: Final = Person(display_name="Alex Morgan", mail="alex@example.org")
+LOOK_S: Final = 0.5
+ANSWER_S: Final = 1.0
+FOLDER: Final = Path(__file__).parent
+PANELS: Final = ("steps", "inbox", "phone", "nodes", "codes")
+METHODS: Final = {
+    "tel": "a phone call",
+    "sms": "a text message",
+    "otp": "a code",
+    "fido": "a passkey",
+    "pop": "the app",
+}
+# An email has inline styles, and its links open in a new tab.
+EMAIL_POLICY: Final = (
+    "default-src 'none'; style-src 'unsafe-inline'; img-src data:; frame-ancestors 'self'; "
+    "sandbox allow-popups allow-popups-to-escape-sandbox"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Demo:
+    """What `watchword up` tells the demo. `endpoints` are by node name, and `details` are lines that it displays."""
+
+    url: str
+    web: DevelopmentWeb
+    switches: NodeSwitches
+    endpoints: Mapping[str, str]
+    details: Sequence[str]
+
+
+@dataclass(slots=True)
+class Progress:
+    """How far the newcomer has come."""
+
+    invited: bool = False
+    enrolled: bool = False
+    signed_in: bool = False
+    killed: bool = False
+    survived: bool = False  # signed in while a node was down
+
+
+class DemoPages:
+    """The routes. `watch` must run beside them, so that no page waits for a node that is down."""
+
+    def __init__(self, demo: Demo, client: Client, handset: Handset) -> None:
+        self._demo, self._client, self._handset = demo, client, handset
+        web = demo.web
+        tls = ssl.create_default_context(cafile=web.place.path / CA_FILE)
+        self._application = SampleApplication(demo.url, f"{web.url}/oidc", web.directory / DEMO_SECRET_FILE, tls)
+        self._progress = Progress()
+        self._states = dict.fromkeys(demo.endpoints, "Starting")
+        self._templates = Environment(
+            loader=FileSystemLoader(FOLDER / "pages"), autoescape=True, undefined=StrictUndefined, trim_blocks=True
+        )
+        self._templates.globals.update(user=USER, person=DETAILS, web=web, number=f"{PREFIX}{BY_HAND}")
+
+    def routes(self) -> list[BaseRoute]:
+        return [
+            Route("/", self._start),
+            Route("/panels", self._panels),
+            Route("/invite", self._invite, methods=["POST"]),
+            Route("/reset", self._reset, methods=["POST"]),
+            Route("/phone", self._phone, methods=["POST"]),
+            Route("/nodes/{name}/{action}", self._switch, methods=["POST"]),
+            Route("/emails/{name}", self._email),
+            Route("/application", self._sign_in, methods=["GET", "POST"]),
+            Route(CALLBACK, self._signed_in),
+            Mount("/static", StaticFiles(directory=TEMPLATES / "web" / "static")),
+            Mount("/demo", StaticFiles(directory=FOLDER / "static")),
+        ]
+
+    async def watch(self) -> None:
+        """Keep the states of the nodes and of the user up to date, until canceled."""
+        while True:
+            answers = await self._client.get_statuses(timeout_s=ANSWER_S)
+            for name, endpoint in self._demo.endpoints.items():
+                self._states[name] = _state_of(name, answers.get(endpoint), self._demo.switches.is_child(name))
+            if "Leader" in self._states.values() and not self._progress.enrolled:
+                with suppress(WatchwordError, TimeoutError):
+                    async with asyncio.timeout(ANSWER_S):
+                        user = (await self._client.get_user(USER)).user
+                    self._progress.invited, self._progress.enrolled = True, user.had_token
+            await asyncio.sleep(LOOK_S)
+
+    def _page(self, template: str, status: int = 200, **values: Any) -> HTMLResponse:
+        return HTMLResponse(self._templates.get_template(template).render(values), status)
+
+    def _emails(self) -> list[Email]:
+        return emails_to(DETAILS.mail, self._demo.web.place.path / "mail" / BOX)
+
+    def _values(self) -> dict[str, Any]:
+        apps = self._demo.web.directory / APPS_FILE
+        codes = codes_of(apps) if apps.exists() else {}
+        return {
+            "progress": self._progress,
+            "emails": self._emails() if self._progress.invited else [],
+            "phone": self._handset,
+            "nodes": [(name, state, self._demo.switches.is_child(name)) for name, state in self._states.items()],
+            "codes": {name: codes[name] for name in STAFF if name in codes},
+        }
+
+    async def _start(self, _: Request, problem: str = "") -> Response:
+        browser = shown_path(self._demo.web.place.path / "app" / "chromium")
+        values = {"details": self._demo.details, "browser": browser, "url": self._demo.url, "problem": problem}
+        return self._page("start.html", 503 if problem else 200, **self._values(), **values)
+
+    async def _panels(self, _: Request) -> Response:
+        values = self._values()
+        return JSONResponse({name: self._templates.get_template(f"{name}.html").render(values) for name in PANELS})
+
+    async def _invite(self, request: Request) -> Response:
+        try:
+            if self._progress.invited:
+                await self._client.send_enrolment(USER)
+            else:
+                new = PersonChange(user_id=USER, presence=PRESENCE_NEW, person=DETAILS, welcome=True)
+                await self._client.put_people([new])
+        except WatchwordError as error:
+            return await self._start(request, f"The email was not sent: {error}")
+        self._progress.invited = True
+        return RedirectResponse("/", 303)
+
+    async def _reset(self, request: Request) -> Response:
+        try:
+            with suppress(NotFound):
+                await self._client.delete_user(USER)
+        except WatchwordError as error:
+            return await self._start(request, f"The user was not deleted: {error}")
+        self._progress = Progress()
+        return RedirectResponse("/", 303)
+
+    async def _phone(self, request: Request) -> Response:
+        key = (await request.form()).get("key")
+        if key == "hang-up":
+            self._handset.hang_up()
+        elif isinstance(key, str) and key in (*KEYS, ""):
+            self._handset.press(key)
+        return RedirectResponse("/", 303)
+
+    async def _switch(self, request: Request) -> Response:
+        name, action = request.path_params["name"], request.path_params["action"]
+        if name not in self._states or action not in (KILL, START):
+            return Response(status_code=404)
+        self._demo.switches.request(action, name)
+        self._progress.killed |= action == KILL
+        return RedirectResponse("/", 303)
+
+    async def _email(self, request: Request) -> Response:
+        found = next((each for each in self._emails() if each.name == request.path_params["name"]), None)
+        if found is None:
+            return Response(status_code=404)
+        # Links lead to the host name, so that the browser warns about the certificate only once.
+        html = found.html.replace(self._demo.web.base, self._demo.web.url).replace("<a ", '<a target="_blank" ')
+        return HTMLResponse(html, headers={"content-security-policy": EMAIL_POLICY})
+
+    async def _sign_in(self, request: Request) -> Response:
+        if request.method != "POST":
+            return self._page("application.html", problem="")
+        user = str((await request.form()).get("user", "")).strip().casefold()
+        try:
+            return RedirectResponse(await self._application.begin(user), 303)
+        except NotSignedIn as why:
+            return self._page("application.html", 503, problem=str(why))
+
+    async def _signed_in(self, request: Request) -> Response:
+        query = request.query_params
+        try:
+            claims = await self._application.finish(query.get("state", ""), query.get("code", ""))
+        except NotSignedIn as why:
+            return self._page("application.html", 403, problem=str(why))
+        offline = [name for name, state in self._states.items() if state == "Offline"]
+        self._progress.signed_in = True
+        self._progress.survived |= bool(offline)
+        method = next((METHODS[each] for each in claims.get("amr", ()) if each in METHODS), "a one-time code")
+        return self._page("signed-in.html", claims=claims, method=method, offline=offline)
+
+
+def _state_of(name: str, answer: GetStatusResponse | WatchwordError | None, is_child: bool) -> str:
+    if not isinstance(answer, GetStatusResponse):
+        return "Starting" if is_child else "Offline"
+    if not answer.quorum:
+        return "No quorum"
+    return "Leader" if answer.leader == name else "Follower"

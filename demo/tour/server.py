@@ -1,0 +1,55 @@
+"""Serves the demo over HTTP on loopback, and refuses requests that another site has caused."""
+
+import asyncio
+from urllib.parse import urlsplit
+
+import uvicorn
+from starlette.applications import Starlette
+from starlette.datastructures import Headers, MutableHeaders
+from starlette.responses import PlainTextResponse
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from demo.telephones.handset import Handset
+from demo.tour.routes import Demo, DemoPages
+from frontends.web_server.running import Server
+from watchword.client import Client
+
+BODY_BYTES_MAX = 4096
+
+
+async def serve(demo: Demo, client: Client, handset: Handset) -> None:
+    """Run until canceled."""
+    pages, address = DemoPages(demo, client, handset), urlsplit(demo.url)
+    app = guarded(Starlette(routes=pages.routes()), demo.url, demo.web.url)
+    settings = uvicorn.Config(app, str(address.hostname), address.port or 0, log_config=None, lifespan="off", ws="none")
+    await asyncio.gather(Server(settings).serve(), pages.watch())
+
+
+def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:
+    """Wrap an application. The check of Host prevents DNS rebinding, and that of Origin forged forms."""
+    added = {
+        "content-security-policy": (
+            f"default-src 'self'; connect-src 'self' {web_url}; form-action 'self' {web_url}; "
+            "base-uri 'none'; frame-ancestors 'none'"
+        ),
+        "cache-control": "no-store",
+        "x-content-type-options": "nosniff",
+    }
+
+    def is_allowed(method: str, headers: Headers) -> bool:
+        length = headers.get("content-length", "")
+        is_small = length.isdecimal() and int(length[:9]) <= BODY_BYTES_MAX
+        is_own = method in ("GET", "HEAD") or (headers.get("origin") == url and is_small)
+        return headers.get("host") == urlsplit(url).netloc and is_own
+
+    async def guard(scope: Scope, receive: Receive, send: Send) -> None:
+        async def send_with_headers(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                for name, value in added.items():
+                    MutableHeaders(scope=message).setdefault(name, value)
+            await send(message)
+
+        refusal = PlainTextResponse(f"The demo answers only its own page. Open {url}/\n", 403)
+        await (app if is_allowed(scope["method"], Headers(scope=scope)) else refusal)(scope, receive, send_with_headers)
+
+    return guard

@@ -1,0 +1,272 @@
+"""`watchword up --web`: adds the pages, the app, email and push notifications to the site, and the agent runs them.
+
+    DIR/web/addresses.json    the addresses for browsers, plug-ins and a stand-in for Microsoft Entra ID
+    DIR/web/apps.json         the authenticator secrets of the demo users in users.py
+    DIR/web/demo-secret       the client secret of the demo's sample application
+    DIR/web/web.pem web.key   copies of the site's certificate from the cluster's root, and of its key
+    DIR/web/stand-in.pem      the stand-in's key; the site has only its public part
+    DIR/app/chromium          starts a browser that trusts the certificate
+
+Release 0.2.0 kept entra.pem, state.key and plugin-secret in DIR/web. They are the first values of the site's secrets.
+
+The pages have two names with one certificate: `https://127.0.0.1:PORT`, the `base` in addresses.json, and
+`https://localhost:PORT`, to which browsers are redirected from there, since passkeys need a host name.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+from base64 import b64encode
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import cache, partial
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+import msgspec
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
+
+from agent.certificates import is_due
+from agent.directory import profile_path
+from cluster.node.bootstrap import CA_FILE
+from cluster.node.certificates.listening import listen
+from cluster.node.certificates.x509 import Credential, issue_server
+from cluster.node.clock import system_wall_ms
+from cluster.state.core.names import Address
+from cluster.state.site.records import SIGNING_KEYS
+from demo import agent
+from demo.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, SIMULATORS, DevelopmentDirectory
+from demo.mail import BOX
+from demo.site import add_missing
+from demo.tour import application
+from demo.users import prepare_users
+from frontends.site import reading, services
+from tools.output import shown_path
+from tools.site import changes
+from watchword.client import Client
+from watchword.errors import InvalidArgument
+from watchword.profile import load_profile
+from watchword.v1.settings_pb2 import Settings
+
+TENANT: Final = "7a0c0de0-0000-4000-8000-000000000001"
+CLIENT: Final = "7a0c0de0-0000-4000-8000-000000000002"
+STAND_IN_KEY: Final = "development"
+ADDRESSES_FILE: Final = "addresses.json"
+APPS_FILE: Final = "apps.json"
+DEMO_SECRET_FILE: Final = "demo-secret"  # noqa: S105 - a file's name
+NAME: Final = "localhost"
+PLUGIN: Final = "dev"  # the application, and its secret
+CERTIFICATE, KEY, STAND_IN = "development-certificate", "development-key", "development-stand-in"  # secrets
+FILES_OF_0_2_0: Final = {
+    PLUGIN: "plugin-secret",
+    SIGNING_KEYS["entra"]: "entra.pem",
+    services.SIGNING_STATE: "state.key",
+    services.APP_STATE: "state.key",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class DevelopmentWeb:
+    """The pages of a development cluster. `base` is their URL for programs, and `url` the one that browsers use.
+
+    `demo` is the URL of the demo page, if it is served.
+    """
+
+    place: DevelopmentDirectory
+    directory: Path
+    base: str
+    url: str
+    app: str
+    demo: str
+
+    @classmethod
+    def make(cls, place: DevelopmentDirectory, *, with_demo: bool) -> DevelopmentWeb:
+        """Create the directories. Raises AddressError if a port is in use."""
+        port, app_port = place.layout.web_port, place.layout.app_port
+        listen(Address(LOOPBACK, port), "the address of --web", OTHER_PORTS).close()
+        listen(Address(LOOPBACK, app_port), "the address of the app", OTHER_PORTS).close()
+        if with_demo:
+            listen(place.layout.demo, "the address of the demo", OTHER_PORTS).close()
+        for name in ("web", "app"):
+            (place.path / name).mkdir(mode=0o700, exist_ok=True)
+        urls = (f"https://{LOOPBACK}:{port}", f"https://{NAME}:{port}", f"https://{NAME}:{app_port}")
+        return cls(place, place.path / "web", *urls, f"http://{place.layout.demo}" if with_demo else "")
+
+    def lines(self) -> list[str]:
+        """What `watchword up` prints about the pages."""
+        return [
+            f"portal   {self.url}",
+            f"console  {self.url}/console",
+            "         Sign in as helpdesk or operator, with a code from the mailbox.",
+            f"api      {self.base}/api/v1/openapi.json",
+            f"further  {shown_path(self.directory / ADDRESSES_FILE)} has the addresses for programs.",
+            f"mailbox  {self.url}/mailbox",
+            f"app      {self.app}",
+            f"         {shown_path(self.place.path / 'app' / 'chromium')} {self.app} allows passkeys.",
+        ]
+
+    async def prepare(self, client: Client) -> dict[str, Any]:
+        """Complete the site and the settings, and add the demo users. Returns the mailbox's options for the agent."""
+        issued = cache(self._issue_certificate)
+        first_values: dict[str, Callable[[], bytes]] = {
+            PLUGIN: partial(changes.new_value, PLUGIN),
+            application.CLIENT: partial(changes.new_value, application.CLIENT),
+            CERTIFICATE: lambda: issued().chain_pem,
+            KEY: lambda: issued().key_pem,
+            STAND_IN: self._stand_in_keys,
+        }
+        earlier = {name: self.directory / file for name, file in FILES_OF_0_2_0.items()}
+        first_values |= {name: file.read_bytes for name, file in earlier.items() if file.exists()}
+        await add_missing(client, self._tables(), first_values)
+        async with Client(load_profile(profile_path(self.place.path / agent.DIRECTORY))) as machine:
+            delivery = await machine.deliver_site()
+        secrets = {each.name: each.value for each in delivery.secrets}
+        if CERTIFICATE in secrets and self._needs_renewal(secrets[CERTIFICATE]):
+            for name in (CERTIFICATE, KEY):
+                secrets[name] = first_values[name]()
+                await changes.store_secret(client, name, secrets[name])
+        tables = reading.parsed(delivery.file)
+        self._write_files(tables, secrets)
+        await self._complete_settings(client)
+        if not (self.directory / APPS_FILE).exists():
+            _write(self.directory / APPS_FILE, msgspec.json.encode(await prepare_users(client)))
+        if urlsplit(tables["web"]["address"]).hostname not in {NAME, LOOPBACK}:
+            return {}  # the mailbox refuses to run where other machines might read it
+        return {"mailbox": {"directory": str(self.place.path / "mail" / BOX), "apps": str(self.directory / APPS_FILE)}}
+
+    def _tables(self) -> reading.Tables:
+        server = self.place.layout.mail_server
+        stand_in = self._stand_in() | {"keys_file": f"secret:{STAND_IN}"}
+        return {
+            "web": {"address": self.url, "certificate_file": f"secret:{CERTIFICATE}", "key": f"secret:{KEY}"},
+            "portal": {},
+            "console": {},
+            "api": {},
+            "app": {"address": self.app, "store_app": True},
+            "push": {"contact": "mailto:watchword@example.org"},
+            "mail": {
+                "sender": "Watchword <watchword@example.org>",
+                "server": {"host": server.host, "port": server.port, "tls": "none"},
+                "enrolment": {"url": f"{self.base}/enrol"},
+            },
+            "applications": {
+                PLUGIN: {"kind": "plugin", "secret": f"secret:{PLUGIN}", "networks": [LOOPBACK, agent.LOOPBACK_V6]},
+                "entra": {"kind": "entra", "tenant_id": TENANT, "client_id": CLIENT, "stand_in": stand_in},
+                **({application.CLIENT: self._sample_application()} if self.demo else {}),
+            },
+        }
+
+    def _sample_application(self) -> reading.Tables:
+        return {
+            "kind": "oidc",
+            "name": "Sample application",
+            "secret": f"secret:{application.CLIENT}",
+            "redirect_uris": [f"{self.demo}{application.CALLBACK}"],
+            "password_checked": True,
+        }
+
+    def _stand_in(self) -> dict[str, str]:
+        entra = f"https://{LOOPBACK}:{self.place.layout.web_port + 1}"
+        return {"issuer": f"{entra}/{TENANT}/v2.0", "redirect_uri": f"{entra}/common/federation/externalauthprovider"}
+
+    def _stand_in_keys(self) -> bytes:
+        """Return the stand-in's public key as a JWK set. The key is generated if there is none."""
+        from joserfc.jwk import RSAKey
+
+        from frontends.web.signing import new_key_file
+
+        file = self.directory / "stand-in.pem"
+        if not file.exists():
+            _write(file, new_key_file("Watchword development", datetime.now(UTC)))
+        key = load_pem_private_key(file.read_bytes(), None).public_key()
+        public = RSAKey.import_key(key, {"kid": STAND_IN_KEY, "use": "sig"})  # type: ignore[arg-type]
+        return msgspec.json.encode({"keys": [public.as_dict()]})
+
+    def _issue_certificate(self) -> Credential:
+        """Raises InvalidArgument if the root's key is missing."""
+        try:
+            root = Credential(*((self.place.path / name).read_bytes() for name in (CA_FILE, ROOT_KEY_FILE)))
+        except OSError as error:
+            problem = f"{error.filename} can't be read, and --web needs it"
+            raise InvalidArgument(problem, advice="put it back, or omit --web") from error
+        return issue_server(root, (LOOPBACK, NAME, agent.LOOPBACK_V6, SIMULATORS), system_wall_ms())
+
+    def _needs_renewal(self, chain: bytes) -> bool:
+        """Whether the certificate is due, and the cluster's root has issued it and can do so again."""
+        root = x509.load_pem_x509_certificate((self.place.path / CA_FILE).read_bytes())
+        try:
+            is_ours = x509.load_pem_x509_certificate(chain).issuer == root.subject
+        except ValueError:  # the agent reports that
+            return False
+        return is_ours and is_due(chain, datetime.now(UTC)) and (self.place.path / ROOT_KEY_FILE).exists()
+
+    async def _complete_settings(self, client: Client) -> None:
+        settings, wanted = await client.get_settings(), Settings()
+        if not settings.passkey_domain:
+            wanted.passkey_domain, wanted.passkey_origins = NAME, self.url
+        if not settings.app_address and settings.passkey_domain in {"", NAME}:
+            wanted.app_address = self.app
+        if not settings.console_code_alone:
+            wanted.console_code_alone = True
+        if wanted.ListFields():
+            await client.set_settings(wanted)
+
+    def _write_files(self, tables: reading.Tables, secrets: dict[str, bytes]) -> None:
+        """Write what other programs need to know, with the site's present secrets."""
+        from frontends.entra.service import DISCOVERY
+        from frontends.plugins.service import PREFIX
+
+        def value_of(table: reading.Tables, option: str) -> bytes:
+            return secrets.get(table.get(option, "").removeprefix(reading.PREFIX), b"")
+
+        certificate = self.directory / "web.pem"
+        _write(certificate, value_of(tables["web"], "certificate_file"))
+        _write(self.directory / "web.key", secrets.get(KEY, b""))
+        if self.demo:
+            _write(self.directory / DEMO_SECRET_FILE, value_of(tables["applications"][application.CLIENT], "secret"))
+        plugin = value_of(tables["applications"][PLUGIN], "secret").decode(errors="replace").strip()
+        addresses = {
+            "base": self.base,
+            "mailbox": f"{self.base}/mailbox",
+            "plugin": f"{self.base}{PREFIX}{plugin}",
+            "certificate_file": str(certificate),
+            "entra_discovery": f"{self.url}{DISCOVERY}",
+            "entra_client_id": CLIENT,
+            "entra_tenant_id": TENANT,
+            **{f"entra_{name}": value for name, value in self._stand_in().items()},
+            "entra_key_id": STAND_IN_KEY,
+            "entra_private_key_file": str(self.directory / "stand-in.pem"),
+            "app": self.app,
+        }
+        _write(self.directory / ADDRESSES_FILE, msgspec.json.format(msgspec.json.encode(addresses)) + b"\n")
+        with suppress(ValueError):  # an operator has removed the certificate
+            _write_browser(self.place.path / "app", key_digest(certificate))
+
+
+def _write_browser(directory: Path, digest: str) -> None:
+    """Write a script that opens a page in a browser that trusts the certificate, which passkeys need."""
+    words = [f"--user-data-dir={directory / 'browser'}", f"--ignore-certificate-errors-spki-list={digest}"]
+    script = directory / "chromium"
+    script.write_text(
+        '#!/bin/sh\n[ $(id -u) -ne 0 ] || set -- --no-sandbox "$@"\n'
+        f'exec "$(command -v chromium || command -v google-chrome || echo chromium)" {shlex.join(words)} "$@"\n'
+    )
+    script.chmod(0o700)
+
+
+def key_digest(certificate: Path) -> str:
+    """Return the public key digest that makes Chromium trust a certificate."""
+    key = x509.load_pem_x509_certificate(certificate.read_bytes()).public_key()
+    return b64encode(sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest()).decode()
+
+
+def _write(path: Path, contents: bytes) -> None:
+    """Write a file that only its owner can read."""
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+        file.write(contents)
