@@ -18,11 +18,12 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up test test-long test-install docs deb image all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install up quick quick-tests test test-long test-install docs deb image all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
 	@echo "make install                 make .venv for development, with .venv/bin/watchword"
+	@echo "make quick                   run all checks, and the tests that are new or were quick in the last make test"
 	@echo "make test [TESTS=PATH]       run all checks and tests, or only the tests at PATH"
 	@echo "make test-long [TESTS=PATH]  run the scenarios that are too slow for make test"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
@@ -57,11 +58,17 @@ test: install
 	@$(MAKE) --no-print-directory -j 2 lint all-tests
 
 all-tests:
-	.venv/bin/python -m tests.run --copies $(COPIES) tests
+	.venv/bin/python -m tests.run --copies $(COPIES) -p tests.quick --record-durations tests
 else
 test: install
 	.venv/bin/python -m pytest -q -p tests.side_by_side --copies $(COPIES) $(TESTS)
 endif
+
+quick: install
+	@$(MAKE) --no-print-directory -j 2 lint quick-tests
+
+quick-tests:
+	.venv/bin/python -m tests.run --copies $(COPIES) -p tests.quick --quick tests
 
 test-long: install
 	.venv/bin/python -m tests.run --copies 2 -m long $(or $(strip $(TESTS)),tests)
