@@ -11,9 +11,10 @@ class ConfigurationError(InvalidArgument):
 
     reason = "CONFIGURATION"
 
-    def problem_and_advice(self) -> tuple[str, str]:
-        problem, _, advice = self.message.partition("; ")
-        return (self.message, self.advice) if self.advice else (problem, advice)
+    def __init__(self, message: str, *, field: str = "", advice: str = "", reason: str = "") -> None:
+        if not advice and "; " in message:
+            message, self._separator, advice = message.partition("; ")
+        super().__init__(message, field=field, advice=advice, reason=reason)
 
 
 class LeaseLost(FailedPrecondition):

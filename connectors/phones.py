@@ -82,6 +82,10 @@ class NoPhoneNumber(ValueError):
     """A text is not a phone number. The message says why, without quoting the text."""
 
 
+class CountryUnknown(NoPhoneNumber):
+    """A number has no country code, and no country was given."""
+
+
 def e164(text: str, country: str) -> str | None:
     """Like `phone_number`, but return None if the text is not a phone number."""
     try:
@@ -181,7 +185,7 @@ def _number(text: str, country: str) -> PhoneNumber:
     if digits.startswith("00") and (abroad := _valid(f"+{digits[2:]}", "")):
         return abroad
     if not country:
-        raise NoPhoneNumber(f"its country is not known: {HOW}, or name the country with --country")
+        raise CountryUnknown(f"its country is not known: {HOW}, or name the country with --country")
     code = phonenumbers.country_code_for_region(country)
     if not code:
         raise NoPhoneNumber(f"there is no country {country}; write --country with two letters, such as DE or GB")

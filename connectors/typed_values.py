@@ -12,7 +12,7 @@ from connectors.display_names import display_name
 from connectors.imports.tables.cells import plain_name, plain_text, trimmed, user_name, without_label
 from connectors.language_names import is_unknown, tag_of
 from connectors.mail_addresses import mail_address
-from connectors.phones import HOW, NoPhoneNumber, phone_number
+from connectors.phones import HOW, CountryUnknown, NoPhoneNumber, phone_number
 from watchword.names import is_visible, normalised_name
 
 _BETWEEN_DIGITS: Final = re.compile(r"[\s()/.-]")
@@ -46,7 +46,7 @@ def typed_phone(text: str) -> Typed:
         digits = _BETWEEN_DIGITS.sub("", text)
         if digits and not _STORABLE.fullmatch(digits):
             raise ValueError(
-                str(error) if "--country" not in str(error) else f"its country is not known: {HOW}"
+                f"its country is not known: {HOW}" if isinstance(error, CountryUnknown) else str(error)
             ) from None
         has_signs = re.search("x.*[,*#@]", digits)  # pauses and keys, which files never contain
         return Typed(digits, "" if has_signs or not digits else f"kept as {digits}, but look at it: {error}")

@@ -16,15 +16,26 @@ _REMEDIES: dict[int | None, str] = {
 }
 
 
-class DatastoreError(Exception):
+class AdvisedError(Exception):
+    """An error whose message is the problem, a semicolon, and the advice. Only this class takes the two apart."""
+
+    @property
+    def problem(self) -> str:
+        return str(self).partition("; ")[0]
+
+    @property
+    def advice(self) -> str:
+        return str(self).partition("; ")[2]
+
+
+class DatastoreError(AdvisedError):
     """The base of all errors that `datastore` raises, programming errors aside."""
 
 
 class StorageFailed(DatastoreError):
     """The disk is full, read-only or faulty. The node stops if the disk holds its own files.
 
-    A failed sync is never retried. `advice` is the message without the instruction to restart, for callers that can
-    continue without this file.
+    A failed sync is never retried. `without_restart` is the message for callers that can continue without this file.
     """
 
     def __init__(self, path: str, action: str, error: Exception | None = None) -> None:
@@ -32,8 +43,8 @@ class StorageFailed(DatastoreError):
         self.errno = error.errno if isinstance(error, OSError) else None
         reason = os.strerror(self.errno) if self.errno is not None else str(error or "an earlier write failed")
         remedy = _REMEDIES.get(self.errno, "repair or replace the disk")
-        self.advice = f"cannot {action} {path}: {reason}; {remedy}"
-        super().__init__(f"{self.advice}, then start this node again")
+        self.without_restart = f"cannot {action} {path}: {reason}; {remedy}"
+        super().__init__(f"{self.without_restart}, then start this node again")
 
 
 class NotFound(DatastoreError):

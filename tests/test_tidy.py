@@ -27,6 +27,23 @@ BANNED = {
     "a package registry's host": re.compile("py" + r"pi\.org|python" + r"hosted|/simp" + r"le/|index" + "-url"),
 }
 UNSAFE = re.compile(r"\bpick" + r"le\.(?:loads?|Unpickler)\b|\bmarshal\.loads?\b|\byaml\.load\b")
+_MESSAGE = r"(?:str\((?:error|refus\w+)\)|\b(?:error|refus\w+)\.(?:message|problem|advice))"
+READS_A_MESSAGE = re.compile(
+    rf"""\.r?(?:partition|split)\(["']; ["']|["'] (?:not )?in {_MESSAGE}"""
+    rf"|{_MESSAGE}\.(?:r?partition|r?find|startswith|endswith|r?split\([^)])"
+)
+# path -> why it may cut or search an error's message.
+MESSAGE_READERS = {
+    "datastore/errors.py": "defines `problem` and `advice`",
+    "connectors/errors.py": "defines `problem` and `advice`",
+    "connectors/imports/tables/table.py": "the csv module's errors have no reasons",
+    "connectors/mail/delivery.py": "reads the replies of mail servers",
+    "connectors/mail/templates.py": "Jinja's errors have no reasons",
+    "frontends/site/reading.py": "msgspec's errors have no reasons",
+    "connectors/imports/tokens/assignments.py": "rewords advice that names released options",
+    "tools/users/import_dialog.py": "rewords advice that names released options",
+    "tools/cluster/status.py": "does not use `expired` and `refused` yet",
+}
 BROAD = {"Exception", "BaseException"}
 NOQA = re.compile(r"#\s*noqa:\s*[A-Z]+[0-9]+(?:,\s*[A-Z]+[0-9]+)*")
 
@@ -103,6 +120,16 @@ def test_nothing_names(what: str) -> None:
 
 def test_nothing_unpickles() -> None:
     assert findings(UNSAFE, sources()) == []
+
+
+def test_no_code_depends_on_the_wording_of_an_error() -> None:
+    """Use the error's `problem` and `advice`, and branch on its class or `reason`."""
+    assert findings(READS_A_MESSAGE, [path for path in sources(*PACKAGES) if str(path) not in MESSAGE_READERS]) == []
+
+
+@pytest.mark.parametrize("line", ['text.partition("; ")', 'str(error).split(":")', '"expired" in error.message'])
+def test_reading_a_message_is_noticed(line: str) -> None:
+    assert READS_A_MESSAGE.search(line)
 
 
 def is_broad(handler: ast.ExceptHandler) -> bool:

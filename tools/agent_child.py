@@ -40,7 +40,7 @@ def check(command: list[str], file: Path) -> int:
         else:
             import_module(f"connectors.{_PACKAGES.get(command[1], command[1])}.configuration").load_configuration(file)
     except ConfigurationError as error:
-        return Output().wrong_use(*str(error).partition("; ")[::2])
+        return Output().wrong_use(error.problem, error.advice)
     except WatchwordError as error:
         return Output().error(error)
     return 0
@@ -54,7 +54,7 @@ def start_haproxy(file: Path, *, only_check: bool) -> int:
     try:
         haproxy.run(file, only_check=only_check)
     except ConfigurationError as error:
-        return Output().wrong_use(*error.problem_and_advice())
+        return Output().wrong_use(error.problem, error.advice)
     return 0
 
 

@@ -46,5 +46,5 @@ def ldap(
         threshold.level = configuration.options.log_level
         asyncio.run(until_stopped(partial(run, configuration, log), log))
     except ConfigurationError as error:
-        return session.output.wrong_use(*error.problem_and_advice())
+        return session.output.wrong_use(error.problem, error.advice)
     return ExitCode.OK

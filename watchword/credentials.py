@@ -78,10 +78,12 @@ def _check(certificates: list[x509.Certificate], path: Path, now: datetime) -> N
     assert certificates, "reading an empty file fails"
     last = max(certificates, key=lambda certificate: certificate.not_valid_after_utc)
     if last.not_valid_after_utc < now:
-        raise CredentialsError(
+        error = CredentialsError(
             f"the certificate {path} expired on {_day(last.not_valid_after_utc)}",
             advice="ask an operator for a new one, and check this machine's clock",
         )
+        error.expired = True
+        raise error
     if all(certificate.not_valid_before_utc > now for certificate in certificates):
         first = min(certificate.not_valid_before_utc for certificate in certificates)
         raise CredentialsError(

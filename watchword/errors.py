@@ -12,6 +12,7 @@ class WatchwordError(Exception):
     """
 
     reason = "UNEXPECTED"
+    _separator = ": "
 
     def __init__(self, message: str, *, advice: str = "", reason: str = "") -> None:
         self.message = one_line(message)
@@ -19,8 +20,13 @@ class WatchwordError(Exception):
         self.reason = reason or type(self).reason
         super().__init__(self.message)
 
+    @property
+    def problem(self) -> str:
+        """What happened, without the advice: the same as `message`."""
+        return self.message
+
     def __str__(self) -> str:
-        return f"{self.message}: {self.advice}" if self.advice else self.message
+        return f"{self.message}{self._separator}{self.advice}" if self.advice else self.message
 
 
 class ProfileError(WatchwordError):
@@ -33,6 +39,7 @@ class CredentialsError(ProfileError):
     """The certificate, its key or the CA's certificate is missing, unreadable, expired or not yet valid."""
 
     reason = "CREDENTIALS"
+    expired = False  # whether a certificate's expiry is the cause
 
 
 class NotAllowed(WatchwordError):
@@ -107,6 +114,7 @@ class NoConnection(Unavailable):
     """No endpoint could be reached."""
 
     reason = "NO_CONNECTION"
+    refused = False  # whether the machine answered, but nothing listens on the port
 
 
 class NoAnswerInTime(Unavailable):

@@ -185,6 +185,7 @@ def _unavailable(code: grpc.StatusCode, details: Details, endpoint: str) -> erro
             advice="use the profile of that cluster, and an address that is in the node's certificate; if the node's IP"
             " address has changed, run `watchword diagnose` on its machine",
         )
+    error.refused = "Connection refused" in details.message
     error.not_sent = _NEVER_CONNECTED.match(details.message) is not None
     return error
 

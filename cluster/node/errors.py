@@ -13,7 +13,7 @@
 from __future__ import annotations
 
 from cluster.raft.errors import AnotherProcess, RemovedFromCluster, RolledBack
-from datastore.errors import DatastoreError
+from datastore.errors import AdvisedError, DatastoreError
 
 EXIT_STOPPED = 0
 EXIT_CONFIGURATION = 2
@@ -38,7 +38,7 @@ def exit_code_of_failure(error: Exception) -> int:
             return EXIT_UNEXPECTED
 
 
-class NodeError(Exception):
+class NodeError(AdvisedError):
     """The base of these errors. Each message is one line that says what is wrong and what to do."""
 
     exit_code = EXIT_CONFIGURATION

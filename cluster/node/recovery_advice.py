@@ -16,6 +16,7 @@ from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.x509 import at, hosts_of, validity
 from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.directory import OLDER_COPY
+from cluster.node.errors import DataRefusedError
 from cluster.state.core.names import Address, parse_address
 from cluster.state.members.records import Member
 from datastore.errors import DatastoreError
@@ -29,8 +30,8 @@ EXPIRY_CASE: Final = f"{RUN_BOOK}#certificates-expired-while-the-nodes-were-off"
 WILDCARDS: Final = frozenset({"0.0.0.0", "::"})  # noqa: S104  # only compared
 
 
-def older_copy_text(directory: Path | str) -> str:
-    return (
+def older_copy_error(directory: Path | str) -> DataRefusedError:
+    return DataRefusedError(
         "this node's data is an older copy, as after reverting to a VM snapshot, and the other nodes refuse it; run:"
         f" watchword node recover --dir {directory} ({SNAPSHOT_CASE})"
     )
@@ -50,7 +51,7 @@ def mark_older_copy(files: Files, directory: Path) -> None:
 def older_copy(configuration: LoadedConfiguration) -> str | None:
     """What to do if the node's directory is marked as an older copy; otherwise None."""
     is_marked = (configuration.directory / OLDER_COPY).exists()
-    return older_copy_text(configuration.path.absolute().parent) if is_marked else None
+    return str(older_copy_error(configuration.path.absolute().parent)) if is_marked else None
 
 
 def expired_certificate(configuration: LoadedConfiguration, now_ms: int) -> str | None:

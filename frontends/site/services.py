@@ -91,8 +91,7 @@ def _check_look(tables: Tables) -> None:
     try:
         check_accent(tables.get("organization", {}).get("accent_color", ""))
     except ConfigurationError as error:
-        problem, advice = error.problem_and_advice()
-        raise SiteError(f"organization.{problem}", advice=advice) from error
+        raise SiteError(f"organization.{error.problem}", advice=error.advice) from error
 
 
 def _check_offsite(backups: Tables) -> None:
@@ -107,8 +106,7 @@ def _check_networks(tables: Tables) -> None:
             for text in tables.get(table, {}).get(option) or ():
                 parse_network(text, f"{table}.{option}")
     except ConfigurationError as error:
-        problem, advice = error.problem_and_advice()
-        raise SiteError(problem[:300], advice=advice) from error
+        raise SiteError(error.problem[:300], advice=error.advice) from error
 
 
 def _check_applications(tables: Tables) -> None:
@@ -125,8 +123,7 @@ def _check_applications(tables: Tables) -> None:
                 try:
                     network = parse_network(text, f"{place}.{option}")
                 except ConfigurationError as error:
-                    problem, advice = error.problem_and_advice()
-                    raise SiteError(problem[:300], advice=advice) from error
+                    raise SiteError(error.problem[:300], advice=error.advice) from error
                 if option == "addresses":
                     claims[each["kind"], network] = f"addresses: {network} is taken"
         for claim, problem in claims.items():
@@ -177,8 +174,7 @@ def _check_ldap_proxy(tables: Tables) -> None:
         try:
             ldap.directory_of(each, options.ldap)
         except ConfigurationError as error:
-            problem, advice = error.problem_and_advice()
-            raise SiteError(problem, advice=advice) from error
+            raise SiteError(error.problem, advice=error.advice) from error
 
 
 def services_in(tables: Tables) -> list[str]:

@@ -8,18 +8,17 @@ from tools.output import reason_of
 
 def advised(error: Exception) -> str:
     """Format the error and its advice as one line."""
-    what = str(error).partition("; ")[0]
     match error:
         case Damaged() if os.path.isdir(error.path):
             return f"{error.path} is a directory; name one of its files"
         case Damaged() if error.begins_like_none:
             return f"{error.path} is not a Watchword file; name a backup, or a copy of mfa.data"
         case Damaged():
-            return f"{what}; {error.remedy}"
+            return f"{error.problem}; {error.remedy}"
         case ForeignFile():
-            return f"{what}; name a backup, or a copy of mfa.data"
+            return f"{error.problem}; name a backup, or a copy of mfa.data"
         case WrongKey():
-            return f"{what}; name the right key with --kek"
+            return f"{error.problem}; name the right key with --kek"
         case _:
             return str(error)
 

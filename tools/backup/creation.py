@@ -36,8 +36,7 @@ def _recipient_text(given: str) -> str:
             ),
         ) from error
     except DatastoreError as error:
-        what, _, advice = str(error).partition("; ")
-        raise InvalidArgument(f"--recipient: {what}", field="recipient", advice=advice) from error
+        raise InvalidArgument(f"--recipient: {error.problem}", field="recipient", advice=error.advice) from error
 
 
 async def check_keys(client: Client, recipients: Sequence[str], keys: Opens) -> None:

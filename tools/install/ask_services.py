@@ -95,8 +95,7 @@ def _networks(answer: str) -> list[str]:
         for word in words:
             parse_network(word, "address")
     except ConfigurationError as error:
-        problem, advice = error.problem_and_advice()
-        raise InvalidArgument(problem.removeprefix("address: "), advice=advice) from error
+        raise InvalidArgument(error.problem.removeprefix("address: "), advice=error.advice) from error
     return words
 
 

@@ -49,8 +49,7 @@ def _changing() -> Iterator["Host"]:
         with here.changing():
             yield here
     except (NodeError, DatastoreError) as error:
-        what, _, advice = str(error).partition("; ")
-        raise FailedPrecondition(what, reason="NODE_FILES", advice=advice) from error
+        raise FailedPrecondition(error.problem, reason="NODE_FILES", advice=error.advice) from error
     except OSError as error:
         what = f"{error.filename or 'a file'} can't be used ({error.strerror})"
         raise FailedPrecondition(what, reason="NODE_FILES", advice="fix this, and run the command again") from error

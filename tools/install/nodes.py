@@ -28,7 +28,7 @@ def planned(host: Host, name: str, address: str, location: str = "") -> bootstra
     try:
         joining.try_addresses(node)
     except NodeError as error:
-        raise InvalidArgument(str(error).partition(";")[0], advice="correct it, or stop what uses the port") from error
+        raise InvalidArgument(error.problem, advice="correct it, or stop what uses the port") from error
     return node
 
 

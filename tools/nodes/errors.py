@@ -26,8 +26,7 @@ def node_exit_code_of(error: NodeError | DatastoreError) -> int:
 def print_node_error(error: NodeError | DatastoreError, output: Output, code: int | None = None) -> int:
     """Print the error and return `code`, or the exit code of `watchword serve` if there is none."""
     code = node_exit_code_of(error) if code is None else code
-    message, _, advice = str(error).partition("; ")
-    document = {"error": reason_of(error), "message": message, "advice": advice, "exit_code": code}
+    document = {"error": reason_of(error), "message": error.problem, "advice": error.advice, "exit_code": code}
     output.write_error(document, str(error))
     return code
 

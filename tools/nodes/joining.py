@@ -136,7 +136,7 @@ def checked_hosts(hosts: Sequence[str]) -> tuple[str, ...]:
             raise invalid("hosts", f"must be at most {limits.HOSTS_MAX}")
         return tuple(fields.host("hosts", host) for host in hosts)
     except CallError as error:
-        raise InvalidArgument(str(error).partition(";")[0], field="hosts", advice="such as vpn.example") from error
+        raise InvalidArgument(error.text, field="hosts", advice="such as vpn.example") from error
 
 
 def _address(option: str, text: str) -> Address:
@@ -424,8 +424,9 @@ def given_kek(file: Path) -> KeyEncryptionKey:
     try:
         return load_kek(f"file:{file}", RealFiles())
     except DatastoreError as error:
-        what, _, advice = str(error).partition("; ")
-        raise InvalidArgument(f"--kek: {what}", field="kek", advice=advice, reason="UNUSABLE_KEY") from error
+        raise InvalidArgument(
+            f"--kek: {error.problem}", field="kek", advice=error.advice, reason="UNUSABLE_KEY"
+        ) from error
 
 
 def _check_path(kek_file: Path) -> None:

@@ -20,7 +20,7 @@ from cluster.node.errors import (
 )
 from cluster.node.logs import Threshold, make_logger, open_log, take_standard_logs
 from cluster.node.node import run
-from cluster.node.recovery_advice import mark_older_copy, older_copy_text
+from cluster.node.recovery_advice import mark_older_copy, older_copy_error
 from cluster.node.signals import ignore_sighup, reopen_on_reload
 from cluster.node.startup import prepare
 from datastore.errors import DatastoreError
@@ -65,8 +65,8 @@ def serve_command(config: Path, *, output: Output, accept_clock: bool = False, i
     message = f"{reason}: {storage_error}" if code == EXIT_STORAGE_FAILED and storage_error else reason
     text = f"the node stopped: {message} ({where})"
     if code == EXIT_DATA_REFUSED:
-        refusal = older_copy_text(configuration.path.absolute().parent)
-        text, (message, _, where) = f"the node stopped: {refusal}", refusal.partition("; ")
+        refusal = older_copy_error(configuration.path.absolute().parent)
+        text, message, where = f"the node stopped: {refusal}", refusal.problem, refusal.advice
     output.write_error({"error": "STOPPED", "message": message, "advice": where, "exit_code": code}, text)
     return _exit_at_once(code)
 

@@ -88,7 +88,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
         else:
             uvloop.run(until_stopped(partial(run, configuration, log), log))
     except ConfigurationError as error:
-        return output.wrong_use(*error.problem_and_advice())
+        return output.wrong_use(error.problem, error.advice)
     return ExitCode.OK
 
 

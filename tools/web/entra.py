@@ -125,8 +125,7 @@ def loaded(config: Path) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
             raise InvalidArgument(f"{config} has no table [entra]", advice="see docs/examples/entra.toml")
         return options, options.entra, http_access(options.entra, config.absolute().parent, "entra.")
     except ConfigurationError as error:
-        message, advice = error.problem_and_advice()
-        raise InvalidArgument(message, advice=advice) from error
+        raise InvalidArgument(error.problem, advice=error.advice) from error
 
 
 @command(entra, "people", has_table=True)

@@ -136,7 +136,7 @@ class BackupDirectory:
             except (NotFound, WrongKey, NewerFormat):
                 continue  # merged meanwhile, or this node can't read it: then a full backup bridges its entries
             except (Damaged, ForeignFile, InsecurePermissions) as error:
-                suspect.append(str(error).partition("; ")[0])
+                suspect.append(error.problem)
                 continue
             self._checked.add(archive.path)
             good.append(archive)

@@ -80,7 +80,7 @@ def check_directory(
         on_file(done, total)
 
     checked = [_Incarnation(files, directory, keys, holding, count).check() for holding in listing.holdings]
-    unreadable = tuple(str(error).partition("; ")[0] for _, error in listing.unreadable)
+    unreadable = tuple(error.problem for _, error in listing.unreadable)
     if unreadable and not checked:
         return [CheckedIncarnation(0, "", 0, 0, None, None, None, None, None, (), unreadable)]
     if unreadable:
@@ -159,7 +159,7 @@ class _Incarnation:
 
     def _add(self, error: Exception) -> None:
         """Add a problem once. The advice in a Damaged error is dropped, because it applies to a node's own files."""
-        problem = str(error).partition("; ")[0] if isinstance(error, Damaged) else str(error)
+        problem = error.problem if isinstance(error, Damaged) else str(error)
         if problem not in self._problems:
             self._problems.append(problem)
 

@@ -57,7 +57,7 @@ class WorkProblems:
 def describe(error: Exception) -> str:
     """One line for the operator: the error and what to do. The node needs no restart for it."""
     if isinstance(error, StorageFailed):
-        return error.advice
+        return error.without_restart
     return str(error) if isinstance(error, DatastoreError) else f"internal error: {type(error).__name__}; report it"
 
 

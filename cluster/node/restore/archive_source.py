@@ -53,7 +53,7 @@ def from_archive(
     Raises as `recover_source`.
     """
     listing = list_directory(files, directory)
-    problems = [str(error).partition("; ")[0] for _, error in listing.unreadable]
+    problems = [error.problem for _, error in listing.unreadable]
     _check_one_cluster(files, listing, directory)
     newest_holding = listing.holdings[-1:]
     wrong_key: WrongKey | None = None
@@ -71,7 +71,7 @@ def from_archive(
                 continue
             except COPY_ERRORS as error:
                 wrong_key = wrong_key or (error if isinstance(error, WrongKey) else None)
-                problems.append(str(error).partition("; ")[0])
+                problems.append(error.problem)
                 if isinstance(error, WrongKey | StorageFailed):
                     unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
                 continue
@@ -112,7 +112,7 @@ def _no_good_backup(listing: Listing, directory: str, until: Until, problems: li
             f"{directory}: is neither a node's directory nor one with backups; specify a backup file, a stopped node's"
             " directory, or the directory of the archive"
         )
-    reasons = [problem.partition("; ")[0] for problem in problems]
+    reasons = list(problems)
     for newest in listing.holdings[-1:]:
         if not newest.backups:
             reasons.append(f"{_first_file(newest)} is of incarnation {newest.incarnation_counter}, which has no backup")
@@ -204,7 +204,7 @@ def _read_later_use(
             except NotFound:
                 raise
             except (DatastoreError, NodeError) as error:
-                problems.append(str(error).partition("; ")[0])
+                problems.append(error.problem)
                 continue
             later.take(newer.state)
             note_later_use(newer, later, partial(_apply_all_archives, files, incarnation, keys, directory), problems)
@@ -237,7 +237,7 @@ def _apply_archives(files: Files, holding: Holding, copy: StateCopy, keys: Opens
     try:
         replay(copy.state, entries, directory, until)
     except (ArchiveGap, ArchivesDiffer, Damaged, ForeignFile) as error:
-        what, reached = str(error).partition("; ")[0], copy.state.position.index
+        what, reached = error.problem, copy.state.position.index
         raise DataRefusedError(
             f"{what}; replace the files with good copies, "
             f"or restore only the entries before that with --index {reached}"

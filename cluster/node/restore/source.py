@@ -129,7 +129,7 @@ def _from_stopped(
             raise
         except COPY_ERRORS as error:
             wrong_key = wrong_key or (error if isinstance(error, WrongKey) else None)
-            problems.append(str(error).partition("; ")[0])
+            problems.append(error.problem)
             continue
         if log is None:
             log = _log(files, journal_path, copy, keys)

@@ -86,7 +86,7 @@ def note_later_use(
     except NotFound:
         raise  # a running cluster has removed the file: `retry_if_removed` reads the directory again
     except (DatastoreError, NodeError) as error:
-        what, index = str(error).partition("; ")[0], state.position.index
+        what, index = error.problem, state.position.index
         problems.append(f"{what}, so it is not known which codes were used after entry {index}")
     later.reached(state)
     return replace(copy, state=State.load(moment.position, moment.records())), state.position.index

@@ -160,7 +160,8 @@ class DamageDetector:
         except StorageFailed as error:
             if error.errno not in OF_OTHERS or item.kind is not Kind.GENERATION:
                 raise
-            return Finding(item.path, item.kind, item.number, Fault.DAMAGED, error.advice)  # the node can do without it
+            # The node can do without this file.
+            return Finding(item.path, item.kind, item.number, Fault.DAMAGED, error.without_restart)
         except NotFound:
             return Finding(item.path, item.kind, item.number, Fault.MISSING, f"{item.path} is missing")
         except InsecurePermissions as error:
@@ -168,8 +169,7 @@ class DamageDetector:
         except DatastoreError as error:
             if isinstance(error, WrongKey) and item.kind is Kind.GENERATION:
                 return None  # written under a key that was exchanged since; `file_keys` reports such files
-            what = str(error).partition("; ")[0]
-            return Finding(item.path, item.kind, item.number, Fault.DAMAGED, what)
+            return Finding(item.path, item.kind, item.number, Fault.DAMAGED, error.problem)
         return None
 
     def read_all(self, expected: ExpectedFiles, pace: Pace) -> list[str]:

@@ -91,7 +91,7 @@ def _read(files: Files, path: Path, keys: Opens) -> Copy | str:
             at = reader.summary.position
             return Copy(path, at.index, at.term, reader.created_ms, members, reader.identity)
     except (Damaged, NotFound, ForeignFile) as error:
-        return str(error).partition("; ")[0]
+        return error.problem
 
 
 def _log(files: Files, directory: Path, keys: Opens, copies: list[Copy], problems: list[str]) -> RecoveredLog | None:
@@ -101,7 +101,7 @@ def _log(files: Files, directory: Path, keys: Opens, copies: list[Copy], problem
     try:
         return read_log(files, journal_directory(directory), copies[0].identity, keys)
     except (Damaged, NotFound, ForeignFile) as error:
-        problems.append(str(error).partition("; ")[0])
+        problems.append(error.problem)
         return None
 
 
@@ -177,7 +177,7 @@ def explained(error: Exception, files: Files, directory: Path, keys: Opens, conf
         return f"{error}. {begun[0]}"
     what = f"{error}."
     if isinstance(error, Damaged | DataRefusedError):
-        what = f"{str(error).partition('; ')[0]}; nothing was changed."
+        what = f"{error.problem}; nothing was changed."
     try:
         copies = examine(files, directory, keys).copies
     except DatastoreError as further:

@@ -11,6 +11,7 @@ from cluster.services.views import attempt_message, browser_messages, token_mess
 from cluster.state.apply import State
 from cluster.state.browsers.commands import ForgetBrowser
 from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyCaller
+from cluster.state.challenges.jobs import BACKUP_MARK
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.commands import Command
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE, Code
@@ -37,7 +38,6 @@ from watchword.v1 import console_pb2 as messages
 from watchword.v1 import people_pb2
 
 _METHODS: Final = {PHONE_CALL: Method.PHONE_CALL, TEXT_MESSAGE: Method.TEXT_MESSAGE}
-_BACKUP: Final = "backup phone: "  # how the note of an attempt marks the backup phone
 
 
 def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: bool) -> messages.ExplainPersonResponse:
@@ -83,7 +83,7 @@ def _phones(state: State, user_id: str, tries: Sequence[AttemptView]) -> Iterato
     details = get_details(state, user_id)
     for number in details.phones:
         is_backup = number != details.phones[0]
-        reached = (each for each in tries if each.token_id in _METHODS and (not is_backup or _BACKUP in each.note))
+        reached = (each for each in tries if each.token_id in _METHODS and (not is_backup or BACKUP_MARK in each.note))
         latest = next(reached, None)
         phone = messages.PersonPhone(number=number, backup=is_backup, country=country_of(number))
         if latest is not None:

@@ -31,6 +31,7 @@ from cluster.state.users.records import NOBODY, USER_DETAILS, Method
 from factors.challenge import TYPED, Effect, Impossible, Outcome, State, event_of, step
 from factors.challenge import Event as ChallengeEvent
 
+BACKUP_MARK: Final = "backup phone: "  # in the stored note of an attempt, so it can never be reworded
 FRAUD: Final = "fraud reported by phone"
 FRAUD_IN_APP: Final = "fraud reported in the app"
 _DETAIL: Final = re.compile(r"[\x20-\x7e]*")
@@ -195,7 +196,7 @@ def ended(
 
 def _note(challenge: Challenge) -> str:
     """Summarize the attempts for operators, for example "busy (486), then backup phone: pressed"."""
-    told, second = [], "backup phone: " if challenge.method is Method.PHONE_CALL else ""
+    told, second = [], BACKUP_MARK if challenge.method is Method.PHONE_CALL else ""
     for each in challenge.tried:
         outcome = Outcome(each.outcome).name.lower().replace("_", " ")
         told.append(f"{second if each.attempt > 1 else ''}{outcome}{f' ({each.detail})' if each.detail else ''}")
