@@ -187,6 +187,7 @@ class AssessRequest(_message.Message):
     FORWARD_UNKNOWN_FIELD_NUMBER: _builtins.int
     WITHOUT_PASSKEYS_FIELD_NUMBER: _builtins.int
     ONLY_BY_RULE_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """As in VerifyRequest."""
     user_id: _builtins.str
@@ -203,6 +204,10 @@ class AssessRequest(_message.Message):
     only_by_rule: _builtins.bool
     """The front end has an exemption of its own for this user, which applies if no rule matches. In that case the answer
     is SECOND_FACTOR without a `rule`, and nothing is recorded.
+    """
+    directory_id: _builtins.str
+    """The permanent ID of the directory account, if the front end has looked it up: objectGUID as 32 hexadecimal digits,
+    or entryUUID. The cluster then recognizes a user whose rename is not synchronized yet.
     """
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
@@ -225,10 +230,11 @@ class AssessRequest(_message.Message):
         forward_unknown: _builtins.bool = ...,
         without_passkeys: _builtins.bool = ...,
         only_by_rule: _builtins.bool = ...,
+        directory_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["can_forward", b"can_forward", "client", b"client", "forward_unknown", b"forward_unknown", "in_directory", b"in_directory", "needs_factor", b"needs_factor", "only_by_rule", b"only_by_rule", "other_names", b"other_names", "request_id", b"request_id", "user_id", b"user_id", "without_passkeys", b"without_passkeys"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["can_forward", b"can_forward", "client", b"client", "directory_id", b"directory_id", "forward_unknown", b"forward_unknown", "in_directory", b"in_directory", "needs_factor", b"needs_factor", "only_by_rule", b"only_by_rule", "other_names", b"other_names", "request_id", b"request_id", "user_id", b"user_id", "without_passkeys", b"without_passkeys"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -248,6 +254,8 @@ class Requirement(_message.Message):
     GROUP_FIELD_NUMBER: _builtins.int
     FURTHER_GROUPS_FIELD_NUMBER: _builtins.int
     LAST_METHOD_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    AMBIGUOUS_FIELD_NUMBER: _builtins.int
     kind: Global___RequirementKind.ValueType
     remember_ms: _builtins.int
     """For how long a browser may be remembered after the second factor; 0 if not at all."""
@@ -263,6 +271,12 @@ class Requirement(_message.Message):
     further_groups: _builtins.str
     last_method: _authentication_pb2.Proof.ValueType
     """With SECOND_FACTOR: the one of `methods` that the user has used last, preferably in this application."""
+    user_id: _builtins.str
+    """Set if `directory_id` belongs to a user who has another name here. Use this name for the rest of the sign-in."""
+    ambiguous: _builtins.bool
+    """With `only_by_rule`: the name may stand for another user, so the front end must not admit it as unknown or
+    unenrolled.
+    """
     @_builtins.property
     def methods(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
         """With SECOND_FACTOR: the methods that the user has and the rule allows. A phone is listed even while its connector is
@@ -282,10 +296,12 @@ class Requirement(_message.Message):
         group: _builtins.str = ...,
         further_groups: _builtins.str = ...,
         last_method: _authentication_pb2.Proof.ValueType = ...,
+        user_id: _builtins.str = ...,
+        ambiguous: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ambiguous", b"ambiguous", "further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -56,7 +56,7 @@ class RuleWarning(_message.Message):
     FROM_MS_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
     """One of: never_matches, unknown_group, unknown_application, unknown_user, no_effect, escapes, no_usable_method, waits,
-    ends_soon, group_unreadable, shuts_out.
+    ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed.
     """
     rule: _builtins.str
     """The rule's name, if the warning is about one."""
@@ -159,7 +159,7 @@ class GetRulesResponse(_message.Message):
     revision: _builtins.int
     """The latest revision, which the next one replaces; 0 if there has never been a list."""
     file: _builtins.bytes
-    """Its text, as the operator wrote it: TOML in UTF-8."""
+    """Its text, as the operator wrote it, but with the users' current names: TOML in UTF-8."""
     at_ms: _builtins.int
     by: _builtins.str
     active_revision: _builtins.int
@@ -244,7 +244,7 @@ class ReplaceRulesRequest(_message.Message):
     dry_run: _builtins.bool
     """Only check the file, and return the warnings. `replaces` is not checked."""
     at_once: _builtins.bool
-    """Don't wait for directory groups to be synchronized. Until they are, they have no members."""
+    """Don't wait for directory groups to be synchronized. Until they are, it is unknown who their members are."""
     @_builtins.property
     def parts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The rule file has up to 1 MiB. It consists of the stored parts with these SHA-256 digests, followed by `file`."""
@@ -275,6 +275,7 @@ class ReplaceRulesResponse(_message.Message):
     RULES_FIELD_NUMBER: _builtins.int
     AWAITED_GROUPS_FIELD_NUMBER: _builtins.int
     WARNINGS_FIELD_NUMBER: _builtins.int
+    TIGHTENED_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The new revision; 0 after a dry run."""
     rules: _builtins.int
@@ -287,6 +288,10 @@ class ReplaceRulesResponse(_message.Message):
     def warnings(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleWarning]:
         """After a dry run only."""
 
+    @_builtins.property
+    def tightened(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleWarning]:
+        """After a dry run, while the setting lenient_unknown_address is on: what turning it off changes, by application."""
+
     def __init__(
         self,
         *,
@@ -294,10 +299,11 @@ class ReplaceRulesResponse(_message.Message):
         rules: _builtins.int = ...,
         awaited_groups: _abc.Iterable[_builtins.str] | None = ...,
         warnings: _abc.Iterable[Global___RuleWarning] | None = ...,
+        tightened: _abc.Iterable[Global___RuleWarning] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["awaited_groups", b"awaited_groups", "revision", b"revision", "rules", b"rules", "warnings", b"warnings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["awaited_groups", b"awaited_groups", "revision", b"revision", "rules", b"rules", "tightened", b"tightened", "warnings", b"warnings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -342,6 +348,7 @@ class ExplainRulesResponse(_message.Message):
     GROUPS_FIELD_NUMBER: _builtins.int
     USER_EXISTS_FIELD_NUMBER: _builtins.int
     USER_BARRED_FIELD_NUMBER: _builtins.int
+    USER_AMBIGUOUS_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The revision in effect."""
     rule: _builtins.str
@@ -351,6 +358,8 @@ class ExplainRulesResponse(_message.Message):
     user_exists: _builtins.bool
     user_barred: _builtins.bool
     """The user is disabled or blocked, and so is rejected whatever the rules say."""
+    user_ambiguous: _builtins.bool
+    """No user has this name, but it may be another spelling or a former name of one. It is rejected."""
     @_builtins.property
     def requirement(self) -> _challenges_pb2.Requirement:
         """What Challenges.Assess would answer."""
@@ -374,10 +383,11 @@ class ExplainRulesResponse(_message.Message):
         groups: _abc.Iterable[_builtins.str] | None = ...,
         user_exists: _builtins.bool = ...,
         user_barred: _builtins.bool = ...,
+        user_ambiguous: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["requirement", b"requirement"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "user_ambiguous", b"user_ambiguous", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -390,11 +400,24 @@ class RuleMatch(_message.Message):
     RULE_FIELD_NUMBER: _builtins.int
     MISSED_FIELD_NUMBER: _builtins.int
     REPORT_ONLY_FIELD_NUMBER: _builtins.int
+    UNKNOWN_FIELD_NUMBER: _builtins.int
+    APPLIES_FIELD_NUMBER: _builtins.int
+    SCHEDULE_FIELD_NUMBER: _builtins.int
     rule: _builtins.str
     report_only: _builtins.bool
+    applies: _builtins.bool
+    """The sign-in must satisfy this rule. If a fact is unknown, that can be true of several rules."""
+    schedule: _builtins.str
+    """The rule's weekdays, hours and time zone, as text. Empty if it has none."""
     @_builtins.property
     def missed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The conditions that don't hold: "applications", "groups", "users", "networks", "until". Empty if the rule matches."""
+        """The conditions that don't hold: "applications", "groups", "users", "networks", "until", "hours". Empty if the rule
+        matches.
+        """
+
+    @_builtins.property
+    def unknown(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The conditions that ask about an unknown fact: "groups", "networks"."""
 
     def __init__(
         self,
@@ -402,10 +425,13 @@ class RuleMatch(_message.Message):
         rule: _builtins.str = ...,
         missed: _abc.Iterable[_builtins.str] | None = ...,
         report_only: _builtins.bool = ...,
+        unknown: _abc.Iterable[_builtins.str] | None = ...,
+        applies: _builtins.bool = ...,
+        schedule: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["missed", b"missed", "report_only", b"report_only", "rule", b"rule"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["applies", b"applies", "missed", b"missed", "report_only", b"report_only", "rule", b"rule", "schedule", b"schedule", "unknown", b"unknown"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
