@@ -91,7 +91,7 @@ class DevelopmentPhones(DevelopmentProgram):
 
     def first_steps(self) -> list[str]:
         return [
-            f"user set alice --phone {PREFIX}001 --method phone-call --allow text-message",
+            f"user set alice --phone {PREFIX}001 --method call --allow text",
             "verify alice --by call",
             "verify alice --by text",
             *([f"verify {YES} --by app"] if self.app else []),

@@ -2,12 +2,12 @@
 
 from collections.abc import Collection
 from datetime import UTC, datetime
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from msgspec import Meta, Struct
 
-from frontends.methods import APP, CALL, TEXT
 from frontends.sign_in_steps import Ask, Obstacle, Problem, Stage, Tell
+from watchword.methods import ALL, APP, CALL, TEXT, spellings_of
 
 Name = Annotated[str, Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")]
 Seconds = Annotated[float, Meta(gt=0, le=30)]  # request ids are remembered for 60 s
@@ -15,6 +15,11 @@ Text = Annotated[str, Meta(min_length=1, max_length=200)]
 Domain = Annotated[str, Meta(pattern=r"^([A-Za-z0-9][A-Za-z0-9._-]{0,63})?\Z")]  # empty: the domain is removed
 DomainAliases = Annotated[dict[str, str], Meta(max_length=100)]
 Word = Annotated[str, Meta(pattern=r"^[^\W\d_]{1,32}\Z")]  # only letters, so that a code is never mistaken for it
+if TYPE_CHECKING:
+    MethodName = str
+else:
+    MethodName = Literal[spellings_of(ALL)]
+MethodNames = Annotated[tuple[MethodName, ...], Meta(min_length=1, max_length=16)]
 
 
 class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):

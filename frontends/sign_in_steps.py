@@ -13,11 +13,11 @@ from enum import Enum, IntEnum, auto
 
 from msgspec import Struct
 
-from frontends.methods import ALL, BY_PHONE, TEXT
 from frontends.pins import PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
 from watchword import errors
 from watchword.access import Requirement
 from watchword.challenge import Challenge
+from watchword.methods import ALL, BY_PHONE, TEXT
 from watchword.verification import Verification
 
 

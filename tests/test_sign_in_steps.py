@@ -4,7 +4,6 @@ from itertools import product
 
 import pytest
 
-from frontends.methods import APP, CALL, TEXT
 from frontends.sign_in_steps import (
     Accept,
     Ask,
@@ -20,6 +19,7 @@ from frontends.sign_in_steps import (
     next_step,
 )
 from watchword.challenge import Challenge
+from watchword.methods import APP, CALL, TEXT
 from watchword.verification import Verification
 
 ACCEPTED, PIN_DUE = Verification(True, "", "", "t1"), Verification(True, "", "CHANGE_PIN", "t1")

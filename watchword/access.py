@@ -3,7 +3,9 @@
 from dataclasses import dataclass
 from typing import Final
 
-ALL_METHODS: Final = frozenset({"CODE", "PASSKEY", "PHONE_CALL", "TEXT_MESSAGE", "RECOVERY_CODE", "BYPASS", "APP"})
+from watchword.methods import ALL
+
+ALL_METHODS: Final = ALL
 
 
 @dataclass(frozen=True, slots=True)

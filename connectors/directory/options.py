@@ -1,16 +1,20 @@
 """The options of the directory connector, each with its range. docs/site-reference.md explains them."""
 
-from typing import Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 from msgspec import Meta, Struct, field
 
 from connectors.configuration import ConnectorOptions, LeaseName, Secret
 from connectors.languages import Language
+from watchword.methods import API_VALUES, PASSKEY, spellings_of
 
 Attribute = Annotated[str, Meta(pattern=r"^[A-Za-z][A-Za-z0-9-]{0,63}$")]
 AttributeList = Annotated[tuple[Attribute, ...], Meta(max_length=16)]
 Name = Annotated[str, Meta(min_length=1, max_length=1024)]
-Method = Literal["token", "call", "text", "app"]
+if TYPE_CHECKING:
+    Method = str
+else:
+    Method = Literal[spellings_of(API_VALUES.keys() - {PASSKEY})]
 Percentage = Annotated[str, Meta(pattern=r"^(100|[1-9]?[0-9])%$")]
 
 DAY_S = 86_400
@@ -54,7 +58,7 @@ class ItemOptions(Struct, frozen=True, forbid_unknown_fields=True):
     scope: Literal["subtree", "one-level"] = "subtree"
     filter: str = ""
     enabled: bool = True
-    method: Method = "token"
+    method: Method = "code"
     pin_mode: bool = False
     language: Language | None = None
     country: Annotated[str, Meta(pattern=r"^[A-Z]{2}$")] | None = None

@@ -14,15 +14,9 @@ from connectors.display_names import display_name
 from connectors.language_names import tag_of
 from connectors.mail_addresses import mail_address
 from connectors.phones import e164
+from watchword.methods import API_VALUES, BY_SPELLING
 from watchword.names import normalised_name
-from watchword.v1 import people_pb2
 
-METHODS = {
-    "token": people_pb2.METHOD_OATH_TOKEN,
-    "call": people_pb2.METHOD_PHONE_CALL,
-    "text": people_pb2.METHOD_TEXT_MESSAGE,
-    "app": people_pb2.METHOD_APP,
-}
 NAME_BYTES_MAX = 256  # the cluster's limit
 GROUP_SEPARATOR = "; "
 # The first language in what may be a list with weights (RFC 2798, section 2.7).
@@ -206,7 +200,7 @@ def _user(
         language=language[1]
         if language and len(language[1]) <= LANGUAGE_CHARACTERS_MAX
         else tag_of(item.language or ""),
-        method=METHODS[item.method],
+        method=API_VALUES[BY_SPELLING[item.method]],
         pin_mode=item.pin_mode,
         group=item.group,
         notify=item.mail,

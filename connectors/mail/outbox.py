@@ -16,14 +16,11 @@ from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import compose, message_id, parse_address
 from connectors.mail.templates import KINDS, Templates, Text
 from watchword.errors import NotFound, Unavailable
+from watchword.methods import BY_API_VALUE, CODE, NAMES
 from watchword.v1.people_pb2 import (
     MAIL_KIND_CHOOSE_PIN,
     MAIL_KIND_ENROLMENT,
     MAIL_KIND_UPDATED_USER,
-    METHOD_APP,
-    METHOD_PASSKEY,
-    METHOD_PHONE_CALL,
-    METHOD_TEXT_MESSAGE,
     FinishMailRequest,
     HeldLease,
     ListMailResponse,
@@ -42,12 +39,6 @@ FIRST_WAIT_S: Final = 60.0
 WAIT_S_MAX: Final = 4 * 3600.0
 ATTEMPTS_MAX: Final = 30  # four days (RFC 5321, section 4.5.4.1)
 # The names of the templates, such as "new-user" for MAIL_KIND_NEW_USER.
-METHOD_NAMES: Final = {
-    METHOD_PHONE_CALL: "call",
-    METHOD_TEXT_MESSAGE: "text",
-    METHOD_APP: "app",
-    METHOD_PASSKEY: "passkey",
-}
 TEMPLATE_NAMES: Final = {MailKind.Value(f"MAIL_KIND_{kind.upper().replace('-', '_')}"): kind for kind in KINDS}
 WITH_LINK: Final = frozenset({MAIL_KIND_ENROLMENT, MAIL_KIND_CHOOSE_PIN})
 
@@ -260,7 +251,7 @@ def _values_of(mail: Mail, enrolment_url: str) -> dict[str, Any]:
         "expires": datetime.fromtimestamp(mail.link_expires_ms / 1000, UTC) if mail.link_expires_ms else "",
         "reminder": mail.reminder,
         "was_enrolled": mail.was_enrolled,
-        "method": METHOD_NAMES.get(mail.method, "code"),
+        "method": NAMES[BY_API_VALUE.get(mail.method, CODE)],
         "phone_ending": mail.phone_ending,
         "changed": list(mail.changed),
         "changed_at": datetime.fromtimestamp(mail.created_ms / 1000, UTC),

@@ -11,14 +11,13 @@ from typing import Any, Final
 import msgspec
 
 from frontends.site.texts import dumped
+from watchword.methods import standard_name
 from watchword.text_files import UnusableFile
 from watchword.toml_files import settings_in, toml_of
 
 Rule = Mapping[str, Any]
 
 LISTS: Final = ("applications", "groups", "users", "networks")
-# Release 0.2.0 has other names for some methods, which rule files may use too.
-_RENAMED: Final = {"oath-token": "code", "phone-call": "call", "text-message": "text", "recovery_code": "recovery-code"}
 _START: Final = re.compile(r"^(?:[ \t]*#.*\n)*[ \t]*\[\[[ \t]*rules[ \t]*\]\]", re.MULTILINE)
 
 
@@ -36,7 +35,7 @@ class Edit(msgspec.Struct, frozen=True, array_like=True):
 
 def rules_in(file: bytes) -> list[Rule]:
     found = toml_of(file).get("rules", [])
-    return [each | {"methods": [_RENAMED.get(one, one) for one in each.get("methods", ())]} for each in found]
+    return [each | {"methods": [standard_name(one) for one in each.get("methods", ())]} for each in found]
 
 
 def text_of(rules: Sequence[Rule]) -> str:

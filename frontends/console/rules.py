@@ -15,8 +15,9 @@ from frontends.console.pages import Console, Staff, number_in, signed_in, with_p
 from frontends.console.rule_texts import Edit, Rule
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
-from frontends.web.method_labels import PROOFS
+from frontends.web.method_labels import LABELS, PROOFS
 from watchword import errors
+from watchword.methods import BYPASS, NAMES
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1.rules_pb2 import GetRulesResponse
 
@@ -35,15 +36,7 @@ ACTIONS: Final = {
     "deny": said("Deny access"),
     "skip": said("Allow without a second factor"),
 }
-METHODS: Final = {
-    "passkey": said("Passkey"),
-    "app": said("Watchword app"),
-    "code": said("Code"),
-    "call": said("Phone call"),
-    "text": said("Text message"),
-    "recovery-code": said("Recovery code"),
-    "bypass": said("Bypass code"),
-}
+METHODS: Final = {name: LABELS[method] for method, name in NAMES.items()} | {NAMES[BYPASS]: said("Bypass code")}
 UNENROLLED: Final = {
     "email-link": said("Offer a setup link by email"),
     "enroll": said("Let them enroll while they sign in"),

@@ -15,10 +15,10 @@ from joserfc import jwt
 from joserfc.errors import JoseError
 from joserfc.jwk import RSAKey
 
-from frontends import methods
 from frontends.entra.clouds import Cloud
 from frontends.entra.options import EntraOptions
 from frontends.web.languages import said
+from watchword import methods
 
 CLOCKS_DIFFER_S = 60
 BACKDATED_S = 300  # Entra ID sets `iat` five minutes before the real time

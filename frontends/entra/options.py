@@ -6,7 +6,8 @@ from msgspec import Meta, Struct
 
 from connectors.configuration import Secret
 from connectors.outgoing import Proxy, TimeoutS
-from frontends.methods import ALL_NAMES, MethodNames
+from frontends.options import MethodNames
+from watchword.methods import ALL_NAMES
 
 Uuid = Annotated[str, Meta(pattern=r"^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}\Z")]
 Https = Annotated[str, Meta(pattern=r"^https://[^\s?#]+\Z", max_length=500)]

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from frontends import sign_in_steps as steps
 from frontends.ldap_proxy.options import ClientOptions
-from frontends.methods import APP, BYPASS, CALL, CODE, OATH_TOKEN, RECOVERY_CODE
 from frontends.password.results import RightPassword
 from frontends.sign_in_steps import next_step
 from watchword import errors
@@ -20,6 +19,7 @@ from watchword.access import AccessContext
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.client import Client
+from watchword.methods import APP, BYPASS, CALL, CODE, OATH_TOKEN, RECOVERY_CODE
 
 TYPED: Final = frozenset({CODE, RECOVERY_CODE, BYPASS})
 BY_PHONE: Final = frozenset({APP, CALL})

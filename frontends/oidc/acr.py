@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from typing import Final
 
 from frontends.errors import ConfigurationError
-from frontends.methods import ALL, FALLBACKS, PASSKEY, methods_of
 from frontends.oidc.options import OidcOptions
 from frontends.web.site import Cluster, until_upgraded
+from watchword.methods import ALL, FALLBACKS, PASSKEY, methods_of
 
 # OpenID Connect EAP ACR Values 1.0 defines these two, and OpenID PAPE the URI that ends with the third.
 RESISTANT, IN_HARDWARE, RESISTANT_POLICY = "phr", "phrh", "phishing-resistant"

@@ -5,8 +5,8 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct, field
 
 from connectors.configuration import Secret
-from frontends.methods import ALL_NAMES, MethodNames
-from frontends.options import DomainAliases, Name, Text
+from frontends.options import DomainAliases, MethodNames, Name, Text
+from watchword.methods import ALL_NAMES
 
 Value = Annotated[str, Meta(pattern=r"^[!-~]{1,200}\Z")]
 

@@ -9,7 +9,6 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, RedirectResponse, Response
 from starlette.routing import Route
 
-from frontends.methods import CODE, FALLBACKS, methods_of
 from frontends.names import Domains
 from frontends.oidc import asked
 from frontends.oidc.acr import AcrValues
@@ -27,6 +26,7 @@ from frontends.web.second_factor import expired
 from frontends.web.sign_in_page import SignInPage
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site, address_of
+from watchword.methods import CODE, FALLBACKS, methods_of
 from watchword.names import is_visible, normalised_name
 
 ISSUER = "/oidc"

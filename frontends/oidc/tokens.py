@@ -6,13 +6,13 @@ from msgspec import Struct
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from frontends.methods import AMR
 from frontends.oidc.clients import OidcClient, authenticated
 from frontends.oidc.codes import Answered, Codes
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Site
 from watchword.errors import WatchwordError
+from watchword.methods import AMR
 
 SCOPES = ["openid"]
 AUTHENTICATION_METHODS = ["client_secret_basic", "client_secret_post", "none"]

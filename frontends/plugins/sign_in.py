@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from starlette.responses import Response
 
 from frontends import sign_in_steps as steps
-from frontends.methods import ALL, APP, PASSKEY, TEXT
 from frontends.pins import may_be_passcode
 from frontends.plugins.answers import accepted, challenged, polled, rejected
 from frontends.plugins.clients import PluginClient
@@ -18,6 +17,7 @@ from frontends.web.site import Cluster
 from watchword import errors
 from watchword.access import AccessContext
 from watchword.challenge_calls import SESSION_BYTES
+from watchword.methods import ALL, APP, PASSKEY, TEXT
 
 
 @dataclass(frozen=True, slots=True)

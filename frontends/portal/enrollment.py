@@ -8,7 +8,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.methods import BY_API_VALUE, METHODS
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal, signed_in
 from frontends.portal.sign_in import SignIn
@@ -18,6 +17,7 @@ from frontends.web.browsers import system_of
 from frontends.web.form_pages import language_set
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
+from watchword.methods import BY_API_VALUE, METHODS
 from watchword.v1 import self_service_pb2 as self_service
 
 Confirmed = self_service.ConfirmDeviceResponse

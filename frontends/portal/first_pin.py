@@ -10,7 +10,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.methods import APP, CALL, METHODS, TEXT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
@@ -20,6 +19,7 @@ from frontends.web import languages
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
 from watchword import errors
+from watchword.methods import APP, CALL, METHODS, TEXT
 from watchword.v1.self_service_pb2 import Link
 
 

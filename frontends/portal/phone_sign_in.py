@@ -12,7 +12,6 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.errors import NoDecision
-from frontends.methods import APP, CALL, TEXT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
@@ -23,6 +22,7 @@ from frontends.web.forms import form_of
 from frontends.web.site import origin_at
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
+from watchword.methods import APP, CALL, TEXT
 
 # Every failure takes this long. The directory is queried only for users with a phone, and timing must not reveal that.
 REFUSED_AFTER_S = 3.0

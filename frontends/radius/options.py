@@ -6,11 +6,11 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct, field
 
 from connectors.configuration import Secret
-from frontends.methods import APP, CALL, TEXT
 from frontends.options import Domain, DomainAliases, Name, PinPrompts, Seconds, Text
 from frontends.password.options import LdapTables
 from frontends.radius.typed import DEFAULT_ENCODING, CodePlace
 from watchword.challenge import Challenge
+from watchword.methods import APP, CALL, TEXT
 
 RequestSeconds = Annotated[float, Meta(gt=0, le=120)]  # more than 30 only while a phone rings
 Values = str | int | tuple[str | int, ...]

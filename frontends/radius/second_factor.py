@@ -24,7 +24,6 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends import sign_in_steps as steps
 from frontends.errors import NoDecision
-from frontends.methods import APP, CALL, OATH_TOKEN, TEXT
 from frontends.pins import CODE_DIGITS, may_be_passcode, without_separators
 from frontends.radius import ms_chap
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected, accept, ask, groups_of
@@ -41,6 +40,7 @@ from frontends.sign_in_steps import Stage, next_step
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
+from watchword.methods import APP, CALL, OATH_TOKEN, TEXT
 
 CHOICES_MAX = 5  # challenges in one sign-in; some gateways answer every prompt with the same word
 WAIT_S = 1.3  # for the end of a call, before the next prompt

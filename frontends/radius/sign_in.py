@@ -20,7 +20,6 @@ from msgspec.structs import replace as replace_fields
 from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
-from frontends.methods import ALL, PASSKEY
 from frontends.names import Domains, spellings
 from frontends.radius import ms_chap
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, groups_of, pass_on
@@ -40,6 +39,7 @@ from frontends.radius.typed import Typed, address_of, is_sshd_dummy, name_of, sp
 from frontends.sign_in_steps import Accept, Assess, Choose, Obstacle, Stage, Tell, next_step
 from watchword import errors
 from watchword.access import Requirement
+from watchword.methods import ALL, PASSKEY
 
 ADDRESS_LENGTH_MAX = 64
 # The logged reason for accepting a user with the password alone, by enrollment status.

@@ -3,21 +3,23 @@
 from collections.abc import Mapping
 from typing import Final
 
-from frontends.methods import APP, BY_API_VALUE, BYPASS, CALL, CODE, PASSKEY, RECOVERY_CODE, TEXT
 from frontends.web.languages import said
+from watchword.methods import APP, BY_API_VALUE, BYPASS, CALL, CODE, PASSKEY, RECOVERY_CODE, TEXT
 from watchword.v1 import authentication_pb2 as authentication
 
-_LABELS: Final = {
+LABELS: Final = {
     CODE: said("Code"),
     PASSKEY: said("Passkey"),
     CALL: said("Phone call"),
     TEXT: said("Text message"),
     RECOVERY_CODE: said("Recovery code"),
     BYPASS: said("Bypass"),
-    "LINK": said("Setup link"),
     APP: said("Watchword app"),
 }
 # The method that a sign-in used.
-PROOFS: Final[Mapping[int, str]] = {authentication.Proof.Value(f"PROOF_{each}"): _LABELS[each] for each in _LABELS}
+PROOFS: Final[Mapping[int, str]] = {
+    authentication.Proof.Value(f"PROOF_{each}"): label
+    for each, label in (LABELS | {"LINK": said("Setup link")}).items()
+}
 # The methods that a user can prefer.
-METHODS: Final[Mapping[int, str]] = {value: _LABELS[method] for value, method in BY_API_VALUE.items()}
+METHODS: Final[Mapping[int, str]] = {value: LABELS[method] for value, method in BY_API_VALUE.items()}

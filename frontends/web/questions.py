@@ -5,11 +5,11 @@ from dataclasses import dataclass, field
 import msgspec
 from starlette.requests import Request
 
-from frontends.methods import ALL, BY_PHONE, CODE
 from frontends.web.pages import ANY_SITE
 from frontends.web.site import address_of, trusted_address_of
 from watchword.access import AccessContext
 from watchword.browser_calls import SignIn
+from watchword.methods import ALL, BY_PHONE, CODE
 
 VALID_S = 300  # from the first page to the last answer
 

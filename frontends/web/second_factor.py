@@ -20,7 +20,17 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from frontends import sign_in_steps as steps
-from frontends.methods import (
+from frontends.pins import without_separators
+from frontends.sign_in_steps import Stage, next_step
+from frontends.web.forms import form_of
+from frontends.web.languages import said
+from frontends.web.passkeys import PasskeyDomain
+from frontends.web.questions import VALID_S, Answered, Question
+from frontends.web.site import Site
+from watchword import errors
+from watchword.challenge import Challenge
+from watchword.challenge_calls import SESSION_BYTES
+from watchword.methods import (
     ALL,
     APP,
     BY_PHONE,
@@ -33,16 +43,6 @@ from frontends.methods import (
     RECOVERY_CODE,
     TEXT,
 )
-from frontends.pins import without_separators
-from frontends.sign_in_steps import Stage, next_step
-from frontends.web.forms import form_of
-from frontends.web.languages import said
-from frontends.web.passkeys import PasskeyDomain
-from frontends.web.questions import VALID_S, Answered, Question
-from frontends.web.site import Site
-from watchword import errors
-from watchword.challenge import Challenge
-from watchword.challenge_calls import SESSION_BYTES
 
 REMEMBERED_S = 50  # the cluster remembers request ids for at least this time after the page was shown
 ACCEPTED, PIN_DUE, BY = "accepted", "pin due", " by "  # an outcome is stored like "accepted by text"

@@ -15,7 +15,6 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
 from frontends import sign_in_steps as steps
-from frontends.methods import ALL, CODE, FALLBACKS, PASSKEY
 from frontends.sign_in_steps import Obstacle, next_step
 from frontends.web import sign_in_cookies as cookies
 from frontends.web.browsers import browser_name
@@ -28,6 +27,7 @@ from frontends.web.site import Site
 from frontends.web.visits import put
 from watchword import errors
 from watchword.access import Requirement
+from watchword.methods import ALL, CODE, FALLBACKS, PASSKEY
 from watchword.v1.authentication_pb2 import Proof
 
 Finish = Callable[[Request, Answered], Awaitable[Response]]

@@ -6,7 +6,6 @@ import pytest
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from cluster.state.users import identities
-from frontends import methods
 from frontends.entra.service import EntraPages
 from frontends.oidc import acr, asked
 from frontends.oidc.service import OidcPages
@@ -17,6 +16,7 @@ from frontends.web_server import connections, guard
 from frontends.web_server.connections import Connection
 from tests.mutants.mutant import Mutant, Patch, Test
 from tests.raft.remedies import nothing, replacing
+from watchword import methods
 
 CLAIMS, IDENTITIES = "tests/oidc/test_claims.py", "tests/state/test_identities.py"
 TRUE_TOKENS, OWN_FACTOR = "tokens claim only what happened", "a password meets only its own factor"

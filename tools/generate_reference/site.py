@@ -11,6 +11,7 @@ from msgspec import NODEFAULT, Struct, inspect
 from frontends.site import schema
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import choices_of, is_secret
+from watchword.methods import BY_SPELLING, standard_name
 
 INTRODUCTION: Final = """# Site file reference
 
@@ -103,6 +104,8 @@ def _type(kind: inspect.Type, option: str) -> str:
 
 def _one(kind: inspect.Type, option: str) -> str:
     match kind:
+        case inspect.LiteralType() if set(kind.values) <= BY_SPELLING.keys():
+            return ", ".join(f'`"{each}"`' for each in kind.values if each == standard_name(str(each)))
         case inspect.LiteralType():
             return ", ".join(f"`{msgspec.json.encode(each).decode()}`" for each in kind.values)
         case inspect.IntType() | inspect.FloatType():

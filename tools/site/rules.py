@@ -14,6 +14,7 @@ from tools.session import Session, command, group
 from tools.site.files import edited, read_file
 from tools.times import duration, moment
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.methods import NAMES
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -26,7 +27,6 @@ POLL_S: Final = 0.3
 GROUPS_S: Final = 60.0  # how long `apply` waits for the directory connector
 _HEAD: Final = "# Keep this line: it protects changes that others make meanwhile.\nrevision = {}\n\n"
 _REVISION: Final = re.compile(r"^(?:# Keep this line.*\n)?revision *= *([0-9]{1,15})[ \t\r]*$\n{0,2}", re.MULTILINE)
-_METHODS: Final = {"PHONE_CALL": "call", "TEXT_MESSAGE": "text"}
 _OUTCOMES: Final = {
     "ACCEPT": "is accepted without a second factor",
     "DENY": "is denied",
@@ -200,7 +200,7 @@ async def explain(
     async with session.client() as client:
         found = await client.explain_rules(user, application, address)
     required = requirement_of(found.requirement)
-    methods = [] if found.user_barred else sorted(_METHODS.get(each, _word(each)) for each in required.methods)
+    methods = [] if found.user_barred else sorted(NAMES[each] for each in required.methods)
     document = {
         "action": _word(RuleAction.Name(found.action).removeprefix("RULE_ACTION_")),
         "rule": found.rule or None,

@@ -1,26 +1,38 @@
 """The options of `user add` and `user set` for a user's details, and their conversion to a message."""
 
-from collections.abc import Mapping, Sequence
-from enum import StrEnum
+from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from watchword.errors import InvalidArgument
+from watchword.methods import API_VALUES, BY_SPELLING, CODE, NAMES, PASSKEY
 
 if TYPE_CHECKING:
     from watchword.v1.people_pb2 import Person
 
 
-class Method(StrEnum):
-    OATH_TOKEN = "oath-token"  # noqa: S105 - a method's name
-    PHONE_CALL = "phone-call"
-    TEXT_MESSAGE = "text-message"
-    APP = "app"
-    PASSKEY = "passkey"
+ALWAYS_ALLOWED = frozenset({CODE, PASSKEY})
 
 
-ALWAYS_ALLOWED = frozenset({Method.OATH_TOKEN, Method.PASSKEY})
+def method_option(flag: str, explanation: str, among: Collection[str] = API_VALUES) -> Any:
+    """An option that accepts each spelling of these methods. Its value is the key in `watchword.methods.METHODS`."""
+    names = [name for method, name in NAMES.items() if method in among]
+
+    def parsed(spelling: str) -> str:
+        if BY_SPELLING.get(spelling) not in among:
+            raise typer.BadParameter(f"{spelling!r} is not one of {', '.join(map(repr, names))}.")
+        return BY_SPELLING[spelling]
+
+    return typer.Option(
+        flag,
+        help=explanation,
+        parser=parsed,
+        metavar=f"<{'|'.join(names)}>",
+        autocompletion=lambda: names,
+        show_default=False,
+    )
+
 
 PhoneOption = Annotated[
     list[str] | None,
@@ -56,21 +68,14 @@ DisplayNameOption = Annotated[
     typer.Option("--display-name", help="The name in emails, pages and reports: 'Anna Müller'.", metavar="NAME"),
 ]
 MethodOption = Annotated[
-    Method | None,
-    typer.Option(
-        "--method",
-        help="The user's default sign-in method, if the front end offers it.",
-    ),
+    str | None, method_option("--method", "The user's default sign-in method, if the front end offers it.")
 ]
 AllowOption = Annotated[
-    list[Method] | None,
-    typer.Option(
+    list[str] | None,
+    method_option(
         "--allow",
-        help=(
-            "An additional method that the user may use. Repeat it for each method; the list replaces the previous"
-            " one. Token codes are always allowed, so oath-token alone removes all others."
-        ),
-        show_default=False,
+        "An additional method that the user may use. Repeat it for each method; the list replaces the previous"
+        " one. Codes are always allowed, so --allow code alone removes all others.",
     ),
 ]
 PinModeOption = Annotated[
@@ -89,8 +94,8 @@ NotifyOption = Annotated[
 
 def details_of(
     texts: Mapping[str, Sequence[str] | None],
-    method: Method | None,
-    allow: list[Method] | None,
+    method: str | None,
+    allow: list[str] | None,
     pin_mode: bool | None,
     notify: bool | None,
 ) -> tuple["Person", list[str]]:
@@ -101,11 +106,11 @@ def details_of(
     values: dict[str, Any] = {name: _value_of(name, given, notes) for name, given in texts.items() if given}
     person = people.Person(
         **values,
-        method=None if method is None else people.Method.Value(f"METHOD_{method.name}"),
+        method=None if method is None else people.Method.ValueType(API_VALUES[method]),
         allowed=None
         if not allow
         else people.Methods(
-            methods=[people.Method.Value(f"METHOD_{each.name}") for each in allow if each not in ALWAYS_ALLOWED]
+            methods=[people.Method.ValueType(API_VALUES[each]) for each in allow if each not in ALWAYS_ALLOWED]
         ),
         pin_mode=pin_mode,
         notify=notify,

@@ -12,7 +12,7 @@ from tools.output import ExitCode
 from tools.prompt import confirmed, is_interactive
 from tools.session import Session, command, group
 from tools.times import moment, seconds_option
-from tools.users.detail_options import ALWAYS_ALLOWED, Method
+from tools.users.detail_options import ALWAYS_ALLOWED, method_option
 from tools.users.users import UserArgument, users
 from watchword.errors import InvalidArgument
 
@@ -198,7 +198,7 @@ def _print_status(session: Session, document: dict[str, Any]) -> None:
 
 def ended_row(each: dict[str, Any]) -> tuple[str, ...]:
     """Format one outcome of a method in one hour, with its count and average duration."""
-    is_text = each["method"] == Method.TEXT_MESSAGE
+    is_text = each["method"] == "text-message"
     words = TEXT_ENDS.get(each["outcome"], "") if is_text else ""
     words = words or each["outcome"].lower().replace("_", " ")
     return moment(each["hour_ms"]), each["method"], words, str(each["number"]), f"{each['seconds']:.0f} s"
@@ -302,14 +302,11 @@ async def group_(
         str, typer.Argument(metavar="GROUP", help="The group's name, as shown by `user show`.", show_default=False)
     ],
     allow_: Annotated[
-        list[Method],
-        typer.Option(
+        list[str],
+        method_option(
             "--allow",
-            help=(
-                "A method that all members of the group may use. Repeat it for each method. oath-token alone removes"
-                " all others."
-            ),
-            show_default=False,
+            "A method that all members of the group may use. Repeat it for each method. --allow code alone removes"
+            " all others.",
         ),
     ],
 ) -> ExitCode:
@@ -317,11 +314,12 @@ async def group_(
 
     With --json: {"group", "methods"}
 
-    For example: watchword phones group Sales --allow phone-call --allow text-message
+    For example: watchword phones group Sales --allow call --allow text
     """
-    methods = sorted({method.value for method in set(allow_) - ALWAYS_ALLOWED})
+    allowed = sorted(set(allow_) - ALWAYS_ALLOWED)
+    methods = [method.lower().replace("_", "-") for method in allowed]
     async with session.client() as client:
-        await client.set_group_methods(name, [method.upper().replace("-", "_") for method in methods])
+        await client.set_group_methods(name, allowed)
     told = ", ".join(methods) or ("token codes only, plus the methods allowed for each user")
     session.output.answer({"group": name, "methods": methods}, f"{name}: {told}")
     return ExitCode.OK

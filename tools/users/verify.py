@@ -3,7 +3,6 @@
 import asyncio
 import secrets
 from contextlib import nullcontext, suppress
-from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -13,7 +12,9 @@ from tools.output import ExitCode
 from tools.prompt import secret_argument
 from tools.session import EndpointOption, Session, command
 from tools.times import seconds_option
+from tools.users.detail_options import method_option
 from watchword import errors
+from watchword.methods import APP, BY_PHONE
 
 if TYPE_CHECKING:
     from watchword.challenge import Challenge
@@ -22,13 +23,6 @@ if TYPE_CHECKING:
 APPLICATION = "watchword verify"
 
 
-class Method(StrEnum):
-    TEXT = "text"
-    CALL = "call"
-    APP = "app"
-
-
-METHODS = {Method.TEXT: "TEXT_MESSAGE", Method.CALL: "PHONE_CALL", Method.APP: "APP"}
 TIMEOUT_S_MAX = 30.0
 
 UserArgument = Annotated[
@@ -52,8 +46,7 @@ async def verify(
         ),
     ] = None,
     by: Annotated[
-        Method | None,
-        typer.Option("--by", help="Sign in by text message, phone call or the Watchword app.", show_default=False),
+        str | None, method_option("--by", "Sign in by text message, phone call or the Watchword app.", BY_PHONE)
     ] = None,
     endpoint: EndpointOption = None,
     request_id: Annotated[
@@ -111,11 +104,11 @@ async def verify(
     return ExitCode.OK if verification.accepted else ExitCode.REJECTED
 
 
-async def verify_by(session: Session, user: str, by: Method, endpoint: str | None) -> ExitCode:
+async def verify_by(session: Session, user: str, by: str, endpoint: str | None) -> ExitCode:
     """Sign in by text message, phone call or app, as a front end does after the first factor."""
     async with session.client(endpoint=endpoint) as client:
         challenge = await client.begin(
-            user, secrets.token_bytes(16), method=METHODS[by], shows_number=True, application=APPLICATION
+            user, secrets.token_bytes(16), method=by, shows_number=True, application=APPLICATION
         )
         if challenge.decision == "CHALLENGE":
             or_answer = ": type it, or answer the text with it and press Enter here" if challenge.reply else ""
@@ -143,7 +136,7 @@ async def verify_by(session: Session, user: str, by: Method, endpoint: str | Non
 
 def instruction(challenge: "Challenge") -> str:
     """What the user has to do."""
-    if challenge.method == METHODS[Method.APP]:
+    if challenge.method == APP:
         where = f" on {challenge.where}" if challenge.where else ""
         return f"open the app{where} and {f'enter {challenge.number}' if challenge.number else 'approve'}"
     return f"calling {challenge.where}: press {f'{challenge.number} and #' if challenge.number else '#'} there"

@@ -27,6 +27,7 @@ from cluster.state.rules.records import (
 )
 from cluster.state.rules.revisions import groups_in
 from cluster.state.sessions.records import Proof
+from watchword.methods import NAMES, standard_name
 from watchword.names import is_visible
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
@@ -37,21 +38,7 @@ DAY_MS: Final = 24 * 3600 * 1000
 GROUP_NAMES_BYTES_MAX: Final = 16_000  # so that a connector's report about them fits into one request
 ACTIONS: Final = {each.name.lower(): each for each in Action}
 UNENROLLED: Final = {each.name.lower().replace("_", "-"): each for each in Unenrolled}
-METHODS: Final = {
-    "passkey": Proof.PASSKEY,
-    "app": Proof.APP,
-    "code": Proof.CODE,
-    "call": Proof.PHONE_CALL,
-    "text": Proof.TEXT_MESSAGE,
-    "recovery-code": Proof.RECOVERY_CODE,
-    "bypass": Proof.BYPASS,
-}
-_RELEASED: Final = {
-    "oath-token": "code",
-    "phone-call": "call",
-    "text-message": "text",
-    "recovery_code": "recovery-code",
-}
+METHODS: Final = {name: Proof[method] for method, name in NAMES.items()}
 _CONDITIONS: Final = ("applications", "groups", "users", "networks")
 _RESULTS: Final = ("methods", "remember", "unenrolled")
 _OPTIONS: Final = ("name", *_CONDITIONS, "until", "action", *_RESULTS, "report_only")
@@ -126,7 +113,7 @@ def _rule(name: str, table: Mapping[str, Any]) -> Rule:
         _list(table, "networks", _network),
         _until_ms(table["until"]) if "until" in table else 0,
         action,
-        _list(table, "methods", lambda each: _word(_RELEASED.get(each, each), "methods", METHODS)),
+        _list(table, "methods", lambda each: _word(standard_name(each), "methods", METHODS)),
         _remember_ms(table["remember"]) if "remember" in table else 0,
         _word(table.get("unenrolled", "email-link"), "unenrolled", UNENROLLED),
         report_only,

@@ -40,7 +40,7 @@ PINS_UNSEEN: Final = (
 SEVERAL_PINS: Final = "a user has one PIN here, so these users keep the PIN of the token that they used last"
 TEXTS_NOT_ALLOWED: Final = (
     "these users get their phone number, but keep their default method; "
-    "allow text messages with `watchword user set USER --allow text-message`"
+    "allow text messages with `watchword user set USER --allow text`"
 )
 
 

@@ -24,6 +24,7 @@ from connectors.imports.tables.headings import folded
 from connectors.imports.vocabulary import CELL_WORDS, FLAGS
 from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
 from connectors.mail_addresses import mail_address
+from watchword.methods import API_VALUES, BY_SPELLING, NAMES, spellings_of
 from watchword.names import is_visible, normalised_name
 from watchword.v1 import people_pb2 as people
 
@@ -46,16 +47,15 @@ REMOVABLE: Final = (*PHONES, "mail", "language", "group", "display_name")
 STATUS_COLUMNS: Final = ("enabled", "disabled", "account_control")
 DASHES: Final = frozenset("-‐‑‒–—−")  # a cell with one of these removes the value; Word turns hyphens into dashes
 
-METHODS: Final = {
-    "oath-token": people.METHOD_OATH_TOKEN,
-    "phone-call": people.METHOD_PHONE_CALL,
-    "text-message": people.METHOD_TEXT_MESSAGE,
-    "app": people.METHOD_APP,
-    "passkey": people.METHOD_PASSKEY,
+_METHODS: Final = {each: people.Method.ValueType(API_VALUES[BY_SPELLING[each]]) for each in spellings_of(API_VALUES)}
+# Exports name a method as the API does.
+METHOD_NAMES: Final = {
+    value: name.removeprefix("METHOD_").lower().replace("_", "-") for name, value in people.Method.items() if value
 }
-METHOD_NAMES: Final = {number: name for name, number in METHODS.items()}
 STATUSES: Final = {word: name == "enabled" for name, words in CELL_WORDS["statuses"].items() for word in words}
-_METHOD_WORDS: Final = {word: METHODS[name] for name, words in CELL_WORDS["methods"].items() for word in words}
+_METHOD_WORDS: Final = {
+    word: value for name, value in _METHODS.items() for word in (folded(name), *CELL_WORDS["methods"].get(name, ()))
+}
 _PIN_MODES: Final = {"standard": False, "otp": False, "pin": True, "otppin": True}  # of Azure MFA Server
 
 USER_BYTES_MAX: Final = 256
@@ -72,7 +72,8 @@ class UnknownWord(ValueError):
 def advice_on_words(name: str) -> str:
     # An operator may copy the example as it is, so it must not enable any user.
     safe = "yes" if name == "disabled" else "no"
-    known, example = (f"one of {', '.join(METHODS)}", "app") if name == "method" else ("yes or no", safe)
+    methods = ", ".join(NAMES[each] for each in API_VALUES)
+    known, example = (f"one of {methods}", "app") if name == "method" else ("yes or no", safe)
     return f"write {known}, or define the word with an option such as --value {name}:WORD={example}"
 
 
