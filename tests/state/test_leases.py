@@ -106,7 +106,7 @@ def test_a_renewal_counts_from_now_and_leaves_no_event(driver: Driver) -> None:
     driver.run(AcquireLease("directory", TTL_MS), client=FIRST)
     for _ in range(5):
         driver.now_ms += TTL_MS - 1
-        assert driver.run(RenewLease("directory", 1, TTL_MS), client=FIRST) == Result(Code.OK, token_id="1")
+        assert driver.run(RenewLease("directory", 1, TTL_MS), client=FIRST) == Result(Code.OK, value="1")
     assert refused(driver.run(AcquireLease("directory", TTL_MS), client=SECOND)) == HELD
 
 
@@ -226,7 +226,7 @@ def test_a_node_holds_a_lease_of_the_nodes_and_goes_on_with_it(driver: Driver) -
     taken = driver.run(HoldNodeLease(BACKUPS, TTL_MS), client=first)
     assert (taken.code, taken.token_id, len(taken.events)) == (Code.OK, "1", 1)
     driver.now_ms += TTL_MS - 1
-    assert driver.run(HoldNodeLease(BACKUPS, TTL_MS), client=first) == Result(Code.OK, token_id="1")
+    assert driver.run(HoldNodeLease(BACKUPS, TTL_MS), client=first) == Result(Code.OK, value="1")
     driver.now_ms += TTL_MS - 1
     assert refused(driver.run(HoldNodeLease(BACKUPS, TTL_MS), client=second)) == HELD
     driver.now_ms += 1

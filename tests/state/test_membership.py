@@ -86,7 +86,7 @@ def test_the_same_node_may_repeat_its_request(driver: Driver) -> None:
     invite(driver, 1)
     join(driver, 1)
     driver.pass_time(2 * 3600)
-    assert join(driver, 1) == Result(Code.OK, token_id=member_id(1))
+    assert join(driver, 1) == Result(Code.OK, value=member_id(1))
     other_key = join(driver, 1, key=b"x" * 32)
     assert (other_key.code, other_key.field) == (Code.FAILED_PRECONDITION, "invitation_spent")
     configure(driver, [FIRST], [member_id(1)])

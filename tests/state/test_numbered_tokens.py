@@ -86,9 +86,9 @@ def test_a_serial_number_belongs_to_one_token(driver: Driver) -> None:
 def test_adding_a_token_again_adds_what_was_missing(driver: Driver) -> None:
     without_number = driver.add_hotp("anna")
     assert kinds(put(driver, "1", "anna")) == ["token_numbered"]
-    assert put(driver, "1", "anna") == Result(Code.OK, token_id=without_number)
-    assert put(driver, "1") == Result(Code.OK, token_id=without_number), "a list without users takes no token away"
-    assert put(driver, "", "anna") == Result(Code.OK, token_id=without_number)
+    assert put(driver, "1", "anna") == Result(Code.OK, value=without_number)
+    assert put(driver, "1") == Result(Code.OK, value=without_number), "a list without users takes no token away"
+    assert put(driver, "", "anna") == Result(Code.OK, value=without_number)
     put(driver, "2", secret=OTHER)
     assert kinds(put(driver, "2", "ben", OTHER)) == ["token_assigned"]
     assert (owner(driver, "1"), owner(driver, "2")) == ("anna", "ben")

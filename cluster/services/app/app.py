@@ -211,7 +211,7 @@ class AppService(app_pb2_grpc.AppServicer):
             facts = _encode(await self._passkeys.check_approval(request.passkey, token, signed, origin))
         command = AnswerQuestion(*visit, key, answer, number)
         result = await self._gateway.change(command, request.request_id, context, facts)
-        return messages.AnswerResponse(outcome=messages.AnswerResponse.Outcome.ValueType(int(result.token_id)))
+        return messages.AnswerResponse(outcome=messages.AnswerResponse.Outcome.ValueType(command.ANSWER.of(result)))
 
 
 def open_question(state: State, user_id: str, now_ms: int) -> tuple[bytes, Challenge] | None:

@@ -121,7 +121,7 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
         command = AnswerByKey(request.serial, _challenge_id(request.nonce), answer, number)
         facts = _encode(PasskeyFacts(right, digest_of(token.secret)))
         result = await self._gateway.change(command, request.request_id, context, facts)
-        return messages.AnswerSignedResponse(outcome=AnswerResponse.Outcome.ValueType(int(result.token_id)))
+        return messages.AnswerSignedResponse(outcome=AnswerResponse.Outcome.ValueType(command.ANSWER.of(result)))
 
     async def _token(self, serial: str, context: Context) -> Token:
         """Return the token of the phone with this serial. Raises CallError (INVALID_ARGUMENT)."""

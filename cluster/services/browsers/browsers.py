@@ -47,7 +47,9 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         )
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
         state = self._gateway.state
-        found = (each for each in remembered(state, user_id, state.position.stamp_ms) if each.id == result.token_id)
+        found = (
+            each for each in remembered(state, user_id, state.position.stamp_ms) if each.id == command.ANSWER.of(result)
+        )
         return messages.RememberBrowserResponse(until_ms=next((each.until_ms for each in found), 0))
 
     async def UseBrowser(self, request: messages.UseBrowserRequest, context: Context) -> messages.UseBrowserResponse:
@@ -61,9 +63,10 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
             request.needs_factor,
         )
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
-        if not result.token_id:
+        signed_in = command.ANSWER.of(result)
+        if signed_in is None:
             return messages.UseBrowserResponse(decision=authentication.DECISION_REJECT)
-        method, signed_in_ms = map(int, result.token_id.split())
+        method, signed_in_ms = signed_in
         return messages.UseBrowserResponse(
             decision=authentication.DECISION_ACCEPT,
             method=authentication.Proof.ValueType(method),
@@ -76,14 +79,15 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         user_id, access = fields.user_id(request.user_id), access_of(request.client)
         command = RequestSetupLink(user_id, request.by_email, *client_info(request.client), request.needs_factor)
         result = await self._gateway.change(command, request.request_id, context, access=access)
-        if request.by_email or not result.token_id:
-            return messages.RequestSetupLinkResponse(granted=bool(result.token_id))
+        key = command.ANSWER.of(result)
+        if not key:
+            return messages.RequestSetupLinkResponse(granted=key is not None)
         state, place = self._gateway.state, enforcement.place_of(command, access)
         rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
         drawn = links.drawn_for(state, current_caller().identity, request.request_id, user_id)
         return messages.RequestSetupLinkResponse(
             granted=True,
-            secret=links.text_of(bytes.fromhex(result.token_id)[: expiring.MINUTE_BYTES] + drawn),
+            secret=links.text_of(key[: expiring.MINUTE_BYTES] + drawn),
             methods=(authentication.Proof.ValueType(each) for each in sorted(METHODS) if not rule or rule.allows(each)),
         )
 

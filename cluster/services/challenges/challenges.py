@@ -174,8 +174,8 @@ class ChallengesService(BrowserCalls):
         All rejections look alike, so they reveal neither which users exist nor their methods.
         """
         result = await self._begin(command, request, context)
-        if result.token_id:
-            return self._message(bytes.fromhex(result.token_id))
+        if challenge_id := Asked.ANSWER.of(result):
+            return self._message(challenge_id)
         reason = result.reason if result.reason is Reason.PIN_MISSING else Reason.WRONG
         return self._rejection(reason, "", command.method)
 
@@ -191,8 +191,8 @@ class ChallengesService(BrowserCalls):
 
     def begun(self, result: Result, user_id: str, method: Method, rule: Rule | None = None) -> messages.Challenge:
         """Build the response from the result of a command that begins a challenge."""
-        if result.token_id:
-            return self._message(bytes.fromhex(result.token_id))
+        if challenge_id := Asked.ANSWER.of(result):
+            return self._message(challenge_id)
         return self._rejection(result.reason, user_id, method, rule)
 
     async def Await(self, request: messages.AwaitRequest, context: Context) -> messages.Challenge:

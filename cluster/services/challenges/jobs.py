@@ -167,7 +167,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
             if result.code is not Code.STALE:
                 break
         check(result)
-        return messages.ReportResponse(next=messages.Next.ValueType(int(result.token_id)))
+        return messages.ReportResponse(next=messages.Next.ValueType(command.ANSWER.of(result)))
 
     async def _facts(self, key: bytes, digits: str, outcome: Outcome, origin: Origin) -> ReportFacts:
         """Check the digits that the user entered. The PIN follows the digit or number, and never enters the log."""

@@ -127,7 +127,7 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
         origin = origin_of(request.request_id, context)
         result = await self._beginner.begin(command, origin, lambda: self._challenges.numbers_of(command.user_id))
         answer = self._challenges.begun(result, "", command.method)
-        if begun := challenges.get_challenge(self._gateway.state, bytes.fromhex(result.token_id), origin.client):
+        if begun := challenges.get_challenge(self._gateway.state, command.ANSWER.of(result), origin.client):
             answer.number = begun.answer
         return answer
 

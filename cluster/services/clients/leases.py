@@ -31,7 +31,7 @@ class LeaseAdministration(cluster_pb2_grpc.ClusterServicer):
     ) -> messages.AcquireLeaseResponse:
         command = AcquireLease(fields.lease_name(request.name), _ttl_ms(request.ttl_ms))
         result = await self._gateway.change(command, request.request_id, context)
-        return messages.AcquireLeaseResponse(lease=self._held(command.name, int(result.token_id)))
+        return messages.AcquireLeaseResponse(lease=self._held(command.name, command.ANSWER.of(result)))
 
     async def RenewLease(self, request: messages.RenewLeaseRequest, context: Context) -> messages.RenewLeaseResponse:
         command = RenewLease(fields.lease_name(request.name), _epoch(request.epoch), _ttl_ms(request.ttl_ms))

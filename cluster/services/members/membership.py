@@ -73,7 +73,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         new_id = self._hosting.random_bytes(INVITATION_ID_BYTES)
         generated = new_id + sha256(self._secret(request.request_id, new_id)).digest()
         result = await self._gateway.change(Invite(lifetime_ms), request.request_id, context, generated)
-        invitation_id, state = result.token_id, self._gateway.state
+        invitation_id, state = Invite.ANSWER.of(result), self._gateway.state
         invitation = member_reads.invitation(state, invitation_id)
         secret = self._secret(request.request_id, bytes.fromhex(invitation_id))
         if invitation is None or sha256(secret).digest() != invitation.secret_digest:
@@ -92,7 +92,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         )
         result = await self._gateway.change(command, request.request_id, context)
         root = client_reads.issuing_key(self._gateway.state).root_certificate
-        return messages.CreateJoinCodeResponse(root_certificate=root, expires_ms=int(result.token_id))
+        return messages.CreateJoinCodeResponse(root_certificate=root, expires_ms=command.ANSWER.of(result))
 
     async def AddNodeOperator(
         self, request: messages.AddNodeOperatorRequest, context: Context
@@ -139,7 +139,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         )
         generated = self._hosting.random_bytes(MEMBER_ID_BYTES)
         result = await self._change(command, request.request_id, context, generated)
-        state, member_id = self._gateway.state, result.token_id
+        state, member_id = self._gateway.state, Join.ANSWER.of(result)
         if member_id not in member_reads.members(state):
             raise CallError(ErrorKind.INVITATION_SPENT)
         chain = self._hosting.authority.sign_node(

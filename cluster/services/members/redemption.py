@@ -112,4 +112,4 @@ class Redemption:
         request_id = self._hosting.random_bytes(16).hex()
         result = await self._gateway.answer(command, request_id, node.uri, PROPOSAL_S, generated)
         check(result, command.name)
-        return result.token_id
+        return command.ANSWER.of(result)

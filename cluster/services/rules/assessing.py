@@ -51,7 +51,7 @@ async def assessed(
         return requirement_message(gateway.state, ANY_FACTOR, NO_VERDICT, command.user_id)
     result = gateway.trial(command, access=access)
     check(result)
-    if result.token_id:
+    if command.ANSWER.of(result) is not None:
         result = await gateway.change(command, request.request_id, context, access=access)
     state, client = gateway.state, current_caller().identity
     place, now_ms = enforcement.place_of(command, access), state.position.stamp_ms
@@ -59,8 +59,8 @@ async def assessed(
     short = client.removeprefix(client_prefix(state.identity.cluster_id))
     asks = requirements.front_end_of(state, command, place, short)
     required = requirements.requirement_of(state, verdict.rule, command.user_id, asks, now_ms)
-    number, _, token_id = result.token_id.partition(" ")
-    decided = Outcome(int(number or Outcome.SECOND_FACTOR))
+    number, token_id = command.ANSWER.of(result) or (Outcome.SECOND_FACTOR, "")
+    decided = Outcome(number)
     if required.outcome is not decided:  # a later entry has changed something, and the log's decision counts
         required = ANY_FACTOR if decided is Outcome.SECOND_FACTOR else Requirement(decided, token_id=token_id)
     message = requirement_message(state, required, verdict if access.password else NO_VERDICT, command.user_id)

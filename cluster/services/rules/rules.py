@@ -125,7 +125,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
             await self._stored(packed, f"{request_id}/r", context),
         )
         result = await self._gateway.change(ReplaceRules(replaces, *stored, request.at_once), request_id, context)
-        answer.revision = int(result.token_id)
+        answer.revision = ReplaceRules.ANSWER.of(result)
         return answer
 
     async def _stored(self, content: bytes, request_id: str, context: Context) -> Parts:

@@ -56,12 +56,12 @@ class SessionOpening:
 
     def opened(self, result: Result) -> Session | None:
         """Return the session that a command opened, unless it has since been closed."""
-        is_open = result.decision is Decision.ACCEPT and result.token_id
-        return self._gateway.state.read(SESSIONS, bytes.fromhex(result.token_id)) if is_open else None
+        is_open = result.decision is Decision.ACCEPT and result.value
+        return self._gateway.state.read(SESSIONS, OpenByCode.ANSWER.of(result)) if is_open else None
 
     def described(self, result: Result, session: Session, request_id: str) -> dict[str, Any]:
         """Return the response fields that SelfService and Console have in common."""
-        minute = bytes.fromhex(result.token_id)[: expiring.MINUTE_BYTES]
+        minute = OpenByCode.ANSWER.of(result)[: expiring.MINUTE_BYTES]
         return {
             "decision": authentication.DECISION_ACCEPT,
             "session": sessions.secret_of(self._gateway.state, current_caller().identity, request_id, minute),

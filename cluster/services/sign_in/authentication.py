@@ -106,7 +106,7 @@ class AuthenticationService(IdentityAuthentication):
         seconds = fields.within("seconds", request.seconds, 1, limits.CONTINUATION_S_MAX)
         command = PutContinuation(fields.user_id(request.user_id), request.contents, seconds * 1000)
         result = await self._gateway.change(command, request.request_id, context)
-        return messages.PutContinuationResponse(continuation_id=bytes.fromhex(result.token_id))
+        return messages.PutContinuationResponse(continuation_id=command.ANSWER.of(result))
 
     async def GetContinuation(
         self, request: messages.GetContinuationRequest, context: Context
@@ -124,7 +124,7 @@ class AuthenticationService(IdentityAuthentication):
         self, request: messages.TakeContinuationRequest, context: Context
     ) -> messages.TakeContinuationResponse:
         result = await self._gateway.change(TakeContinuation(request.continuation_id), request.request_id, context)
-        taken = continuation_of(self._gateway.state, current_caller().identity, bytes.fromhex(result.token_id))
+        taken = continuation_of(self._gateway.state, current_caller().identity, TakeContinuation.ANSWER.of(result))
         return messages.TakeContinuationResponse(contents=taken or b"")
 
     async def VerifyStream(  # type: ignore[override] # it writes its responses itself

@@ -86,7 +86,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         command = AddMachine(fields.node_name(request.name), services_in(request.services), sha256(key).digest())
         result = await self._gateway.change(command, request.request_id, context)
         prefix = client_prefix(self._gateway.state.identity.cluster_id)
-        return self._signed(f"{prefix}{MACHINE}{command.name}/{result.token_id}", key, request.request_id)
+        return self._signed(f"{prefix}{MACHINE}{command.name}/{command.ANSWER.of(result)}", key, request.request_id)
 
     async def IssueCertificate(
         self, request: messages.IssueCertificateRequest, context: Context

@@ -72,7 +72,7 @@ class SiteService(AgentCalls):
         replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
         command = ActivateSite(replaces, _parts("file", request.file), _parts("needs", request.needs))
         result = await self._gateway.change(command, request.request_id, context)
-        return messages.ActivateSiteResponse(revision=int(result.token_id))
+        return messages.ActivateSiteResponse(revision=command.ANSWER.of(result))
 
     async def GetSite(self, request: messages.GetSiteRequest, context: Context) -> messages.GetSiteResponse:
         state = await self._gateway.fresh(context)
@@ -109,7 +109,7 @@ class SiteService(AgentCalls):
             for each in (name, *keys)
         }
         result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(values))
-        revision, version = map(int, result.token_id.split())
+        revision, version = command.ANSWER.of(result)
         secret = _secret_set_with(self._gateway.state, name, revision, version)
         return messages.ChangeApplicationResponse(revision=revision, secret=secret)
 
@@ -173,7 +173,7 @@ class SiteService(AgentCalls):
         self, request: messages.RequestCheckRequest, context: Context
     ) -> messages.RequestCheckResponse:
         result = await self._gateway.change(RequestCheck(), request.request_id, context)
-        return messages.RequestCheckResponse(check_ms=int(result.token_id))
+        return messages.RequestCheckResponse(check_ms=RequestCheck.ANSWER.of(result))
 
     async def RecordKit(self, request: messages.RecordKitRequest, context: Context) -> messages.RecordKitResponse:
         given = request.kit

@@ -61,7 +61,7 @@ class ConsoleService(ConsoleReads):
             # A proof may be accepted without opening a session: see `cluster.state.staff`.
             return messages.StaffSignInResponse(
                 decision=authentication.DECISION_REJECT,
-                no_role=result.decision is Decision.ACCEPT and not result.token_id,
+                no_role=result.decision is Decision.ACCEPT and not result.value,
                 not_approved=result.reason is Reason.METHOD_NOT_ALLOWED and bool(result.token_id),
                 advice=authentication.ADVICE_TRY_AGAIN,
             )

@@ -41,7 +41,7 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
     async def ShowLink(self, request: messages.ShowLinkRequest, context: Context) -> messages.ShowLinkResponse:
         user_id = fields.user_id(request.user_id)
         result = await self._gateway.change(ShowLink(user_id, request.for_staff), request.request_id, context)
-        state, key = self._gateway.state, bytes.fromhex(result.token_id)
+        state, key = self._gateway.state, ShowLink.ANSWER.of(result)
         link = state.read(LINKS, key)
         if link is None:
             raise CallError(ErrorKind.CODES_REPLACED)

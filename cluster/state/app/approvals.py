@@ -138,4 +138,4 @@ def refused(answered: Answered, token: Token, given: Given, reason: Reason, cont
 
 
 def _told(answered: Answered, *events: Event) -> Result:
-    return Result(Code.OK, token_id=str(int(answered)), events=events)
+    return Result(Code.OK, value=AnswerQuestion.ANSWER.encode(answered), events=events)

@@ -1,7 +1,8 @@
 """The commands of the app, with the roles that may propose them."""
 
-from cluster.state.app.records import Answer
+from cluster.state.app.records import Answer, Answered
 from cluster.state.clients.commands import UnderLease
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.commands import OfSession
@@ -70,6 +71,7 @@ class AnswerByKey(Command, frozen=True):
     KIND = 16
     SINCE = 6
     ACCESS = allow(Role.RELAY)
+    ANSWER = answers.numbered(Answered)
     token_id: str
     challenge_id: bytes
     answer: Answer
@@ -89,6 +91,7 @@ class AnswerQuestion(OfDevice, frozen=True):
 
     KIND = 37
     ACCESS = allow(Role.RELAY)
+    ANSWER = answers.numbered(Answered)
     challenge_id: bytes
     answer: Answer
     number: str = ""

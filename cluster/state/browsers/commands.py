@@ -1,5 +1,6 @@
 """The commands of remembered browsers, with the roles that may propose them."""
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.records import Proof
@@ -11,6 +12,7 @@ class RememberBrowser(Command, frozen=True):
     KIND = 350
     SINCE = 7
     ACCESS = allow(Role.FRONTEND)
+    ANSWER = answers.TEXT  # the browser's id
     COST = 3
     user_id: str
     digest: bytes
@@ -27,6 +29,7 @@ class UseBrowser(Command, frozen=True):
     KIND = 351
     SINCE = 7
     ACCESS = allow(Role.FRONTEND)
+    ANSWER = answers.optional(answers.pair(answers.numbered(Proof), answers.NUMBER))  # how and when it signed in
     COST = 3
     user_id: str
     digest: bytes

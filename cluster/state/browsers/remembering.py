@@ -42,7 +42,7 @@ def remember_browser(transaction: Transaction, command: RememberBrowser, context
     verdict, application, required = requirements.required_for(transaction, command, context)
     browsers = remembered(transaction, command.user_id, context.now_ms)
     if (same := _find(browsers, command.digest, application)) is not None:
-        return Result(Code.OK, token_id=same.id)  # the form was submitted twice
+        return Result(Code.OK, value=same.id)  # the form was submitted twice
     signed_in = _sign_in(transaction, command, context)
     if signed_in is None:
         return RESULT_OK
@@ -63,7 +63,7 @@ def remember_browser(transaction: Transaction, command: RememberBrowser, context
     )
     event = context.change("browser_remembered", f"{browser.id} {application}", command.user_id, browser.token_id)
     event = replace(event, application=command.application, address=command.address)
-    return Result(Code.OK, token_id=browser.id, events=enforcement.events_of(event, verdict._replace(reported=())))
+    return Result(Code.OK, value=browser.id, events=enforcement.events_of(event, verdict._replace(reported=())))
 
 
 def _sign_in(reads: Reads, command: RememberBrowser, context: Context) -> Attempt | None:
@@ -99,7 +99,7 @@ def use_browser(transaction: Transaction, command: UseBrowser, context: Context)
     event = context.change("exempted", browser.id, command.user_id, REMEMBERED_BROWSER)
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)
     events = enforcement.events_of(event, verdict, browser.proof)
-    return Result(Code.OK, Reason.ACCEPTED, f"{int(browser.proof)} {browser.signed_in_ms}", events=events)
+    return Result(Code.OK, Reason.ACCEPTED, command.ANSWER.encode((browser.proof, browser.signed_in_ms)), events=events)
 
 
 def _find(browsers: tuple[Browser, ...], digest: bytes, application: str) -> Browser | None:

@@ -162,7 +162,7 @@ def try_phone(transaction: Transaction, command: TryPhone, context: Context, *, 
         challenge_id, events = _started(transaction, wanted, facts, context)
     except Rejected as rejected:
         return Result(Code.OK, rejected.reason, events=rejected.events)
-    return Result(Code.OK, token_id=challenge_id.hex(), events=events)
+    return Result(Code.OK, value=command.ANSWER.encode(challenge_id), events=events)
 
 
 @handles(VerifyCaller)
@@ -189,7 +189,7 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
     except Rejected as rejected:
         return Result(Code.OK, rejected.reason, events=rejected.events)
     asked = context.change("caller_challenged", command.method.name.lower(), command.user_id)
-    return Result(Code.OK, token_id=challenge_id.hex(), events=(asked, *events))
+    return Result(Code.OK, value=command.ANSWER.encode(challenge_id), events=(asked, *events))
 
 
 def _check_approval(transaction: Transaction, key: bytes, context: Context) -> None:
@@ -231,7 +231,7 @@ def _begun(
     own = transaction.read(USER_CHALLENGES, key) or UserChallenges()
     latest = transaction.read(CHALLENGES, own.latest)
     if latest is not None and _joins(transaction, latest, command, method, context):
-        return Result(Code.OK, token_id=own.latest.hex())
+        return Result(Code.OK, value=command.ANSWER.encode(own.latest))
     is_open = latest is not None and end_of(transaction, latest, context.now_ms) is Reason.NONE
     apart = _is_of_portal(command, context) and (not command.pin_given or isinstance(command, BeginByLink))
     if latest is not None and is_open:
@@ -260,7 +260,7 @@ def _begun(
     if latest is not None and is_open:
         events = (end(transaction, own.latest, latest, Reason.CANCELLED, context), *events)
     events = (*events[:-1], *enforcement.events_of(events[-1], verdict, PROOF_OF[method]))
-    return Result(Code.OK, token_id=challenge_id.hex(), events=events)
+    return Result(Code.OK, value=command.ANSWER.encode(challenge_id), events=events)
 
 
 def _place_of(command: BeginChallenge, context: Context) -> AccessContext:

@@ -1,8 +1,10 @@
 """The commands of challenges and countries, with the roles that may propose them."""
 
 from cluster.state.clients.commands import UnderLease
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Record, Role
+from cluster.state.core.results import Next
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 
@@ -11,6 +13,7 @@ class Asked(Command, frozen=True):
     """The base of commands that begin a challenge. `generated` is a BeginFacts."""
 
     SINCE = 6
+    ANSWER = answers.RECORD_KEY  # of the challenge
 
 
 class BeginChallenge(Asked, frozen=True):
@@ -98,6 +101,7 @@ class ReportJob(UnderLease, frozen=True):
     KIND = 45
     SINCE = 6
     ACCESS = allow(Role.CALLER)
+    ANSWER = answers.numbered(Next)
     COST = 8
     challenge_id: bytes
     attempt: int

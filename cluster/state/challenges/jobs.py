@@ -219,7 +219,7 @@ def return_lease(transaction: Transaction, command: ReturnLease, context: Contex
 
 
 def _next(next_: Next, *events: Event) -> Result:
-    return Result(Code.OK, token_id=str(int(next_)), events=events)
+    return Result(Code.OK, value=ReportJob.ANSWER.encode(next_), events=events)
 
 
 def _facts_of(context: Context) -> ReportFacts:

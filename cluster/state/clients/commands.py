@@ -1,6 +1,7 @@
 """The commands of clients, leases and connectors, with the roles that may propose them."""
 
 from cluster.state.clients.records import IssuedCertificate, Step
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
 
@@ -41,6 +42,7 @@ class AcquireLease(Command, frozen=True):
 
     KIND = 80
     ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.AGENT)
+    ANSWER = answers.NUMBER  # the epoch
     name: str
     ttl_ms: int
 
@@ -50,6 +52,7 @@ class RenewLease(Command, frozen=True):
 
     KIND = 81
     ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.AGENT)
+    ANSWER = answers.NUMBER  # the epoch
     name: str
     epoch: int
     ttl_ms: int
@@ -58,6 +61,7 @@ class RenewLease(Command, frozen=True):
 class ReleaseLease(Command, frozen=True):
     KIND = 82
     ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.AGENT)
+    ANSWER = answers.optional(answers.NUMBER)  # the epoch, if it was still held
     name: str
     epoch: int
 
@@ -67,6 +71,7 @@ class HoldNodeLease(Command, frozen=True):
 
     KIND = 104
     ACCESS = allow(proposer="node/")
+    ANSWER = answers.NUMBER  # the epoch
     name: str
     ttl_ms: int
 

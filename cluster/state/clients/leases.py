@@ -29,7 +29,7 @@ _NODE_NAME: Final = re.compile(r"node:[a-z-]{1,32}")  # names of other leases ha
 
 @handles(AcquireLease)
 def acquire_lease(transaction: Transaction, command: AcquireLease, context: Context) -> Result:
-    """Acquire a lease. The result's `token_id` is the epoch.
+    """Acquire a lease.
 
     FAILED_PRECONDITION: `lease_held`, even if by this client; `leases_max`.
     """
@@ -47,7 +47,7 @@ def acquire_lease(transaction: Transaction, command: AcquireLease, context: Cont
         epoch = before.epoch + 1
     until_ms = context.now_ms + command.ttl_ms
     transaction.write(LEASES, key, Lease(context.client_short, epoch, until_ms, context.now_ms))
-    return context.changed("lease_acquired", f"{command.name} {epoch}", str(epoch))
+    return context.changed("lease_acquired", f"{command.name} {epoch}", command.ANSWER.encode(epoch))
 
 
 def _check_role(name: str, context: Context) -> None:
@@ -90,7 +90,7 @@ def renew_lease(transaction: Transaction, command: RenewLease, context: Context)
     lease = transaction.read(LEASES, key)
     assert lease is not None, "check_lease found it"
     transaction.write(LEASES, key, replace(lease, until_ms=context.now_ms + command.ttl_ms))
-    return Result(Code.OK, token_id=str(command.epoch))
+    return Result(Code.OK, value=command.ANSWER.encode(command.epoch))
 
 
 @handles(ReleaseLease)
@@ -110,12 +110,12 @@ def release_lease(transaction: Transaction, command: ReleaseLease, context: Cont
     if lease.holder != context.client_short and Role.OPERATOR not in context.roles:
         raise Refused(Code.FAILED_PRECONDITION, "lease_lost")
     transaction.write(LEASES, key, replace(lease, until_ms=context.now_ms))
-    return context.changed("lease_released", f"{command.name} {lease.epoch}", str(lease.epoch))
+    return context.changed("lease_released", f"{command.name} {lease.epoch}", command.ANSWER.encode(lease.epoch))
 
 
 @handles(HoldNodeLease)
 def hold_node_lease(transaction: Transaction, command: HoldNodeLease, context: Context) -> Result:
-    """Acquire or extend a lease for nodes. The result's `token_id` is the epoch, which stays while a node extends it.
+    """Acquire or extend a lease for nodes. The epoch stays while a node extends it.
 
     FAILED_PRECONDITION: `lease_held`, by another node.
     """
@@ -129,12 +129,12 @@ def hold_node_lease(transaction: Transaction, command: HoldNodeLease, context: C
         if before.holder != context.client_short:
             raise Refused(Code.FAILED_PRECONDITION, "lease_held")
         transaction.write(LEASES, key, replace(before, until_ms=until_ms))
-        return Result(Code.OK, token_id=str(before.epoch))
+        return Result(Code.OK, value=command.ANSWER.encode(before.epoch))
     if before is None and _is_full(transaction, of_nodes=True):
         raise Refused(Code.FAILED_PRECONDITION, "leases_max")
     epoch = 1 if before is None else before.epoch + 1
     transaction.write(LEASES, key, Lease(context.client_short, epoch, until_ms, context.now_ms))
-    return context.changed("lease_acquired", f"{command.name} {epoch}", str(epoch))
+    return context.changed("lease_acquired", f"{command.name} {epoch}", command.ANSWER.encode(epoch))
 
 
 def check_lease(reads: Reads, name: str, epoch: int, context: Context) -> None:

@@ -54,7 +54,7 @@ class Context(Record, frozen=True):
 
     def done(self, kind: str, user_id: str, token_id: str = "") -> Result:
         """The result of a command that changed a user, or the user's token, with one event."""
-        return Result(Code.OK, token_id=token_id, events=(self.event(kind, user_id, token_id),))
+        return Result(Code.OK, value=token_id, events=(self.event(kind, user_id, token_id),))
 
     def change(self, kind: str, subject: str, user_id: str = "", token_id: str = "") -> Event:
         """An event that says what was changed, or why."""
@@ -62,7 +62,7 @@ class Context(Record, frozen=True):
 
     def changed(self, kind: str, subject: str, answer: str = "") -> Result:
         """The result of a command that changed something other than a user, with one event."""
-        return Result(Code.OK, token_id=answer, events=(self.change(kind, subject),))
+        return Result(Code.OK, value=answer, events=(self.change(kind, subject),))
 
 
 class Reads(Protocol):

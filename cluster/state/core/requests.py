@@ -100,7 +100,7 @@ class RequestMemory:
         generation = self._generations.get(number)
         if generation is None:
             generation = self._generations[number] = Generation({}, {})
-        detail = result.token_id if result.code is Code.OK else result.field
+        detail = result.value if result.code is Code.OK else result.field
         generation.requests[key] = contents + bytes((result.code, result.reason)) + detail.encode()
         generation.clients[client] = generation.clients.get(client, 0) + 1
         self._add(client, 1)

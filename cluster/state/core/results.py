@@ -241,11 +241,14 @@ class Result(Record, frozen=True):
 
     code: Code
     reason: Reason = Reason.NONE
-    # Set only with OK. It is the token that accepted, was found or was added (or RECOVERY_CODE, BYPASS, TEXT_MESSAGE);
-    # or the id of a new invitation, member, continuation or challenge; or a lease's epoch; or a Next.
-    token_id: str = ""
+    value: str = ""  # set only with OK; read it with the command's ANSWER (see `answers`), or as `token_id`
     field: str = ""  # set only if the code is not OK
     events: tuple[Event, ...] = ()
+
+    @property
+    def token_id(self) -> str:
+        """The value of a command without an ANSWER: the token that accepted, was found or was added."""
+        return self.value
 
     @property
     def decision(self) -> Decision:

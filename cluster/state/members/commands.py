@@ -1,5 +1,6 @@
 """The commands of members, keys and backups, with the roles that may propose them."""
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Record, Role
 
@@ -26,6 +27,7 @@ class Invite(Command, frozen=True):
 
     KIND = 72
     ACCESS = allow(Role.OPERATOR)
+    ANSWER = answers.TEXT  # the invitation's id
     lifetime_ms: int
 
 
@@ -37,6 +39,7 @@ class Join(Command, frozen=True):
 
     KIND = 73
     ACCESS = allow(proposer="join/")
+    ANSWER = answers.TEXT  # the member id
     secret_digest: bytes
     key_digest: bytes  # SHA-256 of the public key for the member's certificate
     name: str
@@ -149,6 +152,7 @@ class CreateJoinCode(Command, frozen=True):
     KIND = 320
     SINCE = 7
     ACCESS = allow(Role.OPERATOR)
+    ANSWER = answers.NUMBER  # when the code expires
     secret_digest: bytes
     machines: int
     with_node: bool
@@ -164,6 +168,7 @@ class RedeemJoinCode(Command, frozen=True):
     KIND = 321
     SINCE = 7
     ACCESS = allow(proposer="node/")
+    ANSWER = answers.TEXT  # the last part of the new identity: an invitation's id, or `enrolled_ms`
     secret_digest: bytes
     name: str
     host: str

@@ -53,7 +53,7 @@ def create_join_code(transaction: Transaction, command: CreateJoinCode, context:
     code = JoinCode(context.now_ms + JOIN_CODE_MS, command.machines, command.with_node, services)
     transaction.write(JOIN_CODES, command.secret_digest, code)
     subject = " ".join((str(code.machines), "with_node" if code.with_node else "without_node", *services))
-    return context.changed("join_code_created", subject, str(code.expires_ms))
+    return context.changed("join_code_created", subject, command.ANSWER.encode(code.expires_ms))
 
 
 @handles(RedeemJoinCode)

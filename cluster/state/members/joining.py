@@ -105,7 +105,7 @@ def _again(transaction: Transaction, command: Join, invitation: Invitation, new:
     same = hmac.compare_digest(invitation.key_digest, command.key_digest)
     if not same or member is None or member.leaving or replace(member, voter=False) != new:
         raise Refused(Code.FAILED_PRECONDITION, "invitation_spent")
-    return Result(Code.OK, token_id=invitation.member_id)
+    return Result(Code.OK, value=invitation.member_id)
 
 
 def secret_of(state: Reads, client: str, request_id: str, invitation_id: bytes) -> bytes:

@@ -1,6 +1,7 @@
 """The commands of access rules, with the roles that may propose them."""
 
 from cluster.state.clients.commands import UnderLease
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
 from cluster.state.rules.records import GroupReport
@@ -24,6 +25,7 @@ class ReplaceRules(Command, frozen=True):
     KIND = 331
     SINCE = 7
     ACCESS = allow(Role.OPERATOR, console=True, passkey=True)
+    ANSWER = answers.NUMBER  # the revision
     COST = 200
     replaces: int
     file: Parts
@@ -40,6 +42,7 @@ class Assess(Command, frozen=True):
     KIND = 332
     SINCE = 7
     ACCESS = allow(Role.FRONTEND)
+    ANSWER = answers.optional(answers.pair(answers.NUMBER, answers.TEXT))  # a recorded Outcome, and its `token_id`
     COST = 3
     user_id: str
     application: str = ""

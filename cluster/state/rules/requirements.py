@@ -273,7 +273,7 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
     for rule in verdict.reported[: enforcement.REPORTED_MAX]:
         would = requirement_of(transaction, rule, command.user_id, asks, context.now_ms)
         events.append(enforcement.reported(event, verdict, rule, _word_of(would)))
-    return Result(Code.OK, reason, f"{int(required.outcome)} {required.token_id}", events=tuple(events))
+    return Result(Code.OK, reason, command.ANSWER.encode((required.outcome, required.token_id)), events=tuple(events))
 
 
 def _check_fields(command: Assess) -> None:

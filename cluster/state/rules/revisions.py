@@ -124,7 +124,9 @@ def replace_rules(transaction: Transaction, command: ReplaceRules, context: Cont
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, WAITING if waits else ACTIVE, stored)
     contents.tidy(transaction, command.file + command.rules, context)
-    return context.changed("rules_waiting" if waits else "rules_changed", str(stored.revision), str(stored.revision))
+    return context.changed(
+        "rules_waiting" if waits else "rules_changed", str(stored.revision), command.ANSWER.encode(stored.revision)
+    )
 
 
 @handles(ReportGroups)

@@ -2,6 +2,7 @@
 
 from enum import IntEnum
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
@@ -14,6 +15,7 @@ class OpenByCode(VerifyApart, frozen=True):
 
     KIND = 63
     ACCESS = allow(Role.PORTAL)
+    ANSWER = answers.RECORD_KEY  # of the session
 
 
 class OpenByPin(VerifyPinApart, frozen=True):
@@ -21,6 +23,7 @@ class OpenByPin(VerifyPinApart, frozen=True):
 
     KIND = 64
     ACCESS = allow(Role.PORTAL)
+    ANSWER = OpenByCode.ANSWER
 
 
 class OpenByLink(Command, frozen=True):
@@ -29,6 +32,7 @@ class OpenByLink(Command, frozen=True):
     KIND = 65
     SINCE = 6
     ACCESS = allow(Role.PORTAL)
+    ANSWER = OpenByCode.ANSWER
     link: bytes
     browser: bytes
     application: str = ""
@@ -40,6 +44,7 @@ class OpenForPin(VerifyApart, frozen=True):
 
     KIND = 123
     ACCESS = allow(Role.PORTAL)
+    ANSWER = OpenByCode.ANSWER
     link: bytes = b""
     browser: bytes = b""
 
@@ -50,6 +55,7 @@ class OpenByCall(Command, frozen=True):
     KIND = 66
     SINCE = 6
     ACCESS = allow(Role.PORTAL)
+    ANSWER = OpenByCode.ANSWER
     challenge_id: bytes
     application: str = ""
     address: str = ""
@@ -60,6 +66,7 @@ class OpenByCall(Command, frozen=True):
 class OpenByPasskey(VerifyPasskey, frozen=True):
     KIND = 68
     ACCESS = allow(Role.PORTAL)
+    ANSWER = OpenByCode.ANSWER
 
 
 class OfSession(Command, frozen=True):
@@ -164,6 +171,7 @@ class TryOwnPhone(OfSession, frozen=True):
 
     KIND = 108
     ACCESS = allow(Role.PORTAL)
+    ANSWER = answers.RECORD_KEY  # of the challenge
     to: str
     field: str
     method: Method
@@ -204,6 +212,7 @@ class ShowLink(Command, frozen=True):
     KIND = 203
     SINCE = 7
     ACCESS = allow(Role.OPERATOR)
+    ANSWER = answers.RECORD_KEY  # of the link
     user_id: str
     for_staff: bool = False  # as in ShowLinkRequest
 
@@ -246,6 +255,11 @@ class RequestSetupLink(Command, frozen=True):
     KIND = 354
     SINCE = 7
     ACCESS = allow(Role.FRONTEND)
+    ANSWER = answers.optional(  # the link's key, which is empty for an emailed link; None if the user gets no link
+        answers.AnswerType[bytes](
+            lambda key: key.hex() or "email", lambda text: b"" if text == "email" else bytes.fromhex(text)
+        )
+    )
     COST = 3
     user_id: str
     by_email: bool

@@ -50,7 +50,7 @@ def show_link(transaction: Transaction, command: ShowLink, context: Context) -> 
     shown = context.event("link_shown", command.user_id)
     # A welcome email that is sent later would replace this link.
     withheld = outbox.withhold_links(transaction, command.user_id, context) if command.for_staff else ()
-    return Result(Code.OK, token_id=expiring.key_of(secret).hex(), events=(shown, *withheld))
+    return Result(Code.OK, value=command.ANSWER.encode(expiring.key_of(secret)), events=(shown, *withheld))
 
 
 def _prepare(transaction: Transaction, user_id: str, context: Context) -> MailKind:

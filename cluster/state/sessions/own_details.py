@@ -115,9 +115,9 @@ def try_own_phone(transaction: Transaction, command: TryOwnPhone, context: Conte
         return Result(Code.OK, Reason.LIMITED)
     tried = TryPhone(command.to, command.method, command.language)
     begun = challenges.try_phone(transaction, tried, context, apart=context.is_strict)
-    if begun.token_id:
+    if challenge_id := tried.ANSWER.of(begun):
         own = sessions.access_of(transaction, session.user_id)
-        own = replace(own, tested=bytes.fromhex(begun.token_id), tested_field=command.field)
+        own = replace(own, tested=challenge_id, tested_field=command.field)
         sessions.write_access(transaction, session.user_id, own)
     return begun
 

@@ -29,7 +29,7 @@ def add_own_app(transaction: Transaction, command: AddOwnApp, context: Context) 
     pending = transaction.read(TOKENS, own.pending.encode())
     if pending is not None and pending.status is TokenStatus.PENDING and pending.user_id == session.user_id:
         if own.pending_in == command.session:
-            return Result(Code.OK, token_id=own.pending)
+            return Result(Code.OK, value=own.pending)
         lifecycle.remove_token(transaction, own.pending, pending)
     token_id, token = lifecycle.new_token(transaction, AddToken(session.user_id, TokenType.TOTP, pending=True), context)
     lifecycle.give(transaction, session.user_id, token_id, token, context, device_trust.added_by(context, session))

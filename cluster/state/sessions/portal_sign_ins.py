@@ -67,12 +67,12 @@ def open_by_passkey(transaction: Transaction, command: OpenByPasskey, context: C
     result = passkeys.verify_passkey(transaction, command, context)
     token = transaction.read(TOKENS, command.token_id.encode())
     if token is None or result.decision is not Decision.ACCEPT:
-        return replace(result, token_id="")
+        return replace(result, value="")
     confirmed = device_trust.counts_as_two(token)
     is_earlier = context.is_strict and confirmed and not device_trust.is_trusted(token)
     result = _opened(transaction, token.user_id, result, context, confirmed=confirmed, by_earlier_passkey=is_earlier)
     if token.unvouched and not token.approved:
-        key = bytes.fromhex(result.token_id)
+        key = command.ANSWER.of(result)
         session = sessions.session_of(transaction, key, context.now_ms)
         transaction.write(SESSIONS, key, replace(session, by_unvouched_passkey=True))
     return result
@@ -161,7 +161,7 @@ def _opened(
 ) -> Result:
     """The result of a proof, with the key of the session that it opens if it was accepted."""
     if result.decision is not Decision.ACCEPT:
-        return replace(result, token_id="")
+        return replace(result, value="")
     if proof is None:
         proof = proof_of(transaction, result.token_id)
     key, event = sessions.begin(
@@ -173,7 +173,7 @@ def _opened(
         for_pin=for_pin,
         by_earlier_passkey=by_earlier_passkey,
     )
-    return replace(result, token_id=key.hex(), events=(*result.events, event))
+    return replace(result, value=OpenByCode.ANSWER.encode(key), events=(*result.events, event))
 
 
 @handles(CloseSession)

@@ -25,7 +25,7 @@ from cluster.state.users.records import NOBODY, USER_DETAILS
 
 @handles(RequestSetupLink)
 def request_setup_link(transaction: Transaction, command: RequestSetupLink, context: Context) -> Result:
-    """The result's `token_id` is `email` or the key of the link. It is empty if the user gets no link now."""
+    """Email or show a setup link, if the rules and the rate limits allow one now."""
     verdict, _, required = requirements.required_for(transaction, command, context)
     if required.outcome is not (Outcome.EMAIL_LINK if command.by_email else Outcome.ENROLL):
         return RESULT_OK
@@ -36,13 +36,15 @@ def request_setup_link(transaction: Transaction, command: RequestSetupLink, cont
     if command.by_email:
         details = transaction.read(USER_DETAILS, user_id.encode()) or NOBODY
         outbox.put(transaction, MailKind.ENROLMENT, user_id, details.mail, details.language, context)
-        answer = "email"
+        key = b""
     else:
         drawn = links.drawn_for(transaction, context.client, context.request_id, user_id)
-        answer = expiring.key_of(links.put(transaction, user_id, drawn, context, for_pin=False, shown=True)).hex()
+        key = expiring.key_of(links.put(transaction, user_id, drawn, context, for_pin=False, shown=True))
     event = context.change("setup_link_requested", "email" if command.by_email else "page", user_id)
     event = replace(event, application=command.application, address=command.address)
-    return Result(Code.OK, token_id=answer, events=enforcement.events_of(event, verdict._replace(reported=())))
+    return Result(
+        Code.OK, value=command.ANSWER.encode(key), events=enforcement.events_of(event, verdict._replace(reported=()))
+    )
 
 
 def start_afresh(transaction: Transaction, user_id: str) -> None:

@@ -1,5 +1,6 @@
 """The commands of sign-ins, with the roles that may propose them."""
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.records import PinHash
@@ -203,6 +204,7 @@ class PutContinuation(Command, frozen=True):
 
     KIND = 2
     ACCESS = allow(Role.FRONTEND)
+    ANSWER = answers.RECORD_KEY
     COST = 4
     user_id: str
     contents: bytes
@@ -215,4 +217,5 @@ class TakeContinuation(Command, frozen=True):
     KIND = 27
     SINCE = 6
     ACCESS = allow(Role.FRONTEND)
+    ANSWER = answers.RECORD_KEY
     continuation_id: bytes

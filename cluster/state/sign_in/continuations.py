@@ -55,7 +55,7 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
     request = _short(context.request_id, _REQUEST_BYTES)
     key = minute.to_bytes(_MINUTE_BYTES, "big") + owner + rest_ms.to_bytes(2, "big") + request
     transaction.write(CONTINUATIONS, key, command.contents)
-    return Result(Code.OK, token_id=key.hex())
+    return Result(Code.OK, value=command.ANSWER.encode(key))
 
 
 @handles(TakeContinuation)
@@ -70,7 +70,7 @@ def take_continuation(transaction: Transaction, command: TakeContinuation, conte
     taken = command.continuation_id[:-_REQUEST_BYTES] + _short(context.request_id, _REQUEST_BYTES)
     transaction.delete(CONTINUATIONS, command.continuation_id)
     transaction.write(CONTINUATIONS, taken, contents)
-    return Result(Code.OK, token_id=taken.hex())
+    return Result(Code.OK, value=command.ANSWER.encode(taken))
 
 
 def continuation_of(reads: Reads, client: str, continuation_id: bytes) -> bytes | None:

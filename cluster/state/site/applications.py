@@ -85,7 +85,7 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     kind = "application_changed" if command.application else "application_removed"
     events = [context.change(kind, name), context.change("site_changed", str(revision))]
     events += [context.change("secret_set", name)] if version else []
-    return Result(Code.OK, token_id=f"{revision} {version}", events=tuple(events))
+    return Result(Code.OK, value=command.ANSWER.encode((revision, version)), events=tuple(events))
 
 
 def _is_offered(wanted: Application, before: Editable | None, index: ApplicationIndex) -> bool:

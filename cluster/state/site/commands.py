@@ -1,5 +1,6 @@
 """The commands of the site file, secrets and machines, with the roles that may propose them."""
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, allow
 from cluster.state.core.records import Role
 from cluster.state.site.records import Application, Kit, MachineReport, Parts
@@ -21,6 +22,7 @@ class ActivateSite(Command, frozen=True):
     KIND = 221
     SINCE = 7
     ACCESS = allow(Role.OPERATOR)
+    ANSWER = answers.NUMBER  # the revision
     COST = 200
     replaces: int
     file: Parts
@@ -36,6 +38,7 @@ class ChangeApplication(Command, frozen=True):
     KIND = 370
     SINCE = 7
     ACCESS = allow(Role.OPERATOR, console=True, passkey=True)
+    ANSWER = answers.pair(answers.NUMBER, answers.NUMBER)  # the revision, and the version of the secret
     COST = 200
     replaces: int
     name: str
@@ -80,6 +83,7 @@ class AddMachine(Command, frozen=True):
     KIND = 224
     SINCE = 7
     ACCESS = allow(Role.OPERATOR, proposer="node/")
+    ANSWER = answers.NUMBER
     name: str
     services: tuple[str, ...] = ()
     key_digest: bytes = b""  # as in IssueToMachine
@@ -142,6 +146,7 @@ class RequestCheck(Command, frozen=True):
     KIND = 230
     SINCE = 7
     ACCESS = allow(Role.OPERATOR)
+    ANSWER = answers.NUMBER
 
 
 class RecordKit(Command, frozen=True):

@@ -116,7 +116,7 @@ def add_machine(transaction: Transaction, command: AddMachine, context: Context)
         if transaction.packed(BARRED, member_id) is not None:
             raise Refused(Code.PERMISSION_DENIED, "machine_removed")
     enrolled_ms = enroll(transaction, command.name, command.services, context)
-    return context.changed("machine_added", command.name, str(enrolled_ms))
+    return context.changed("machine_added", command.name, command.ANSWER.encode(enrolled_ms))
 
 
 def is_taken(reads: Reads, name: str) -> bool:

@@ -74,7 +74,7 @@ def request_check(transaction: Transaction, _: RequestCheck, context: Context) -
     head = head_of(transaction)
     check_ms = max(context.now_ms, head.check_ms + 1)
     transaction.write(HEAD, SINGLE, replace(head, check_ms=check_ms))
-    return context.changed("site_check_requested", str(head.revision), str(check_ms))
+    return context.changed("site_check_requested", str(head.revision), RequestCheck.ANSWER.encode(check_ms))
 
 
 @handles(RecordKit)
@@ -98,7 +98,7 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     bind_secrets(transaction, wanted.uses, context)
     add_revision(transaction, command.file, wanted.applications, context)
     contents.tidy(transaction, command.file + command.needs, context)
-    return context.changed("site_changed", str(revision), str(revision))
+    return context.changed("site_changed", str(revision), command.ANSWER.encode(revision))
 
 
 def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex, context: Context) -> int:

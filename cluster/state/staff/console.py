@@ -93,17 +93,17 @@ def _opened(transaction: Transaction, user_id: str, result: Result, context: Con
     key = user_id.encode()
     staff = transaction.read(STAFF, key)
     if result.decision is not Decision.ACCEPT or staff is None:
-        return replace(result, token_id="")
+        return replace(result, value="")
     if proof_of(transaction, result.token_id) not in PROOFS:
-        return replace(result, reason=Reason.METHOD_NOT_ALLOWED, token_id="")
+        return replace(result, reason=Reason.METHOD_NOT_ALLOWED, value="")
     token = transaction.read(TOKENS, result.token_id.encode())
     if token is not None and not device_trust.opens_console(token, staff):
         return replace(result, reason=Reason.METHOD_NOT_ALLOWED)
     if is_locked(attempts.lockout_of(transaction, key), context.now_ms):
-        return replace(result, reason=Reason.LOCKED, token_id="")  # passkey verification ignores lockouts
+        return replace(result, reason=Reason.LOCKED, value="")  # passkey verification ignores lockouts
     proof = proof_of(transaction, result.token_id)
     session, event = sessions.begin(transaction, user_id, proof, context, confirmed=confirmed, in_console=True)
-    return replace(result, token_id=session.hex(), events=(*result.events, event))
+    return replace(result, value=OpenConsoleByCode.ANSWER.encode(session), events=(*result.events, event))
 
 
 def session_of(reads: Reads, key: bytes, now_ms: int) -> Session:

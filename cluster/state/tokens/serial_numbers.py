@@ -33,7 +33,7 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     is_numbered = bool(token.serial) or not command.serial
     is_assigned = token.user_id == command.user_id or not command.user_id
     if stored and is_numbered and is_assigned:
-        return Result(Code.OK, token_id=token_id)
+        return Result(Code.OK, value=token_id)
     if token.user_id and not is_assigned:
         raise Refused(Code.FAILED_PRECONDITION, "token_assigned")
     if not is_numbered:
@@ -47,7 +47,7 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         give(transaction, command.user_id, token_id, token, context)
     kind = "token_added" if stored is None else "token_numbered" if is_assigned else "token_assigned"
     event = context.change(kind, command.serial, command.user_id or token.user_id, token_id)
-    return Result(Code.OK, token_id=token_id, events=(event,))
+    return Result(Code.OK, value=token_id, events=(event,))
 
 
 def _stored(transaction: Transaction, command: PutToken) -> tuple[str, Token] | None:
@@ -76,23 +76,23 @@ def assign_token(transaction: Transaction, command: AssignToken, context: Contex
         raise Refused(Code.PERMISSION_DENIED, "user_id")
     token_id, token = _numbered(transaction, command.serial)
     if token.user_id == command.user_id:
-        return Result(Code.OK, token_id=token_id)
+        return Result(Code.OK, value=token_id)
     if token.user_id:
         raise Refused(Code.FAILED_PRECONDITION, "token_assigned")
     give(transaction, command.user_id, token_id, token, context)
     event = context.change("token_assigned", token.serial, command.user_id, token_id)
-    return Result(Code.OK, token_id=token_id, events=(event,))
+    return Result(Code.OK, value=token_id, events=(event,))
 
 
 @handles(UnassignToken)
 def unassign_token(transaction: Transaction, command: UnassignToken, context: Context) -> Result:
     token_id, token = _numbered(transaction, command.serial)
     if not token.user_id:
-        return Result(Code.OK, token_id=token_id)
+        return Result(Code.OK, value=token_id)
     take(transaction, token_id, token)
     transaction.write(TOKENS, token_id.encode(), replace(token, user_id=""))
     event = context.change("token_unassigned", token.serial, token.user_id, token_id)
-    return Result(Code.OK, token_id=token_id, events=(event,))
+    return Result(Code.OK, value=token_id, events=(event,))
 
 
 def _numbered(transaction: Transaction, serial: str) -> tuple[str, Token]:
