@@ -341,9 +341,8 @@ class State:
         return result
 
     def _may_propose(self, client: str, kind: int) -> bool:
-        command = self.vocabulary.rows[kind].command
-        access = command.ACCESS
-        if client.startswith(self._keys) and not issubclass(command, api_keys.PROPOSED):
+        access = self.vocabulary.rows[kind].command.ACCESS
+        if client.startswith(self._keys) and not access.key:
             return False
         if client.startswith(self._persons) and not access.console:
             return False

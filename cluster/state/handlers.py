@@ -4,6 +4,7 @@ To add a command:
 
 1. Write its class in the feature's `commands` module, with an unused `KIND` from 128 on, its `ACCESS`, and as
    `SINCE` the number that `core.commands.VERSION` has today. That version is open until the next release.
+   `ACCESS` has its `Effect` on users, and `ANSWER` the type of the value that it returns (`core.answers`).
 2. Write its handler in that feature, with the decorator `@handles(TheCommand)`.
 
 During an upgrade some nodes know only an earlier version. Services refuse the new command until every node has reported

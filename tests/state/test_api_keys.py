@@ -1,6 +1,5 @@
 """What apply lets an API key do. A service that forgot its own checks could not get past these."""
 
-from cluster.state.api_keys import keys
 from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
 from cluster.state.api_keys.records import API_KEYS, KEYS_MAX
 from cluster.state.clients.commands import RevokeClient
@@ -54,7 +53,7 @@ def test_a_key_changes_neither_the_cluster_nor_waiting_email():
     others = (adding("other"), RevokeApiKey("script"), RevokeClient("portal"), SetSettings(()), RetryMail(b""))
     for command in (*others, SetUserRole("alice", Role.OPERATOR)):
         assert cluster.run(command, client=KEY).code is Code.PERMISSION_DENIED, "a key changed the cluster"
-    proposed = {row.command for row in CURRENT.rows.values() if issubclass(row.command, keys.PROPOSED)}
+    proposed = {row.command for row in CURRENT.rows.values() if row.command.ACCESS.key}
     features = {command.__module__.split(".")[2] for command in proposed}
     assert features.isdisjoint({"api_keys", "clients", "mail", "members", "settings", "site"})
 

@@ -3,42 +3,23 @@
 A call with a key is logged under the identity `watchword://CLUSTER/key/NAME`, or `key/NAME/2` after the name was added
 again. This identity has the key's roles until the key expires or is revoked.
 
-A key is a password in a script, so it never counts as an operator's certificate. It may propose only the commands in
-PROPOSED and their variants, and it changes nothing about staff.
+A key is a password in a script, so it never counts as an operator's certificate. It may propose only the commands
+that declare `key=True`, and it changes nothing about staff.
 """
-
-from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.state.api_keys import records
 from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
 from cluster.state.api_keys.records import API_KEYS, ApiKey
-from cluster.state.app.commands import IssueActivation
-from cluster.state.challenges.commands import BeginChallenge, CancelChallenge, TryPhone
-from cluster.state.core.commands import Command
+from cluster.state.core.commands import NOT_ADMINISTRATIVE, Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import KEY
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.sessions.commands import SendEnrollment
-from cluster.state.sign_in import commands as sign_in
 from cluster.state.staff import protection
-from cluster.state.tokens import commands as tokens
-from cluster.state.users import commands as users
-
-# These need the user's own proof, so they are allowed for staff, too.
-_SIGN_INS: Final = (sign_in.Verify, sign_in.WithPin, sign_in.VerifyPasskey, BeginChallenge, CancelChallenge)
-PROPOSED: Final = (
-    *_SIGN_INS,
-    *(users.AddUser, users.EnableUser, users.DisableUser, users.DeleteUser, users.UnlockUser, users.PutUser),
-    *(users.BlockUser, users.UnblockUser, users.ReleaseAccount),
-    *(tokens.AddToken, tokens.ConfirmToken, tokens.ResyncToken, tokens.EnableToken, tokens.DisableToken),
-    *(tokens.DeleteToken, tokens.AssignToken, tokens.UnassignToken, tokens.ReportLost, tokens.ReleasePhones),
-    *(sign_in.SetPin, sign_in.IssueRecoveryCodes, sign_in.IssueBypass, SendEnrollment, IssueActivation, TryPhone),
-)
 
 
 def path_of(name: str, key: ApiKey) -> str:
@@ -57,7 +38,7 @@ def roles_of(reads: Reads, path: str, now_ms: int) -> frozenset[Role]:
 
 def check_staff(reads: Reads, command: Command) -> None:
     """Refuse a key's command that would change a staff account (PERMISSION_DENIED: `staff_by_key`)."""
-    if isinstance(command, _SIGN_INS):
+    if command.effect in NOT_ADMINISTRATIVE:
         return
     if any(protection.is_protected(reads, user_id) for user_id in protection.concerned(reads, command)):
         raise Refused(Code.PERMISSION_DENIED, "staff_by_key")

@@ -3,7 +3,7 @@
 from cluster.state.app.records import Answer, Answered
 from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.commands import OfSession
 
@@ -13,7 +13,7 @@ class IssueActivation(Command, frozen=True):
 
     KIND = 33
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, key=True, effect=Effect.FACTORS)
     user_id: str
 
 
@@ -46,7 +46,7 @@ class OpenVisit(Command, frozen=True):
 
     KIND = 36
     SINCE = 6
-    ACCESS = allow(Role.RELAY)
+    ACCESS = allow(Role.RELAY, effect=Effect.OWN_USE)
     token_id: str
     challenge: bytes
 
@@ -70,7 +70,7 @@ class AnswerByKey(Command, frozen=True):
 
     KIND = 16
     SINCE = 6
-    ACCESS = allow(Role.RELAY)
+    ACCESS = allow(Role.RELAY, effect=Effect.OWN_USE)
     ANSWER = answers.numbered(Answered)
     token_id: str
     challenge_id: bytes
@@ -90,7 +90,7 @@ class AnswerQuestion(OfDevice, frozen=True):
     """Answers a challenge. `number` is what the user typed. For an approval, `generated` is a PasskeyFacts."""
 
     KIND = 37
-    ACCESS = allow(Role.RELAY)
+    ACCESS = allow(Role.RELAY, effect=Effect.OWN_USE)
     ANSWER = answers.numbered(Answered)
     challenge_id: bytes
     answer: Answer
@@ -101,7 +101,7 @@ class SetPush(OfDevice, frozen=True):
     """Sets the URL and the keys for push messages to the device. An empty `address` turns them off."""
 
     KIND = 38
-    ACCESS = allow(Role.RELAY)
+    ACCESS = allow(Role.RELAY, effect=Effect.OWN_USE)
     address: str = ""
     p256dh: bytes = b""
     auth: bytes = b""

@@ -1,7 +1,7 @@
 """The commands of remembered browsers, with the roles that may propose them."""
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.records import Proof
 
@@ -11,7 +11,7 @@ class RememberBrowser(Command, frozen=True):
 
     KIND = 350
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     ANSWER = answers.TEXT  # the browser's id
     COST = 3
     user_id: str
@@ -28,7 +28,7 @@ class UseBrowser(Command, frozen=True):
 
     KIND = 351
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     ANSWER = answers.optional(answers.pair(answers.numbered(Proof), answers.NUMBER))  # how and when it signed in
     COST = 3
     user_id: str
@@ -45,7 +45,7 @@ class ForgetBrowser(Command, frozen=True):
 
     KIND = 352
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
     user_id: str
     browser_id: str
 

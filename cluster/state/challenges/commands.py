@@ -2,7 +2,7 @@
 
 from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.core.results import Next
 from cluster.state.users.records import Method
@@ -23,7 +23,7 @@ class BeginChallenge(Asked, frozen=True):
     """
 
     KIND = 42
-    ACCESS = allow(Role.FRONTEND, Role.PORTAL)
+    ACCESS = allow(Role.FRONTEND, Role.PORTAL, key=True, effect=Effect.OWN_USE)
     COST = 8
     user_id: str
     session: bytes
@@ -39,7 +39,7 @@ class BeginByLink(BeginChallenge, frozen=True):
     """Begins a portal's challenge for a user who has no PIN, but has a link to set one. See OpenByLink."""
 
     KIND = 124
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     COST = 1
     link: bytes = b""
     browser: bytes = b""
@@ -49,7 +49,7 @@ class TryPhone(Asked, frozen=True):
     """Sends an operator's test call or text message, which belongs to no sign-in."""
 
     KIND = 43
-    ACCESS = allow(Role.OPERATOR, console=True)
+    ACCESS = allow(Role.OPERATOR, console=True, key=True, effect=Effect.NONE)
     COST = 8
     to: str
     method: Method
@@ -61,7 +61,7 @@ class VerifyCaller(Asked, frozen=True):
 
     KIND = 372
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
     COST = 8
     user_id: str
     method: Method
@@ -71,7 +71,7 @@ class TellFormerPhone(Asked, frozen=True):
     """Sends a text message to the user's previous number after a directory has changed it."""
 
     KIND = 55
-    ACCESS = allow(Role.CONNECTOR)
+    ACCESS = allow(Role.CONNECTOR, effect=Effect.NONE)
     user_id: str
 
 
@@ -91,7 +91,7 @@ class BeginFacts(Record, frozen=True):
 class CancelChallenge(Command, frozen=True):
     KIND = 44
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.FRONTEND, Role.PORTAL, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.FRONTEND, Role.PORTAL, console=True, key=True, effect=Effect.NONE)
     challenge_id: bytes
 
 
@@ -140,5 +140,5 @@ class CountryRule(Record, frozen=True):
 class SetCountries(Command, frozen=True):
     KIND = 51
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, console=True)
+    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
     countries: tuple[CountryRule, ...]

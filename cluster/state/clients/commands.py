@@ -2,7 +2,7 @@
 
 from cluster.state.clients.records import IssuedCertificate, Step
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
 
 
@@ -31,7 +31,7 @@ class RenewClient(Command, frozen=True):
     """Issues a new certificate to the calling client. The fields are those of AddClient."""
 
     KIND = 62
-    ACCESS = allow(*Role)
+    ACCESS = allow(*Role, effect=Effect.NONE)
     key_digest: bytes
     lifetime_ms: int
     issuer_until_ms: int
@@ -91,7 +91,7 @@ class PutConnector(UnderLease, frozen=True):
 
 class ApproveConnector(Command, frozen=True):
     KIND = 115
-    ACCESS = allow(Role.OPERATOR, console=True)
+    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
     name: str
     run: str
 
@@ -114,7 +114,7 @@ class ReportHolder(Command, frozen=True):
 
     KIND = 441
     SINCE = 7
-    ACCESS = allow(*Role, proposer="node/")
+    ACCESS = allow(*Role, proposer="node/", effect=Effect.NONE)
     root: bytes
     reached: Step
     certificates: tuple[bytes, ...]

@@ -7,11 +7,28 @@ of the request's digest, because a retry has other random bytes.
 Each feature has its commands in its own `commands` module. `cluster.state.handlers` says how to add one.
 """
 
+from enum import Enum, auto
 from typing import ClassVar, Final, NamedTuple
 
 from cluster.state.core.records import COMMAND_VERSION_FIRST, Record, Role
 
 VERSION: Final = 8  # the highest command version that this program knows
+# The fields with which a command names the users whom it affects.
+USER_FIELDS: Final = frozenset({"user_id", "former_user_id", "token_id", "serial"})
+
+
+class Effect(Enum):
+    """What a command does to the users whom it names. `staff.protection` derives from it who is off limits."""
+
+    NONE = auto()  # it changes no user's account
+    OWN_USE = auto()  # the user signs in or uses self-service, which is open to all users
+    ACCOUNT = auto()  # administration, which no helpdesk or API key may use against staff
+    ENABLING = auto()  # as ACCOUNT, and no connector may either, because it undoes an operator's decision
+    DELETION = auto()  # as ACCOUNT, and no operator in the console may either
+    FACTORS = auto()  # as ACCOUNT, and against staff it needs an operator's certificate
+
+
+NOT_ADMINISTRATIVE: Final = (Effect.NONE, Effect.OWN_USE)
 
 
 class Access(NamedTuple):
@@ -21,11 +38,20 @@ class Access(NamedTuple):
     console: bool  # whether staff with these roles may also do it in the console, without a certificate
     proposer: str  # if not empty, any identity whose path in the cluster has this prefix is also allowed
     passkey: bool = False  # the console needs a session that a passkey opened within `staff.records.PROOF_MS`
+    key: bool = False  # whether an API key with one of these roles may propose the command
+    effect: Effect | None = None  # `vocabulary.check_declaration` says which commands need it
 
 
-def allow(*roles: Role, console: bool = False, proposer: str = "", passkey: bool = False) -> Access:
+def allow(
+    *roles: Role,
+    console: bool = False,
+    proposer: str = "",
+    passkey: bool = False,
+    key: bool = False,
+    effect: Effect | None = None,
+) -> Access:
     """Declare who has access. What outlasts a stolen session is allowed in the console only with `passkey`."""
-    return Access(frozenset(roles), console, proposer, passkey)
+    return Access(frozenset(roles), console, proposer, passkey, key, effect)
 
 
 class Command(Record, frozen=True):
@@ -35,6 +61,11 @@ class Command(Record, frozen=True):
     SINCE: ClassVar[int] = COMMAND_VERSION_FIRST  # the command version of the release that introduced it
     ACCESS: ClassVar[Access]
     COST: ClassVar[int] = 1  # the time to apply it, in code verifications (about 15 µs); limits groups and entries
+
+    @property
+    def effect(self) -> Effect | None:
+        """The declared effect. A command overrides this if some of its values have a stronger one."""
+        return self.ACCESS.effect
 
 
 class Barrier(Command, frozen=True):

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 
 from cluster.state.core.codec import Envelope
-from cluster.state.core.commands import Barrier, Command
+from cluster.state.core.commands import NOT_ADMINISTRATIVE, USER_FIELDS, Barrier, Command
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import Result
@@ -39,12 +39,25 @@ class Row(NamedTuple):
 ROWS: dict[int, Row] = {}  # of this program, by kind; `handles` fills it while the features are imported
 
 
+def check_declaration(command: type[Command]) -> None:
+    """Raise TypeError unless the command says who may use it, and against whom."""
+    name = command.__name__
+    if not {"KIND", "ACCESS"} <= vars(command).keys():
+        raise TypeError(f"{name} must declare its own KIND and ACCESS")
+    access, names_users = command.ACCESS, not USER_FIELDS.isdisjoint(command.__struct_fields__)
+    if access.effect is None:
+        if names_users or access.console or access.key or Role.HELPDESK in access.roles:
+            raise TypeError(f"{name} must declare what it does to users; add `effect=` to its ACCESS")
+    elif access.effect not in NOT_ADMINISTRATIVE and not names_users:
+        raise TypeError(f"{name} must name the user whom it changes in one of {sorted(USER_FIELDS)}")
+
+
 def handles(*commands: type[Command]) -> Callable[[H], H]:
     """Register a function as the handler of these commands. It returns a Result, or raises Refused."""
 
     def register(handler: H) -> H:
         for command in commands:
-            assert {"KIND", "ACCESS"} <= vars(command).keys(), f"{command.__name__} declares its own KIND and ACCESS"
+            check_declaration(command)
             assert command.KIND not in ROWS, f"{command.__name__} has the number of another command"
             ROWS[command.KIND] = Row(command, handler)
         return handler

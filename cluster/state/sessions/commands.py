@@ -3,7 +3,7 @@
 from enum import IntEnum
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
 from cluster.state.sign_in.records import PinHash
@@ -14,7 +14,7 @@ class OpenByCode(VerifyApart, frozen=True):
     """Opens a session if the passcode is accepted. The result has the session's key."""
 
     KIND = 63
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     ANSWER = answers.RECORD_KEY  # of the session
 
 
@@ -22,7 +22,7 @@ class OpenByPin(VerifyPinApart, frozen=True):
     """Opens a session if a passcode that begins with a PIN is accepted. The result has the session's key."""
 
     KIND = 64
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     ANSWER = OpenByCode.ANSWER
 
 
@@ -43,7 +43,7 @@ class OpenForPin(VerifyApart, frozen=True):
     """Opens a session that sets the first PIN, for a link and a code. The link is given as in OpenByLink."""
 
     KIND = 123
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     ANSWER = OpenByCode.ANSWER
     link: bytes = b""
     browser: bytes = b""
@@ -65,7 +65,7 @@ class OpenByCall(Command, frozen=True):
 
 class OpenByPasskey(VerifyPasskey, frozen=True):
     KIND = 68
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     ANSWER = OpenByCode.ANSWER
 
 
@@ -96,7 +96,7 @@ class CountPassword(Command, frozen=True):
 
     KIND = 76
     SINCE = 6
-    ACCESS = allow(Role.PORTAL, Role.CONSOLE)
+    ACCESS = allow(Role.PORTAL, Role.CONSOLE, effect=Effect.OWN_USE)
     session: bytes
     user_id: str
     step: PasswordStep = PasswordStep.COUNT
@@ -112,7 +112,7 @@ class AddOwnApp(OfSession, frozen=True):
 
 class ConfirmOwnApp(OfSession, frozen=True):
     KIND = 78
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     token_id: str
     code: str
     name: str = ""
@@ -132,14 +132,14 @@ class AddPasskey(OfSession, frozen=True):
 
 class RenameDevice(OfSession, frozen=True):
     KIND = 105
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     token_id: str
     name: str
 
 
 class RemoveDevice(OfSession, frozen=True):
     KIND = 106
-    ACCESS = allow(Role.PORTAL)
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
     token_id: str
 
 
@@ -202,7 +202,7 @@ class ReportSignIn(OfSession, frozen=True):
 class SendEnrollment(Command, frozen=True):
     KIND = 94
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     user_id: str
 
 
@@ -211,7 +211,7 @@ class ShowLink(Command, frozen=True):
 
     KIND = 203
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
     ANSWER = answers.RECORD_KEY  # of the link
     user_id: str
     for_staff: bool = False  # as in ShowLinkRequest
@@ -254,7 +254,7 @@ class RequestSetupLink(Command, frozen=True):
 
     KIND = 354
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     ANSWER = answers.optional(  # the link's key, which is empty for an emailed link; None if the user gets no link
         answers.AnswerType[bytes](
             lambda key: key.hex() or "email", lambda text: b"" if text == "email" else bytes.fromhex(text)

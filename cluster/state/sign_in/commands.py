@@ -1,7 +1,7 @@
 """The commands of sign-ins, with the roles that may propose them."""
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.records import PinHash
 
@@ -13,7 +13,7 @@ class Verify(Command, frozen=True):
     """
 
     KIND = 1
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
     user_id: str
     passcode: str
     token_id: str = ""
@@ -26,7 +26,7 @@ class VerifyApart(Verify, frozen=True):
 
     KIND = 28
     SINCE = 6
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
 
 
 class VerifyHidden(Verify, frozen=True):
@@ -34,7 +34,7 @@ class VerifyHidden(Verify, frozen=True):
 
     KIND = 125
     SINCE = 6
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
 
 
 class PinSplit(Record, frozen=True):
@@ -63,7 +63,7 @@ class VerifyPin(WithPin, frozen=True):
     """Verifies a passcode that begins with a PIN. `generated` is a PinGenerated without `hash`."""
 
     KIND = 30
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
 
 
 class VerifyPinApart(VerifyPin, frozen=True):
@@ -71,21 +71,21 @@ class VerifyPinApart(VerifyPin, frozen=True):
 
     KIND = 29
     SINCE = 6
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
 
 
 class ChangePin(WithPin, frozen=True):
     """Changes a user's PIN after verifying a passcode as in VerifyPin. `generated` is a PinGenerated."""
 
     KIND = 31
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
 
 
 class SetPin(Command, frozen=True):
     """An operator sets a user's PIN. `generated` is a PinGenerated."""
 
     KIND = 32
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
     user_id: str
     must_change: bool = False
 
@@ -95,7 +95,7 @@ class ImportPin(Command, frozen=True):
 
     KIND = 390
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
     user_id: str
     hash: PinHash
 
@@ -108,7 +108,7 @@ class RehashPin(Command, frozen=True):
 
     KIND = 391
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND, Role.PORTAL, Role.CONSOLE)
+    ACCESS = allow(Role.FRONTEND, Role.PORTAL, Role.CONSOLE, effect=Effect.OWN_USE)
     user_id: str
 
 
@@ -135,7 +135,7 @@ class IssueRecoveryCodes(Command, frozen=True):
     """Replaces a user's recovery codes. `generated`: salt and fingerprints of the new codes (factors.recovery)."""
 
     KIND = 40
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
     user_id: str
 
 
@@ -143,7 +143,7 @@ class IssueBypass(Command, frozen=True):
     """Replaces a user's bypass. `generated`: salt and fingerprint of the new one (factors.recovery)."""
 
     KIND = 41
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     user_id: str
     seconds: int
     reason: str
@@ -154,7 +154,7 @@ class IssueOpenBypass(IssueBypass, frozen=True):
 
     KIND = 84
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
 
 
 class Exempt(Command, frozen=True):
@@ -166,7 +166,7 @@ class Exempt(Command, frozen=True):
 
     KIND = 83
     SINCE = 6
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     user_id: str
     network: bool = False
     remembered_ms: int = 0
@@ -183,7 +183,7 @@ class VerifyPasskey(Command, frozen=True):
 
     KIND = 67
     SINCE = 6
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
     user_id: str
     token_id: str
     challenge: bytes
@@ -203,7 +203,7 @@ class PutContinuation(Command, frozen=True):
     """Stores data that a front end has encrypted, for `ttl_ms` of log time. The result has its id."""
 
     KIND = 2
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     ANSWER = answers.RECORD_KEY
     COST = 4
     user_id: str

@@ -1,7 +1,7 @@
 """The commands of the site file, secrets and machines, with the roles that may propose them."""
 
 from cluster.state.core import answers
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
 from cluster.state.site.records import Application, Kit, MachineReport, Parts
 
@@ -37,7 +37,7 @@ class ChangeApplication(Command, frozen=True):
 
     KIND = 370
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=True)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.NONE)
     ANSWER = answers.pair(answers.NUMBER, answers.NUMBER)  # the revision, and the version of the secret
     COST = 200
     replaces: int

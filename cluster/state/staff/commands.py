@@ -1,6 +1,6 @@
 """The commands of staff, with the roles that may propose them."""
 
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.commands import OfSession, OpenByCode, OpenByPasskey, OpenByPin
 from cluster.state.staff.records import WaitingChange
@@ -10,17 +10,17 @@ class OpenConsoleByCode(OpenByCode, frozen=True):
     """Opens a console session for a user who has a role."""
 
     KIND = 85
-    ACCESS = allow(Role.CONSOLE)
+    ACCESS = allow(Role.CONSOLE, effect=Effect.OWN_USE)
 
 
 class OpenConsoleByPin(OpenByPin, frozen=True):
     KIND = 86
-    ACCESS = allow(Role.CONSOLE)
+    ACCESS = allow(Role.CONSOLE, effect=Effect.OWN_USE)
 
 
 class OpenConsoleByPasskey(OpenByPasskey, frozen=True):
     KIND = 87
-    ACCESS = allow(Role.CONSOLE)
+    ACCESS = allow(Role.CONSOLE, effect=Effect.OWN_USE)
 
 
 class UseSession(OfSession, frozen=True):
@@ -35,7 +35,7 @@ class SetUserRole(Command, frozen=True):
 
     KIND = 89
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.ACCOUNT)
     user_id: str
     role: Role | None
 
@@ -45,7 +45,7 @@ class ApproveDevices(Command, frozen=True):
 
     KIND = 206
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
     user_id: str
     token_ids: tuple[str, ...]
 
@@ -55,7 +55,7 @@ class DecideChange(Command, frozen=True):
 
     KIND = 207
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.ACCOUNT)
     user_id: str
     change: WaitingChange
     approve: bool

@@ -7,52 +7,20 @@ covers users with a role in the console, and users who have the name of an opera
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from cluster.state.app.commands import IssueActivation
-from cluster.state.core.commands import Command
+from cluster.state.core.commands import Command, Effect
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import serial_key
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import Transaction
-from cluster.state.sessions.commands import SendEnrollment
 from cluster.state.sign_in import one_time_codes
-from cluster.state.sign_in.commands import IssueBypass, IssueOpenBypass
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
-from cluster.state.tokens.commands import (
-    AssignToken,
-    ConfirmToken,
-    DeleteToken,
-    DisableToken,
-    EnableToken,
-    ReleasePhones,
-    ReportLost,
-    ResyncToken,
-    UnassignToken,
-)
 from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS
-from cluster.state.users.commands import DeleteUser, EnableUser, PutUser
+from cluster.state.users.commands import PutUser
 from cluster.state.users.fields import FIELDS
 from cluster.state.users.records import UserDetails
 
 PROTECTED_FIELDS: Final = frozenset(name for name, field in FIELDS.items() if field.protected)
-# The commands with which a helpdesk or the console may change the factors of users who are not staff.
-_OF_FACTORS: Final = frozenset(
-    {
-        ConfirmToken,
-        ResyncToken,
-        EnableToken,
-        DisableToken,
-        DeleteToken,
-        AssignToken,
-        UnassignToken,
-        IssueBypass,
-        IssueOpenBypass,
-        IssueActivation,
-        SendEnrollment,
-        ReportLost,
-        ReleasePhones,
-    }
-)
 
 
 def is_protected(reads: Reads, user_id: str) -> bool:
@@ -65,9 +33,9 @@ def check(reads: Reads, command: Command, context: Context) -> None:
     PERMISSION_DENIED: `user_id` for a helpdesk, and `staff_member` for an operator in the console. A helpdesk's
     certificate also may not change the factors of the user who has the same name.
     """
-    is_of_factors = type(command) in _OF_FACTORS or (isinstance(command, DeleteUser) and context.person is not None)
-    # These would undo an operator's decision, such as to disable a staff member.
-    overrules = isinstance(command, EnableUser) or (isinstance(command, PutUser) and command.follow_source)
+    effect = command.effect
+    is_of_factors = effect is Effect.FACTORS or (effect is Effect.DELETION and context.person is not None)
+    overrules = effect is Effect.ENABLING
     if not (is_of_factors or (overrules and Role.CONNECTOR in context.roles)) or context.is_operator_certificate:
         return
     for user_id in concerned(reads, command):

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
 from cluster.state.tokens.records import TokenType
 from factors.otp import SECRET_BYTES, STEP_NONE, Algorithm
@@ -17,7 +17,7 @@ class AddToken(Command, frozen=True):
     """
 
     KIND = 20
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
     user_id: str
     type: TokenType
     algorithm: Algorithm = Algorithm.SHA1
@@ -32,21 +32,21 @@ class AddUsedToken(AddToken, frozen=True):
     """Enrolls a TOTP token that was used in another cluster. Codes that were accepted there are not accepted here."""
 
     KIND = 26
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
     last_step: int = STEP_NONE
     drift_steps: int = 0
 
 
 class ConfirmToken(Command, frozen=True):
     KIND = 21
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     token_id: str
     code: str
 
 
 class ResyncToken(Command, frozen=True):
     KIND = 22
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     COST = 1_000
     token_id: str
     first_code: str
@@ -55,19 +55,19 @@ class ResyncToken(Command, frozen=True):
 
 class EnableToken(Command, frozen=True):
     KIND = 23
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     token_id: str
 
 
 class DisableToken(Command, frozen=True):
     KIND = 24
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     token_id: str
 
 
 class DeleteToken(Command, frozen=True):
     KIND = 25
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     token_id: str
 
 
@@ -93,7 +93,7 @@ class PutToken(AddUsedToken, frozen=True):
 
     KIND = 120
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
     serial: str = ""
 
 
@@ -102,7 +102,7 @@ class AssignToken(Command, frozen=True):
 
     KIND = 121
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     serial: str
     user_id: str
 
@@ -112,7 +112,7 @@ class UnassignToken(Command, frozen=True):
 
     KIND = 122
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     serial: str
 
 
@@ -124,7 +124,7 @@ class ReportLost(Command, frozen=True):
 
     KIND = 204
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     user_id: str
     kept: tuple[str, ...] = ()
 
@@ -134,5 +134,5 @@ class ReleasePhones(Command, frozen=True):
 
     KIND = 205
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     user_id: str

@@ -2,7 +2,7 @@
 
 from enum import IntEnum
 
-from cluster.state.core.commands import Command, allow
+from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users.records import Method
@@ -10,19 +10,19 @@ from cluster.state.users.records import Method
 
 class AddUser(Command, frozen=True):
     KIND = 10
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ACCOUNT)
     user_id: str
 
 
 class EnableUser(Command, frozen=True):
     KIND = 11
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ENABLING)
     user_id: str
 
 
 class DisableUser(Command, frozen=True):
     KIND = 12
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ACCOUNT)
     user_id: str
 
 
@@ -30,13 +30,13 @@ class DeleteUser(Command, frozen=True):
     """Deletes the user and everything that belongs to the user alone."""
 
     KIND = 13
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.DELETION)
     user_id: str
 
 
 class UnlockUser(Command, frozen=True):
     KIND = 14
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.ACCOUNT)
     user_id: str
 
 
@@ -58,7 +58,7 @@ class PutUser(Command, frozen=True):
     """
 
     KIND = 110
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, key=True, effect=Effect.ACCOUNT)
     COST = 4
     user_id: str
     presence: Presence = Presence.ANY
@@ -70,13 +70,17 @@ class PutUser(Command, frozen=True):
     follow_source: bool = False
     former_user_id: str = ""
 
+    @property
+    def effect(self) -> Effect | None:
+        return Effect.ENABLING if self.follow_source else self.ACCESS.effect
+
 
 class MoveUser(PutUser, frozen=True):
     """As PutUser, for a user whose directory entry has a new id. The user keeps tokens and PIN."""
 
     KIND = 116
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, key=True, effect=Effect.ACCOUNT)
     COST = 4
     former_source_id: str = ""
 
@@ -93,7 +97,7 @@ class SetGroupMethods(Command, frozen=True):
 
     KIND = 54
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, console=True)
+    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
     group: str
     methods: tuple[Method, ...]
 
@@ -103,7 +107,7 @@ class BlockUser(Command, frozen=True):
 
     KIND = 52
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, console=True)
+    ACCESS = allow(Role.OPERATOR, console=True, key=True, effect=Effect.ACCOUNT)
     user_id: str
     seconds: int
     reason: str
@@ -112,7 +116,7 @@ class BlockUser(Command, frozen=True):
 class UnblockUser(Command, frozen=True):
     KIND = 53
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.ACCOUNT)
     user_id: str
 
 
@@ -121,7 +125,7 @@ class ForgetUser(Command, frozen=True):
 
     KIND = 56
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.ACCOUNT)
     user_id: str
 
 
@@ -130,7 +134,7 @@ class ReportFraud(Command, frozen=True):
 
     KIND = 373
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     user_id: str
     application: str
     address: str
@@ -141,7 +145,7 @@ class ReviewFraudReport(Command, frozen=True):
 
     KIND = 374
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True)
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
     user_id: str
     at_ms: int
 
@@ -151,7 +155,7 @@ class BindAccount(Command, frozen=True):
 
     KIND = 160
     SINCE = 7
-    ACCESS = allow(Role.FRONTEND)
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     user_id: str
     account: str
 
@@ -161,5 +165,5 @@ class ReleaseAccount(Command, frozen=True):
 
     KIND = 161
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.ACCOUNT)
     user_id: str
