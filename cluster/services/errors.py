@@ -323,6 +323,11 @@ class ErrorKind(Enum):
         "get the present ones with `watchword rules show`, and make your change there",
         "replaces",
     )
+    SIMILAR_USER = _precondition(
+        "this name may be another spelling of an existing user's name, with or without a domain",
+        "change that user, or add this one on the command line with an operator's certificate",
+        "user_id",
+    )
     RULES_SHUT_OUT = _precondition(
         "with these rules, no operator could open the console, now or after an `until`",
         "allow a method that an operator has in the rules that name the console",

@@ -219,6 +219,10 @@ class State:
         """One committed record as it is stored."""
         return self._store.packed(table, key)
 
+    def find(self, table: Table[Any], term: bytes) -> list[bytes]:
+        """The sorted keys of the committed records that have this term."""
+        return self._store.find(table, term)
+
     def pieces(self, table: Table[Any]) -> Frozen:
         """Return an immutable view of a table. A piece that has not changed stays the same object."""
         return self._store.pieces(table)

@@ -7,7 +7,7 @@ from typing import Any, Protocol, TypeVar
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import NO_ACCESS, STRICT_SINCE, AccessContext, Record, Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Result
-from cluster.state.core.store import Table
+from cluster.state.core.store import IDENTITY, SINGLE, Table
 from cluster.state.rules.deciding import NO_RULES, RuleIndex
 from cluster.state.settings.records import Rules
 
@@ -71,3 +71,11 @@ class Reads(Protocol):
     def read(self, table: Table[R], key: bytes) -> R | None: ...
     def packed(self, table: Table[Any], key: bytes) -> bytes | None: ...
     def keys(self, table: Table[Any]) -> Sequence[bytes]: ...
+    def find(self, table: Table[Any], term: bytes) -> list[bytes]: ...
+
+
+def command_version_of(reads: Reads) -> int:
+    """The cluster's command version, for code that also runs outside of a handler."""
+    identity = reads.read(IDENTITY, SINGLE)
+    assert identity is not None, "every state has one"
+    return identity.command_version

@@ -13,6 +13,7 @@ from msgspec.structs import astuple
 from cluster.state.core.copy_on_write import CopyOnWriteDict, Frozen
 from cluster.state.core.records import ClusterIdentity, RequestKey
 from cluster.state.core.sorted_keys import SortedKeys
+from cluster.state.core.term_index import TermIndex, Terms
 
 R = TypeVar("R")
 
@@ -27,7 +28,7 @@ LARGE_IN_ORDER: Final[list["Table[Any]"]] = []
 class Table(Generic[R]):
     """A table's name and the type of its records."""
 
-    __slots__ = ("_later_defaults", "decode", "later_fields", "name", "single", "unpacked")
+    __slots__ = ("_later_defaults", "decode", "later_fields", "name", "single", "terms", "unpacked")
 
     def __init__(
         self,
@@ -39,6 +40,7 @@ class Table(Generic[R]):
         later_fields: int = 0,
         of_user: bool = False,
         in_order: bool = False,
+        terms: Terms | None = None,
     ) -> None:
         """Declare a table, and add it to every store.
 
@@ -46,6 +48,7 @@ class Table(Generic[R]):
         `later_fields`: how many fields at the end of the record the first release with this table does not have.
         `of_user`: its keys are user ids, and a record is renamed and deleted with its user.
         `in_order`: it may have a million records, and is read in the order of its keys.
+        `terms`: what `find` finds a record by.
         """
         assert name not in TABLES, f"there is only one table {name}"
         TABLES[name] = self
@@ -56,6 +59,7 @@ class Table(Generic[R]):
         self.name = name
         self.decode = msgspec.msgpack.Decoder(record).decode
         self.single = single
+        self.terms = terms
         self.unpacked = unpacked
         self.later_fields = later_fields
         self._later_defaults = getattr(record, "__struct_defaults__", ())[-later_fields:] if later_fields else ()
@@ -78,12 +82,13 @@ REQUEST_KEY: Final = Table("request_key", RequestKey, single=True)
 class Store:
     """All tables. Only `commit` changes them, after `loading` has filled them."""
 
-    __slots__ = ("_orders", "_tables")
+    __slots__ = ("_indexes", "_orders", "_tables")
 
     def __init__(self) -> None:
         self._tables = {name: CopyOnWriteDict() for name in TABLES}
         # The sorted keys. Large tables always have them, and other tables after the first call of `ordered`.
         self._orders: dict[str, SortedKeys | list[bytes]] = {table.name: SortedKeys() for table in LARGE_IN_ORDER}
+        self._indexes = {name: TermIndex(table.terms) for name, table in TABLES.items() if table.terms}
 
     def read(self, table: Table[R], key: bytes) -> R | None:
         packed = self._tables[table.name].get(key)
@@ -91,6 +96,10 @@ class Store:
 
     def packed(self, table: Table[Any], key: bytes) -> bytes | None:
         return self._tables[table.name].get(key)
+
+    def find(self, table: Table[Any], term: bytes) -> list[bytes]:
+        """The sorted keys of the records that have this term."""
+        return self._indexes[table.name].find(term)
 
     def single(self, table: Table[R]) -> R:
         """The record of a table that has exactly one record."""
@@ -127,6 +136,9 @@ class Store:
         self._tables[name] = records
         if name in self._orders:
             self._orders[name] = SortedKeys.of(keys)
+        if index := self._indexes.get(name):
+            for key, packed in records.items():
+                index.add(key, packed)
 
     def commit(self, writes: Mapping[tuple[str, bytes], bytes | None]) -> None:
         """Apply a transaction's writes. None deletes a record."""
@@ -134,6 +146,8 @@ class Store:
             records = self._tables[name]
             if name in self._orders and (packed is None) == (key in records):
                 self._reorder(self._orders[name], key, add=packed is not None)
+            if name in self._indexes:
+                self._indexes[name].replace(key, records.get(key), packed)
             if packed is None:
                 records.discard(key)
             else:
@@ -176,6 +190,15 @@ class Transaction:
         for (name, key), packed in self.writes.items():
             if name == table.name:
                 (keys.discard if packed is None else keys.add)(key)
+        return sorted(keys)
+
+    def find(self, table: Table[Any], term: bytes) -> list[bytes]:
+        """As `Store.find`, including this transaction's changes."""
+        assert table.terms is not None, "the table has an index"
+        keys = set(self._store.find(table, term))
+        for (name, key), packed in self.writes.items():
+            if name == table.name:
+                (keys.add if packed is not None and term in table.terms(key, packed) else keys.discard)(key)
         return sorted(keys)
 
     def before(self, table: Table[Any]) -> Sequence[bytes]:

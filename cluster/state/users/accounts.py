@@ -20,7 +20,7 @@ from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, FAILURES, FAILUR
 from cluster.state.tokens import deleted_tokens
 from cluster.state.tokens.lifecycle import existing_token, forget_token
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import former_users, identities
+from cluster.state.users import former_users, identities, resolver
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails, existing_user
@@ -33,6 +33,7 @@ def add_user(transaction: Transaction, command: AddUser, context: Context) -> Re
         raise Refused(Code.INVALID_ARGUMENT, "user_id")
     if transaction.packed(USERS, key) is not None:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
+    resolver.check_new_name(transaction, command.user_id, context)
     transaction.write(USERS, key, User(enabled=True, created_ms=context.now_ms))
     return context.done("user_added", command.user_id)
 

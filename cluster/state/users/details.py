@@ -25,7 +25,7 @@ from cluster.state.sessions import links
 from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
-from cluster.state.users import identities
+from cluster.state.users import identities, resolver
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
 from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser
 from cluster.state.users.fields import (
@@ -111,6 +111,7 @@ def _added(transaction: Transaction, command: PutUser, context: Context, values:
     key = command.user_id.encode()
     if context.is_strict and context.person is not None:
         staff_protection.permitted(transaction, command, values, NOBODY, context)
+    resolver.check_new_name(transaction, command.user_id, context, command.source_id if command.lease else "")
     enabled = values.pop(ENABLED, True)
     details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
     transaction.write(USERS, key, User(enabled=enabled, created_ms=context.now_ms))
@@ -160,8 +161,11 @@ def _renamed(
 ) -> Result:
     """Rename a user. There is an event for each id, so that the audit trail of either shows the change."""
     key = command.user_id.encode()
+    resolver.check_new_name(transaction, command.user_id, context, command.source_id, command.former_user_id)
     identities.prepare_rename(transaction, command.former_user_id, command.user_id, context)
     rename_user(transaction, command.former_user_id, command.user_id, former)
+    if context.command_version >= resolver.SINCE:
+        resolver.keep_former_name(transaction, command.former_user_id, command.user_id)
     before = transaction.read(USER_DETAILS, key) or NOBODY
     result = _changed(transaction, command, context, values, former, before)
     renamed = [context.event("user_renamed", name) for name in (command.former_user_id, command.user_id)]

@@ -6,6 +6,7 @@ from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Table, Transaction
 from cluster.state.users.fields import Method as Method  # noqa: PLC0414 - exported with the records that hold it
+from cluster.state.users.spellings import split_name
 
 SOURCE_ID_CHARACTERS_MAX: Final = 128
 PHONE_DELAY_MS: Final = 24 * 3600 * 1000
@@ -108,16 +109,36 @@ class Binding(Record, frozen=True):
     bound_by: str  # an identity, stored as in Attempt
 
 
+def _short_name(key: bytes, _packed: bytes) -> tuple[bytes, ...]:
+    """A name without a domain needs no term, because it is the key."""
+    short = split_name(key)[0]
+    return () if short == key else (short,)
+
+
+def _source_id(_key: bytes, packed: bytes) -> tuple[bytes, ...]:
+    source_id = USER_DETAILS.decode(packed).source_id
+    return (source_id.encode(),) if source_id else ()
+
+
+def _former_short_names(_key: bytes, packed: bytes) -> set[bytes]:
+    return {split_name(each.encode())[0] for each in FORMER_NAMES.decode(packed)}
+
+
 _USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
-USERS: Final = Table("users", User, later_fields=2, of_user=True, in_order=True)  # by user id
+USERS: Final = Table("users", User, later_fields=2, of_user=True, in_order=True, terms=_short_name)  # by user id
 USER_DETAILS: Final = Table(
-    "people", UserDetails, later_fields=len(UserDetails.__struct_fields__) - _USER_FIELDS_AT_FIRST, of_user=True
+    "people",
+    UserDetails,
+    later_fields=len(UserDetails.__struct_fields__) - _USER_FIELDS_AT_FIRST,
+    of_user=True,
+    terms=_source_id,
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
 BLOCKS: Final = Table("blocks", Block, of_user=True)  # by user id
 FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=True, in_order=True)  # by user id
-FORMER_USERS: Final = Table("former_users", FormerUser)  # by user id
+FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by user id
+FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=True, terms=_former_short_names)  # by user id
 PERMANENT_IDS: Final = Table(
     "permanent_ids", bytes, of_user=True
 )  # of users who were renamed, by user id: see `identities`
