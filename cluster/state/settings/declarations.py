@@ -65,6 +65,7 @@ class Declaration(NamedTuple):
     initial: int | str  # the value in new clusters
     risk: str  # if the default is unsafe, what it allows; `initial` is then the safe value
     needs_certificate: bool  # it decides who gets into the console or the cluster, so the console cannot change it
+    remedy: str  # the command that previews and removes the risk, if there is a better one than `settings set`
 
 
 _declared: Final[list[Declaration]] = []
@@ -81,10 +82,13 @@ def _declare(
     initial: V | None = None,
     risk: str = "",
     needs_certificate: bool = False,
+    remedy: str = "",
 ) -> V:
     """Record the declaration of the next field of `Settings`, and return the field's default."""
     first = default if initial is None else initial
-    _declared.append(Declaration(default, allowed, group, label, meaning, since, first, risk, needs_certificate))
+    _declared.append(
+        Declaration(default, allowed, group, label, meaning, since, first, risk, needs_certificate, remedy)
+    )
     return default
 
 
@@ -587,6 +591,20 @@ class Settings(Record, frozen=True):
         " nodes, if there is one.",
         since=7,
     )
+    lenient_unknown_address: int = _declare(
+        1,
+        SWITCH,
+        Group.SERVERS,
+        said("Unknown IP addresses match only rules that deny access"),
+        meaning="Whether a sign-in from an [unknown IP address](rules-reference.md#unknown-addresses-and-groups)"
+        " matches `networks` only in rules that deny. Otherwise it must satisfy every rule that it could match. It is"
+        " on in a cluster that was upgraded from 0.3.0 or earlier.",
+        since=8,
+        initial=0,
+        risk="users can avoid a rule for their network by hiding their IP address",
+        needs_certificate=True,
+        remedy="rules tighten",
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:
@@ -616,4 +634,5 @@ def unsafe_settings(settings: Settings, command_version: int) -> Iterator[tuple[
     for name, each in DECLARATIONS.items():
         if each.risk and each.since <= command_version and getattr(settings, name) == each.default:
             safe = ("on" if each.initial else "off") if each.allowed == SWITCH else each.initial
-            yield name, f"{each.risk}: run `watchword settings set {name} {safe}` to prevent this"
+            command = each.remedy or f"settings set {name} {safe}"
+            yield name, f"{each.risk}: run `watchword {command}` to prevent this"
