@@ -35,6 +35,8 @@ _NO_ADDRESS = tuple(
         (r"^[^<]*\s[^<]*@[^<]*$|<[^>]*$", "beside a name, the address needs < and > around it"),
     )
 )
+# Emails a minute by default. Exchange Online accepts 30, and alerts need some of them.
+PACES = {"smtp.office365.com": 25, "smtp.gmail.com": 60}
 PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 
@@ -63,6 +65,12 @@ class Configuration:
     notices: tuple[str, ...] = ()  # warnings for the administrator, such as about unused or suspicious templates
     look: Look = field(default_factory=Look)
 
+    @property
+    def interval_s(self) -> float:
+        """The pause after each email, which keeps the connector within the provider's rate limit."""
+        per_minute = self.options.per_minute or PACES.get(self.server.host.lower())
+        return 60 / per_minute if per_minute else 0.0
+
     def sample(self, kind: str, language: str) -> Text:
         """Render an email with example values."""
         values = {**SAMPLES[kind], **SAMPLE_USER}
@@ -88,8 +96,8 @@ def load_configuration(path: Path) -> Configuration:
         return Configuration(
             options,
             base / options.profile,
-            _server(options.server, base),
-            Letterhead(_address("sender", options.sender), _reply_to(options), logo),
+            server_of(options.server, base),
+            Letterhead(address_of("sender", options.sender), _reply_to(options), logo),
             templates,
             url,
             (*warnings_about_options(options, templates, base), *notices),
@@ -114,7 +122,7 @@ def _known(look: Look, *, has_logo: bool) -> dict[str, str]:
     }
 
 
-def _address(option: str, text: str) -> Address:
+def address_of(option: str, text: str) -> Address:
     """Parse a sender's address. Its local part must be ASCII, or the server and all recipients would need SMTPUTF8."""
     address = parse_address(text)
     if address is None and "ß" in text.rpartition("@")[2]:
@@ -136,7 +144,7 @@ def _address(option: str, text: str) -> Address:
 
 
 def _reply_to(options: Options) -> Address | None:
-    return _address("reply_to", options.reply_to) if options.reply_to else None
+    return address_of("reply_to", options.reply_to) if options.reply_to else None
 
 
 def _enrollment_url(options: EnrollmentOptions) -> str:
@@ -145,7 +153,7 @@ def _enrollment_url(options: EnrollmentOptions) -> str:
     return "" if options.allowed is False else options.url
 
 
-def _server(options: ServerOptions, base: Path) -> Server:
+def server_of(options: ServerOptions, base: Path) -> Server:
     if options.tls == "none" and not is_this_machine(options.host):
         raise ConfigurationError(
             'server.tls: "none" is only allowed for a server on this machine, since emails contain initial PINs',

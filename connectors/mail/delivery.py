@@ -27,11 +27,21 @@ from aiosmtplib import (
 
 from connectors.mail.configuration import Server
 from connectors.mail.errors import MailServerUnavailable
-from connectors.mail.refusals import NO_PASSWORDS, PERMANENT, codes_of, judged, login_advice, takes_no_passwords
+from connectors.mail.refusals import (
+    DAILY_LIMIT,
+    NO_PASSWORDS,
+    PERMANENT,
+    codes_of,
+    is_daily_limit,
+    judged,
+    login_advice,
+    takes_no_passwords,
+)
 from connectors.outgoing import open_socket, problem_of
 
 HEADER_CHARACTERS_MAX: Final = 120
 AUTHENTICATION_REQUIRED: Final = 530  # RFC 4954, section 6
+_FULL_NAME: Final = re.compile(r"(?!localhost)([a-z0-9-]+\.)+[a-z][a-z0-9-]*", re.IGNORECASE | re.ASCII)
 _SMTP_ERRORS: Final = (SMTPException, OSError)  # raised by the library for connections and answers that fail
 
 
@@ -49,6 +59,7 @@ class Delivery:
     fate: Fate
     why: str = ""
     broken_off: bool = field(default=False, compare=False)  # the server fell silent, or closed the connection
+    at_daily_limit: bool = False
 
 
 class MailServer:
@@ -79,7 +90,7 @@ class MailServer:
         smtp = SMTP(
             hostname=server.host,
             sock=connection,
-            local_hostname=own_name,
+            local_hostname=greeting(own_name, connection.getsockname()[0]),
             timeout=server.timeout_s,
             use_tls=server.tls_first,
             start_tls=server.tls is not None and not server.tls_first,
@@ -142,7 +153,9 @@ class MailServer:
                 await smtp.rset()
             self._hear(error.message)
             refusal = judged(error.code, error.message, "" if sender.addr_spec == to.addr_spec else sender.addr_spec)
-            return Delivery(Fate.NEVER if refusal.final else Fate.LATER, refusal.why)
+            return Delivery(
+                Fate.NEVER if refusal.final else Fate.LATER, refusal.why, at_daily_limit=refusal.at_daily_limit
+            )
         except _SMTP_ERRORS as error:
             await self.close()
             return Delivery(if_disconnected, _code_of(error), broken_off=True)
@@ -154,6 +167,13 @@ class MailServer:
             with suppress(*_SMTP_ERRORS):
                 await smtp.quit()
             smtp.close()
+
+
+def greeting(name: str, address: str) -> str:
+    """Return the name for EHLO: a full host name, or else this end's address as a literal (RFC 5321, section 4.1.4)."""
+    if _FULL_NAME.fullmatch(name):
+        return name
+    return f"[IPv6:{address.partition('%')[0]}]" if ":" in address else f"[{address}]"
 
 
 async def _log_in(smtp: SMTP, server: Server, token: str, name: str) -> None:
@@ -185,6 +205,9 @@ async def _log_in(smtp: SMTP, server: Server, token: str, name: str) -> None:
 def _server_error(error: Exception, server: str, *, with_token: bool = False) -> MailServerUnavailable:
     """Build an error that affects all emails, not just one message."""
     if isinstance(error, SMTPResponseException):
+        if is_daily_limit(error.message):
+            problem = f"{server} accepts no more email for now: {_code_of(error)}: {DAILY_LIMIT}"
+            return MailServerUnavailable(problem, advice="wait, and invite fewer users a day")
         if error.code < PERMANENT:
             return MailServerUnavailable(f"{server} is not ready: {_code_of(error)}")
         is_login = isinstance(error, SMTPAuthenticationError)

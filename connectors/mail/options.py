@@ -66,4 +66,5 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
     logo: str = ""
     accent_color: Accent = ""
     help_url: HelpUrl = ""
+    per_minute: Annotated[int, Meta(ge=1, le=60_000)] | None = None
     lease: LeaseName = "mail"

@@ -33,6 +33,7 @@ POLL_S: Final = 2.0  # between checks for new emails
 POLLS_UNTIL_RETAKEN: Final = 15  # if no waiting email was due, ask again after half a minute
 SERVER_RETRY_S: Final = 15.0  # between attempts to reach the mail server
 SERVER_TRIES_MAX: Final = 4  # then another connector may try
+LIMIT_RETRY_S: Final = 120.0  # at the daily limit, further attempts would only postpone every email in the queue
 RECORD_RETRY_S: Final = 1.0  # between attempts to record a result in the cluster
 FINISH_S: Final = 15.0  # less than the remaining time of a lease that is renewed in time
 FIRST_WAIT_S: Final = 60.0
@@ -79,6 +80,7 @@ class Outbox:
         cluster_id: str,
         log: FilteringBoundLogger,
         *,
+        interval_s: float = 0.0,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._cluster = cluster
@@ -87,10 +89,12 @@ class Outbox:
         self._cluster_id = cluster_id
         self._log = log
         self._sleep = sleep
+        self._interval_s = interval_s
+        self._is_at_limit = False  # whether the provider named its daily limit in the last round
         # Emails that the mail server has accepted, but the cluster has not recorded yet. They survive a lost lease.
         self._accepted: set[str] = set()
         self._recorded_error: str | None = None  # None if the cluster's record is unknown
-        self._broken_off = ""  # the error, if the server broke off a message in the last round that had mail
+        self._round_error = ""  # the error, if the server was at fault for a message in the last round that had mail
         self._more = 0  # emails that were waiting besides the last ones taken, and may be due
         self._not_due = 0  # emails that were waiting when none was due
         self._polls = 0  # the number of polls since then
@@ -115,9 +119,11 @@ class Outbox:
                 await self._sleep(SERVER_RETRY_S)
                 continue
             failures = 0
-            if not begun:
+            if not begun or self._is_at_limit:
                 await asyncio.gather(*(server.close() for server in self._servers))
-                await self._sleep(POLL_S)
+                await self._sleep(LIMIT_RETRY_S if self._is_at_limit else POLL_S)
+            elif self._interval_s:
+                await self._sleep(begun * self._interval_s)
 
     async def finish(self) -> None:
         """Stop taking emails, and wait up to 15 s until the results of those being sent are recorded."""
@@ -128,6 +134,7 @@ class Outbox:
     async def send_some(self, lease: HeldLease) -> int:
         """Send emails that are due, one for each connection. Returns the number of emails taken."""
         async with self._round:
+            self._is_at_limit = False
             return await self._send_some(lease)
 
     async def _send_some(self, lease: HeldLease) -> int:
@@ -148,8 +155,8 @@ class Outbox:
                 raise end
         # A server that greets us may still break off every message, so only a round with mail clears that error.
         if taken:
-            self._broken_off = next((end for end in ends if isinstance(end, str) and end), "")
-        await self._record_server_error(lease, self._broken_off)
+            self._round_error = next((end for end in ends if isinstance(end, str) and end), "")
+        await self._record_server_error(lease, self._round_error)
         return len(taken)
 
     def _is_none_due(self, waiting: int) -> bool:
@@ -158,7 +165,7 @@ class Outbox:
         return waiting == self._not_due and self._polls < POLLS_UNTIL_RETAKEN
 
     async def _send(self, lease: HeldLease, mail: Mail, server: MailServer) -> str:
-        """Send one message and record its result. Returns the error for the status if the server broke it off."""
+        """Send one message and record its result. Returns the error for the status if the server is at fault."""
         if mail.mail_id in self._accepted:
             await self._finish(lease, mail, Outcome.OUTCOME_SENT)
             return ""
@@ -183,6 +190,9 @@ class Outbox:
                 await self._retry_later(lease, mail, Outcome.OUTCOME_RETRY, delivery.why)
             case Fate.UNKNOWN:
                 await self._retry_later(lease, mail, Outcome.OUTCOME_UNCERTAIN, delivery.why)
+        if delivery.at_daily_limit:
+            self._is_at_limit = True
+            return f"the mail server accepts no more email for now: {delivery.why}"
         return f"the mail server broke off a message: {delivery.why}" if delivery.broken_off else ""
 
     async def _deliver(self, mail: Mail, server: MailServer) -> Delivery:

@@ -57,7 +57,7 @@ _SERVERS: Final = (
 )
 _WAITS: Final = (
     ("server.user may not use the sender's mailbox", re.compile("mailbox logon failure", re.IGNORECASE)),
-    ("it limits how much may be sent", re.compile(r"sending (?:limit|quota)|rate limit|daily limit", re.IGNORECASE)),
+    ("it limits how much may be sent", re.compile(r"sending (?:limit|quota)|rate limit", re.IGNORECASE)),
     ("the sender's own mailbox is full", re.compile(r"Submission\.Exception:QuotaExceeded")),
     ("it wants a second try (greylisting)", re.compile(r"gr[ae]y.?list", re.IGNORECASE)),
     (
@@ -65,6 +65,9 @@ _WAITS: Final = (
         re.compile(r"mailbox (?:is )?full|over.?quota|quota exceeded|out of storage", re.IGNORECASE),
     ),
 )
+# Exchange Online has a limit for each mailbox and one for the tenant. Google has one for accounts and one for relays.
+_DAILY_LIMIT: Final = re.compile(r"SubmissionQuotaExceeded|\bdaily (?:\w+ ){0,3}(?:limit|quota)", re.IGNORECASE)
+DAILY_LIMIT: Final = "it limits how much may be sent in a day"
 _BY_POLICY: Final = re.compile("did not meet the criteria|does not have access rights", re.IGNORECASE)
 _APP_PASSWORD: Final = re.compile(r"\bapp(?:lication)?(?:[ -]specific)? password|authori[sz]ation code", re.IGNORECASE)
 _BARRED: Final = re.compile(
@@ -84,6 +87,7 @@ class Refusal:
 
     final: bool
     why: str
+    at_daily_limit: bool = False
 
 
 def codes_of(code: int, text: str) -> str:
@@ -111,6 +115,8 @@ def judged(code: int, text: str, sender: str = "") -> Refusal:
     text = text.replace(f"<{sender}>", "sender") if sender else text
     enhanced, words = _enhanced(text), _ADDRESS.sub("", text)
     codes = codes_of(code, text)
+    if is_daily_limit(words):
+        return Refusal(final=False, why=f"{codes}: {DAILY_LIMIT}", at_daily_limit=True)
     if code < PERMANENT:
         return _later(codes, _reason(_WAITS, words))
     if enhanced in {*_NO_MAILBOX, "5.4.1"} and _RECIPIENT in words.lower():
@@ -137,6 +143,11 @@ def _reason(known: Sequence[tuple[str, re.Pattern[str]]], words: str) -> str:
 
 def _later(codes: str, reason: str) -> Refusal:
     return Refusal(final=False, why=f"{codes}: {reason}" if reason else codes)
+
+
+def is_daily_limit(text: str) -> bool:
+    """Whether the text says that the sender has used up the provider's limit for a day."""
+    return _DAILY_LIMIT.search(text) is not None
 
 
 def takes_no_passwords(text: str) -> bool:

@@ -23,7 +23,9 @@ async def run(configuration: Configuration, log: FilteringBoundLogger) -> NoRetu
         log.warning("template_doubtful", what=notice)
     async with cluster_client(configuration.profile) as client:
         servers = [MailServer(configuration.server) for _ in range(options.server.connections)]
-        outbox = Outbox(client, configuration, servers, await cluster_id(client), log)
+        outbox = Outbox(
+            client, configuration, servers, await cluster_id(client), log, interval_s=configuration.interval_s
+        )
         sending = asyncio.ensure_future(always_under_lease(client, options.lease, outbox.work, log))
         try:
             await asyncio.wait({sending})

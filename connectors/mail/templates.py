@@ -1,8 +1,8 @@
 """Renders the email templates (Jinja2, in its sandbox). The operator's custom templates replace the built-in ones.
 
-A language's folder has a `.txt` file for each kind of email (`new-user`, `enrolment`, `updated-user`, `initial-pin`,
-`choose-pin`, `confirmation`), whose first line is `Subject: …`. It can have `.html` files too. The built-in folders are
-`languages/TAG/mail/`, and the operator's directory has `TAG/`. `template_notices` finds unused files.
+A language's folder has a `.txt` file for each kind of email in KINDS, whose first line is `Subject: …`. It can have
+`.html` files too. The built-in folders are `languages/TAG/mail/`, and the operator's directory has `TAG/`.
+`template_notices` finds unused files.
 """
 
 import re
@@ -69,6 +69,7 @@ SAMPLES: Final[Mapping[str, Mapping[str, Any]]] = {
     "initial-pin": {"pin": SHOWN_PIN, "codes_alone": False},
     "choose-pin": {"url": EXAMPLE_LINK, "expires": _SAMPLE_TIME},
     "confirmation": {"pin": SHOWN_PIN},
+    "locked-out": {"changed_at": _SAMPLE_TIME},
 }
 LIKENESS_MIN: Final = 0.8  # the similarity needed to suggest a name for a mistyped variable
 KINDS: Final = tuple(SAMPLES)

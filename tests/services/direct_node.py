@@ -61,8 +61,8 @@ ROLES: Mapping[str, frozenset[Role]] = {
     **{role.value: frozenset({role}) for role in Role},
     "everything": frozenset({Role.OPERATOR, Role.FRONTEND}),
 }
-# For tests that list clients. The API has no name for the role of agents, since no client can be given it.
-CLIENT_ROLES = {name: roles for name, roles in ROLES.items() if Role.AGENT not in roles}
+# For tests that list clients. The API has no name for the roles of agents and alerts, which no client can be given.
+CLIENT_ROLES = {name: roles for name, roles in ROLES.items() if roles.isdisjoint({Role.AGENT, Role.ALERTS})}
 
 
 def first_state(

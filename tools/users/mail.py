@@ -31,6 +31,7 @@ class Template(StrEnum):
     INITIAL_PIN = "initial-pin"
     CHOOSE_PIN = "choose-pin"
     CONFIRMATION = "confirmation"
+    LOCKED_OUT = "locked-out"
 
 
 TemplateOption = Annotated[Template, typer.Option("--template", help="The type of email.")]

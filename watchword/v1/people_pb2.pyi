@@ -100,6 +100,8 @@ class _MailKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_MailKind.Val
     """To a user who needs a PIN to sign in, and has none."""
     MAIL_KIND_CONFIRMATION: _MailKind.ValueType  # 6
     """A code with which the user confirms a session in the portal. It is in `pin`."""
+    MAIL_KIND_LOCKED_OUT: _MailKind.ValueType  # 7
+    """A correct password was followed by a lockout."""
 
 class MailKind(_MailKind, metaclass=_MailKindEnumTypeWrapper): ...
 
@@ -116,6 +118,8 @@ MAIL_KIND_CHOOSE_PIN: MailKind.ValueType  # 5
 """To a user who needs a PIN to sign in, and has none."""
 MAIL_KIND_CONFIRMATION: MailKind.ValueType  # 6
 """A code with which the user confirms a session in the portal. It is in `pin`."""
+MAIL_KIND_LOCKED_OUT: MailKind.ValueType  # 7
+"""A correct password was followed by a lockout."""
 Global___MailKind: _TypeAlias = MailKind  # noqa: Y015
 
 @_typing.final

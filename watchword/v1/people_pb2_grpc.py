@@ -99,8 +99,9 @@ class PeopleServicer:
         raise NotImplementedError('Method not implemented!')
 
     def TakeMail(self, request, context):
-        """Returns the emails that are due, oldest first, with their data and initial PINs, and marks a delivery attempt as
-        started for each. Report each outcome with FinishMail, under the same lease.
+        """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
+        Those that a user is waiting for come first, then security notices, and then the others, each oldest first.
+        Report each outcome with FinishMail, under the same lease.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

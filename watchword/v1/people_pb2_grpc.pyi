@@ -39,8 +39,9 @@ class PeopleStub:
     CheckPeople: _grpc.UnaryUnaryMultiCallable[_people_pb2.PutPeopleRequest, _people_pb2.PutPeopleResponse]
     """Returns the response that PutPeople would give now, checking each change separately. Changes nothing."""
     TakeMail: _grpc.UnaryUnaryMultiCallable[_people_pb2.TakeMailRequest, _people_pb2.TakeMailResponse]
-    """Returns the emails that are due, oldest first, with their data and initial PINs, and marks a delivery attempt as
-    started for each. Report each outcome with FinishMail, under the same lease.
+    """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
+    Those that a user is waiting for come first, then security notices, and then the others, each oldest first.
+    Report each outcome with FinishMail, under the same lease.
     """
     FinishMail: _grpc.UnaryUnaryMultiCallable[_people_pb2.FinishMailRequest, _people_pb2.FinishMailResponse]
     ListMail: _grpc.UnaryUnaryMultiCallable[_people_pb2.ListMailRequest, _people_pb2.ListMailResponse]
@@ -61,8 +62,9 @@ class PeopleAsyncStub(PeopleStub):
     CheckPeople: _aio.UnaryUnaryMultiCallable[_people_pb2.PutPeopleRequest, _people_pb2.PutPeopleResponse]  # type: ignore[assignment]
     """Returns the response that PutPeople would give now, checking each change separately. Changes nothing."""
     TakeMail: _aio.UnaryUnaryMultiCallable[_people_pb2.TakeMailRequest, _people_pb2.TakeMailResponse]  # type: ignore[assignment]
-    """Returns the emails that are due, oldest first, with their data and initial PINs, and marks a delivery attempt as
-    started for each. Report each outcome with FinishMail, under the same lease.
+    """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
+    Those that a user is waiting for come first, then security notices, and then the others, each oldest first.
+    Report each outcome with FinishMail, under the same lease.
     """
     FinishMail: _aio.UnaryUnaryMultiCallable[_people_pb2.FinishMailRequest, _people_pb2.FinishMailResponse]  # type: ignore[assignment]
     ListMail: _aio.UnaryUnaryMultiCallable[_people_pb2.ListMailRequest, _people_pb2.ListMailResponse]  # type: ignore[assignment]
@@ -98,8 +100,9 @@ class PeopleServicer(metaclass=_abc_1.ABCMeta):
         request: _people_pb2.TakeMailRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_people_pb2.TakeMailResponse, _abc.Awaitable[_people_pb2.TakeMailResponse]]:
-        """Returns the emails that are due, oldest first, with their data and initial PINs, and marks a delivery attempt as
-        started for each. Report each outcome with FinishMail, under the same lease.
+        """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
+        Those that a user is waiting for come first, then security notices, and then the others, each oldest first.
+        Report each outcome with FinishMail, under the same lease.
         """
 
     @_abc_1.abstractmethod

@@ -63,6 +63,7 @@ from cluster.state.core.records import NO_ACCESS, AccessContext, Role
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.mail.lockouts import locked_out
 from cluster.state.rules import enforcement
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import Rule
@@ -388,7 +389,10 @@ def _check_pin(
         locked = attempts.count_failure(transaction, key, context, attempts.counted_for(context))
         latest = Attempt(context.now_ms, Reason.WRONG, "", context.client_short, command.application, command.address)
         attempts.remember(transaction, key, latest)
-        raise Rejected(Reason.WRONG, *([context.event("user_locked", command.user_id)] if locked else []))
+        if not locked:
+            raise Rejected(Reason.WRONG)
+        after_password = has_password if at_portal else context.access.password
+        raise Rejected(Reason.WRONG, locked_out(transaction, command.user_id, context, after_password=after_password))
     if at_portal:
         transaction.delete(FAILED_CONFIRMATIONS, key)
     return False

@@ -24,6 +24,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Next, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.mail.lockouts import locked_out
 from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import FAILURES, FAILURES_APART, PINS, Attempt
 from cluster.state.users import blocks, fraud_reports
@@ -124,7 +125,7 @@ def _stepped(
     if Effect.FAILURE in effect and is_code:  # a wrong digit is a typing error, not a guess
         key = before.user_id.encode()
         if attempts.count_failure(transaction, key, context, FAILURES_APART if before.apart else FAILURES):
-            events.append(context.event("user_locked", before.user_id))
+            events.append(locked_out(transaction, before.user_id, context, after_password=before.place.password))
             after = replace(after, state=State.REFUSED)
     if not after.state.is_open:
         after = replace(after, ended_ms=context.now_ms, reason=REASONS[after.state])

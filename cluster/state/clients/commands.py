@@ -41,7 +41,7 @@ class AcquireLease(Command, frozen=True):
     """Acquires a lease for `ttl_ms` of log time. The result has the epoch."""
 
     KIND = 80
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.AGENT)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.ALERTS, Role.AGENT)
     ANSWER = answers.NUMBER  # the epoch
     name: str
     ttl_ms: int
@@ -51,7 +51,7 @@ class RenewLease(Command, frozen=True):
     """Extends a held lease to `ttl_ms` from now."""
 
     KIND = 81
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.AGENT)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.ALERTS, Role.AGENT)
     ANSWER = answers.NUMBER  # the epoch
     name: str
     epoch: int
@@ -60,7 +60,7 @@ class RenewLease(Command, frozen=True):
 
 class ReleaseLease(Command, frozen=True):
     KIND = 82
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.AGENT)
+    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.ALERTS, Role.AGENT)
     ANSWER = answers.optional(answers.NUMBER)  # the epoch, if it was still held
     name: str
     epoch: int
@@ -85,7 +85,7 @@ class UnderLease(Command, frozen=True):
 
 class PutConnector(UnderLease, frozen=True):
     KIND = 114
-    ACCESS = allow(Role.CONNECTOR, Role.CALLER, Role.MAILER)
+    ACCESS = allow(Role.CONNECTOR, Role.CALLER, Role.MAILER, Role.ALERTS)
     memory: bytes
 
 

@@ -19,10 +19,12 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.members.versions import ROLES_SINCE
 from cluster.state.site.records import RENEWAL, TURN
 
 CALLERS_SINCE: Final = 6  # the command version
 MAIL: Final = "mail"
+ALERTS: Final = "watchword/alerts"
 _EPOCH_BITS: Final = 32
 _NODE_NAME: Final = re.compile(r"node:[a-z-]{1,32}")  # names of other leases have no colon
 
@@ -58,6 +60,8 @@ def _check_role(name: str, context: Context) -> None:
     """
     if context.is_strict and (name in {TURN, RENEWAL}) is not (Role.AGENT in context.roles):  # their only ones
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")
+    if context.command_version >= ROLES_SINCE[Role.ALERTS] and (name == ALERTS) is not (Role.ALERTS in context.roles):
+        raise Refused(Code.FAILED_PRECONDITION, "lease_role")  # any other holder could silence the alerts
     is_for_callers = context.command_version >= CALLERS_SINCE and name in LEASE_OF.values()
     others = context.roles - {Role.CALLER} - (set() if name.startswith(MAIL) else {Role.MAILER})
     if Role.CALLER not in context.roles if is_for_callers else not others:

@@ -39,6 +39,7 @@ class Role(StrEnum):
     MAILER = "mailer"
     API = "api"  # forwards calls that carry an API key
     AGENT = "agent"  # only the certificates of machines have it
+    ALERTS = "alerts"  # holds the lease of the alerts connector; only that service of a site has it
 
 
 class ClusterIdentity(Record, frozen=True):

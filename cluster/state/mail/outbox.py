@@ -8,19 +8,20 @@ Each user has a list of pending emails (`user_mails`). It follows a rename, and 
 user who later gets the old user id receives none of these emails.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from hashlib import blake2b
-from typing import Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Refused, Result
-from cluster.state.core.store import Transaction
+from cluster.state.core.store import Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
 from cluster.state.mail.records import (
+    AWAITED_MAILS,
     INVITED,
     MAIL_ERROR_CHARACTERS_MAX,
     MAIL_WAIT_MS_MAX,
@@ -29,6 +30,7 @@ from cluster.state.mail.records import (
     MAILS_MAX,
     MAILS_OF_A_USER_MAX,
     MAILS_TAKEN_MAX,
+    NOTICE_MAILS,
     UNWELCOMED,
     USER_MAILS,
     Mail,
@@ -42,6 +44,9 @@ from cluster.state.users.records import USER_DETAILS, UserDetails
 RETRIED_MAX: Final = 1_000  # by one command
 LOOKED_AT_MAX: Final = 5_000  # by one command, which takes some milliseconds
 DETAILS_SINCE: Final = 7  # the command version
+URGENT_SINCE: Final = 8
+_URGENT: Final = (AWAITED_MAILS, NOTICE_MAILS)
+_NOTICES: Final = frozenset({MailKind.UPDATED_USER, MailKind.LOCKED_OUT})
 _NUMBER_BYTES: Final = 8
 
 
@@ -56,9 +61,10 @@ def put(
     pin: str = "",
     changed: tuple[str, ...] = (),
     device: tuple[str, ...] = (),
+    is_awaited: bool = False,
 ) -> None:
-    """Add an email to the outbox. FAILED_PRECONDITION: `mails_max`."""
-    if _is_full(transaction, user_id):
+    """Add an email to the outbox. `is_awaited`: the user has just asked for it. FAILED_PRECONDITION: `mails_max`."""
+    if is_full(transaction, user_id):
         raise Refused(Code.FAILED_PRECONDITION, "mails_max")
     # The id depends on the request, so it is the same on every node. It reveals nothing about the request.
     request = f"{context.client}\n{context.request_id}\n{kind}\n{to}".encode()
@@ -67,6 +73,23 @@ def put(
     device = device if context.command_version >= DETAILS_SINCE else ()
     transaction.write(MAILS, key, Mail(kind, user_id, to, language, context.now_ms, pin, changed, device=device))
     transaction.write(USER_MAILS, user_id.encode(), (*_mail_ids(transaction, user_id), key))
+    if context.command_version >= URGENT_SINCE:
+        if is_awaited or kind is MailKind.CONFIRMATION:
+            transaction.write(AWAITED_MAILS, key, True)
+        elif kind in _NOTICES:
+            transaction.write(NOTICE_MAILS, key, True)
+
+
+def next_in_line(keys_of: Callable[[Table[Any]], Sequence[bytes]]) -> list[bytes]:
+    """Return the ids of the emails that one command looks at: the urgent ones, and then the oldest."""
+    return [*dict.fromkeys(key for table in (*_URGENT, MAILS) for key in keys_of(table)[:LOOKED_AT_MAX])]
+
+
+def _dequeue(transaction: Transaction, mail_id: bytes) -> None:
+    transaction.delete(MAILS, mail_id)
+    for table in _URGENT:
+        if transaction.packed(table, mail_id) is not None:
+            transaction.delete(table, mail_id)
 
 
 def notify_of_change(
@@ -125,7 +148,7 @@ def _notify(
     addresses = [address for address in dict.fromkeys(addresses) if address]
     if not changed or not (details.notify or always) or not addresses:
         return ()
-    if _is_full(transaction, user_id, len(addresses)):
+    if is_full(transaction, user_id, len(addresses)):
         return (context.event("mail_failed", user_id),)
     for address in addresses:
         put(
@@ -141,7 +164,7 @@ def _notify(
     return ()
 
 
-def _is_full(transaction: Transaction, user_id: str, more: int = 1) -> bool:
+def is_full(transaction: Transaction, user_id: str, more: int = 1) -> bool:
     """Whether the outbox is full, or `more` emails would exceed this user's limit."""
     if len(_mail_ids(transaction, user_id)) + more > MAILS_OF_A_USER_MAX:
         return True
@@ -178,7 +201,7 @@ def withhold(transaction: Transaction, user_id: str, context: Context) -> tuple[
         waiting = transaction.read(MAILS, mail_id)
         if waiting is not None and not waiting.begun_epoch:
             events.append(context.event("mail_withheld", waiting.user_id))
-        transaction.delete(MAILS, mail_id)
+        _dequeue(transaction, mail_id)
         transaction.delete(MAILS_FAILED, mail_id)
     return tuple(events)
 
@@ -197,12 +220,12 @@ def withhold_links(transaction: Transaction, user_id: str, context: Context) -> 
 
 @handles(TakeMail)
 def take_mail(transaction: Transaction, command: TakeMail, context: Context) -> Result:
-    """Take the oldest emails that are due, up to `most`, and set their `begun_by` to this request."""
+    """Take the next emails that are due, up to `most`, and set their `begun_by` to this request."""
     check_lease(transaction, command.lease, command.epoch, context)
     if not 0 < command.most <= MAILS_TAKEN_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "most")
     taken, events = 0, []
-    for key in transaction.before(MAILS)[:LOOKED_AT_MAX]:
+    for key in next_in_line(transaction.before):
         mail = transaction.read(MAILS, key)
         assert mail is not None, "every key of the table has a record"
         if mail.begun_epoch == command.epoch or context.now_ms < mail.next_ms:
@@ -245,7 +268,7 @@ def _is_outdated(mail: Mail, to: str, context: Context) -> bool:
 
 def _withheld(transaction: Transaction, mail_id: bytes, mail: Mail, context: Context) -> Event:
     """Delete an email that must not be sent."""
-    transaction.delete(MAILS, mail_id)
+    _dequeue(transaction, mail_id)
     _unlist(transaction, mail_id, mail.user_id)
     return context.event("mail_withheld", mail.user_id)
 
@@ -267,7 +290,7 @@ def finish_mail(transaction: Transaction, command: FinishMail, context: Context)
         next_ms = context.now_ms + command.retry_after_ms
         transaction.write(MAILS, command.mail_id, replace(tried, begun_ms=begun_ms, next_ms=next_ms))
         return Result(Code.OK)
-    transaction.delete(MAILS, command.mail_id)
+    _dequeue(transaction, command.mail_id)
     is_invitation = mail.link and mail.kind is not MailKind.CHOOSE_PIN
     if is_invitation and command.outcome is Outcome.SENT and context.command_version >= DETAILS_SINCE:
         transaction.write(INVITED, mail.user_id.encode(), True)

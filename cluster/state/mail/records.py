@@ -22,6 +22,7 @@ class MailKind(IntEnum):
     INITIAL_PIN = 4
     CHOOSE_PIN = 5
     CONFIRMATION = 6
+    LOCKED_OUT = 7
 
 
 class Mail(Record, frozen=True):
@@ -52,3 +53,7 @@ USER_MAILS: Final = Table(
 )  # the ids of a user's emails in both tables, by user id
 UNWELCOMED: Final = Table("unwelcomed", bool, of_user=True)  # users who still await their welcome email, by user id
 INVITED: Final = Table("invited", bool, of_user=True)  # users who were sent a link to enroll, by user id
+# Waiting emails that go before the others: a user is waiting for the first kind, and the second are security notices.
+AWAITED_MAILS: Final = Table("awaited_mails", bool, in_order=True)  # by id
+NOTICE_MAILS: Final = Table("notice_mails", bool, in_order=True)  # by id
+LOCKOUT_NOTICES: Final = Table("lockout_notices", int, of_user=True)  # when the last one was written, by user id

@@ -34,6 +34,7 @@ from cluster.state.users.fields import version_needed_by
 ROLES_SINCE: Final = {
     **dict.fromkeys((Role.CALLER, Role.PORTAL, Role.RELAY, Role.CONSOLE), 6),
     **dict.fromkeys((Role.EXEMPTIONS, Role.MAILER, Role.API, Role.AGENT), 7),
+    Role.ALERTS: 8,
 }
 
 

@@ -35,7 +35,7 @@ def request_setup_link(transaction: Transaction, command: RequestSetupLink, cont
     transaction.write(SELF_ENROLLED, user_id.encode(), True)
     if command.by_email:
         details = transaction.read(USER_DETAILS, user_id.encode()) or NOBODY
-        outbox.put(transaction, MailKind.ENROLMENT, user_id, details.mail, details.language, context)
+        outbox.put(transaction, MailKind.ENROLMENT, user_id, details.mail, details.language, context, is_awaited=True)
         key = b""
     else:
         drawn = links.drawn_for(transaction, context.client, context.request_id, user_id)

@@ -25,6 +25,7 @@ from cluster.state.core.results import (
 )
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.mail.lockouts import locked_out
 from cluster.state.rules import enforcement
 from cluster.state.rules.deciding import Verdict as RuleVerdict
 from cluster.state.rules.records import Rule
@@ -176,7 +177,9 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
         transaction.write(counted, key, Failures(*after))
         locked_now = is_locked(after, context.now_ms)
     _record(transaction, key, command, context, found)
-    more: tuple[Event, ...] = (context.event("user_locked", command.user_id),) if locked_now else ()
+    more: tuple[Event, ...] = ()
+    if locked_now:
+        more = (locked_out(transaction, command.user_id, context, after_password=context.access.password),)
     if found.reason in ACCEPTANCES:
         more = challenge_ends.end_by_code(transaction, key, context, texted=found.token_id == TEXT_MESSAGE)
         failure_budget.note_address(transaction, key, command.address, context)

@@ -1,0 +1,102 @@
+"""The order of the outbox, the notice after a lockout, and the lease of the alerts connector."""
+
+import pytest
+
+from cluster.state.clients.commands import AcquireLease
+from cluster.state.clients.leases import ALERTS
+from cluster.state.core.codec import pack
+from cluster.state.core.records import AccessContext, Role
+from cluster.state.mail import outbox, reads
+from cluster.state.mail.commands import FinishMail, Outcome, TakeMail
+from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS, MailKind
+from cluster.state.sessions.commands import MailConfirmation, SendEnrollment
+from cluster.state.sign_in.commands import Verify
+from cluster.state.users.commands import DeleteUser, PutUser, UnlockUser
+from tests.state.accounts import CLIENTS, PORTAL, Accounts
+from tests.state.fixtures import FRONTEND, Driver, new_state
+
+MAIL = "anna@example.org"
+
+
+def lock_out(cluster, user_id="anna", password=True, client=CLIENTS[Role.FRONTEND]):
+    """Fail until the user is locked out, and unlock the user. Returns the number of waiting emails."""
+    for _ in range(100):
+        cluster.requests += 1
+        wrong, access = f"w{cluster.requests:07}", AccessContext("vpn", password=password)
+        packed = pack(Verify(user_id, wrong, "", "vpn", ""), request_id=wrong, client=client, access=access)
+        if any(each.kind == "user_locked" for each in cluster.entry([packed])[0][0].events):
+            cluster.run(UnlockUser(user_id))
+            return cluster.state.count(MAILS)
+    raise AssertionError("no lockout")
+
+
+def send_next(cluster):
+    epoch, request_id, client = cluster.network.epochs["mail"], cluster.draw(4).hex(), CLIENTS[Role.CONNECTOR]
+    cluster.ok(TakeMail("mail", epoch, 1), client=client, generated=cluster.draw(32), request_id=request_id)
+    ((key, mail),) = reads.begun_by(cluster.state, request_id, epoch)
+    cluster.ok(FinishMail("mail", epoch, key, Outcome.SENT), client=client)
+    return mail.kind
+
+
+def during_a_rollout(version):
+    cluster = Accounts(version)
+    cluster.user("anna", mail=MAIL)
+    for name in "abcde":
+        cluster.ok(PutUser(name, values=(("mail", f"{name}@example.org"),)))
+        cluster.ok(SendEnrollment(name))
+    cluster.pass_time(1)
+    lock_out(cluster)
+    cluster.pass_time(1)
+    cluster.ok(MailConfirmation(cluster.by_code("anna")), client=PORTAL, generated=cluster.draw(16))
+    return cluster
+
+
+def test_codes_and_then_notices_go_before_a_rollout(monkeypatch):
+    monkeypatch.setattr(outbox, "LOOKED_AT_MAX", 2)  # the rollout is longer than what one command looks at
+    cluster = during_a_rollout(8)
+    kinds = [send_next(cluster) for _ in range(7)]
+    assert kinds == [MailKind.CONFIRMATION, MailKind.LOCKED_OUT, *[MailKind.ENROLMENT] * 5], "urgent email waited"
+
+
+def test_command_version_7_keeps_its_order_and_has_no_notice():
+    cluster = during_a_rollout(7)
+    assert [send_next(cluster) for _ in range(6)] == [*[MailKind.ENROLMENT] * 5, MailKind.CONFIRMATION]
+
+
+def test_urgent_emails_are_deleted_with_their_user():
+    cluster = during_a_rollout(8)
+    cluster.ok(DeleteUser("anna"))
+    assert [cluster.state.count(each) for each in (AWAITED_MAILS, NOTICE_MAILS, MAILS)] == [0, 0, 5]
+
+
+def test_a_lockout_after_a_correct_password_is_told_once_a_day():
+    cluster = Accounts()
+    cluster.user("anna", mail=MAIL)
+    assert lock_out(cluster, password=False) == 0, "a stranger sent email"
+    assert lock_out(cluster) == 1
+    cluster.pass_time(23 * 3600)
+    assert lock_out(cluster) == 1, "told twice in a day"
+    cluster.pass_time(3600)
+    assert lock_out(cluster) == 2
+
+
+def test_a_full_outbox_does_not_prevent_a_lockout(monkeypatch):
+    cluster = Accounts()
+    cluster.user("anna", mail=MAIL)
+    monkeypatch.setattr(outbox, "MAILS_MAX", 0)
+    assert lock_out(cluster) == 0
+
+
+def test_no_notice_waits_in_a_cluster_that_sends_no_email():
+    cluster = Driver(new_state())
+    cluster.run(PutUser("anna", values=(("mail", MAIL),)))
+    cluster.add_hotp("anna")
+    assert lock_out(cluster, client=FRONTEND) == 0
+
+
+@pytest.mark.parametrize("role", sorted(AcquireLease.ACCESS.roles))
+def test_only_the_alerts_connector_gets_its_lease_and_it_gets_no_other(role):
+    name = "mail-2" if role is Role.ALERTS else ALERTS
+    cluster = Accounts()
+    assert cluster.run(AcquireLease(name, 30_000), client=CLIENTS[role]).field == "lease_role", "a wrong lease"
+    cluster.ok(AcquireLease(ALERTS, 30_000), client=CLIENTS[Role.ALERTS])
