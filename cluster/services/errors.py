@@ -29,6 +29,7 @@ from cluster.state.members import records as member_records
 from cluster.state.sessions import records as session_records
 from cluster.state.sign_in import continuations
 from cluster.state.site import records as site_records
+from cluster.state.staff import records as staff_records
 from cluster.state.tokens import records as token_records
 
 DOMAIN: Final = "watchword"
@@ -154,6 +155,15 @@ class ErrorKind(Enum):
         "staff can't do this for themselves, and a helpdesk can't do it for other staff or an operator",
         "ask an operator",
         reason="NOT_ALLOWED",
+    )
+    PROTECTED_USER = _denied("only operators can change a member of a protected group", "ask an operator")
+    PROTECTION_PENDING = _denied(
+        "a protected group has not been read from the directory yet, and the user may be a member",
+        "ask an operator, or see `watchword status`",
+    )
+    OUTSIDE_SCOPE = _denied(
+        "this helpdesk can only change the members of its groups, and their tokens",
+        "check the name, or ask the user's helpdesk or an operator",
     )
     HELPDESK_PIN_LIMIT = _denied(
         "PINs are required, and a bypass without a code would replace the PIN, too",
@@ -509,6 +519,12 @@ class ErrorKind(Enum):
         f"the cluster already has {client_records.CLIENTS_MAX:,} clients, including revoked ones: the maximum",
         "use one of them",
         "name",
+        "LIMIT_REACHED",
+    )
+    SCOPE_GROUPS_MAX = _precondition(
+        f"the scopes of all helpdesks together would have more than {staff_records.SCOPE_GROUPS_MAX:,} groups",
+        "nest several groups in one directory group",
+        "scope",
         "LIMIT_REACHED",
     )
     API_KEYS_MAX = _precondition(

@@ -58,6 +58,9 @@ WRONG: Final[Mapping[str, str]] = {
     "session_over": said("Your session has expired. Sign in again."),
     "proof_needed": said("To create a bypass code, confirm your identity."),
     "not_allowed": said("Your role doesn’t allow this action."),
+    "protected_user": said("Only an operator can change this user, who is in a protected group."),
+    "protection_pending": said("Only an operator can change this user until the protected groups are synchronized."),
+    "outside_scope": said("This user isn’t in a group that you manage. Ask the user’s helpdesk or an operator."),
     "no_user": said("This user doesn’t exist."),
     "has_factor": said(
         "No link was sent, because this user already has a sign-in method. For a lost phone, use “Lost phone…”."
@@ -107,6 +110,9 @@ REFUSED: Final[Mapping[str, str]] = {
     "NO_SUCH_TOKEN": "no_token",
     "TOKEN_ASSIGNED": "token_taken",
     "NOT_ALLOWED": "not_allowed",
+    "PROTECTED_USER": "protected_user",
+    "PROTECTION_PENDING": "protection_pending",
+    "OUTSIDE_SCOPE": "outside_scope",
     "NO_SUCH_MAIL": "mail_gone",
     "CERTIFICATE_NEEDED": "certificate_needed",
     "NO_SUCH_SERIAL_NUMBER": "no_token",

@@ -247,6 +247,7 @@ class User(_message.Message):
     METHODS_FIELD_NUMBER: _builtins.int
     ROLE_FIELD_NUMBER: _builtins.int
     BARRED_PHONES_FIELD_NUMBER: _builtins.int
+    SCOPE_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     state: Global___UserState.ValueType
     created_ms: _builtins.int
@@ -292,6 +293,10 @@ class User(_message.Message):
     def barred_phones(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The numbers of lost phones, which get no calls or text messages until ReleasePhones."""
 
+    @_builtins.property
+    def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The groups to which the role ROLE_HELPDESK is limited; empty if it is not limited."""
+
     def __init__(
         self,
         *,
@@ -312,10 +317,11 @@ class User(_message.Message):
         methods: _abc.Iterable[_people_pb2.Method.ValueType] | None = ...,
         role: Global___Role.ValueType = ...,
         barred_phones: _abc.Iterable[_builtins.str] | None = ...,
+        scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "block", b"block", "had_token", b"had_token", "lockout", b"lockout", "person", b"person", "pin", b"pin", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "source", b"source", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__had_token: _TypeAlias = _typing.Literal["had_token"]  # noqa: Y015
     _WhichOneofArgType__had_token: _TypeAlias = _typing.Literal["_had_token", b"_had_token"]  # noqa: Y015
@@ -1374,6 +1380,7 @@ class Client(_message.Message):
     REVOKED_MS_FIELD_NUMBER: _builtins.int
     REVOKED_BY_FIELD_NUMBER: _builtins.int
     CERTIFICATES_FIELD_NUMBER: _builtins.int
+    SCOPE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     identity: _builtins.str
     """The URI in the client's certificates."""
@@ -1390,6 +1397,10 @@ class Client(_message.Message):
     def certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___Certificate]:
         """The latest certificates, oldest first."""
 
+    @_builtins.property
+    def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The groups to which the role ROLE_HELPDESK is limited; empty if it is not limited."""
+
     def __init__(
         self,
         *,
@@ -1401,10 +1412,11 @@ class Client(_message.Message):
         revoked_ms: _builtins.int = ...,
         revoked_by: _builtins.str = ...,
         certificates: _abc.Iterable[Global___Certificate] | None = ...,
+        scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "created_by", b"created_by", "created_ms", b"created_ms", "identity", b"identity", "name", b"name", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates", b"certificates", "created_by", b"created_by", "created_ms", b"created_ms", "identity", b"identity", "name", b"name", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1418,6 +1430,7 @@ class AddClientRequest(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     ROLES_FIELD_NUMBER: _builtins.int
     CSR_FIELD_NUMBER: _builtins.int
+    SCOPE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """1 to 64 characters: letters, digits, and . _ @ -"""
@@ -1429,6 +1442,12 @@ class AddClientRequest(_message.Message):
     def roles(self) -> _containers.RepeatedScalarFieldContainer[Global___Role.ValueType]:
         """At least one role."""
 
+    @_builtins.property
+    def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Limits ROLE_HELPDESK to changing the members of these groups, such as "directory:Berlin" or "local:Contractors".
+        Nodes before release 0.4.0 ignore it: first check that GetStatusResponse.command_version is at least 8.
+        """
+
     def __init__(
         self,
         *,
@@ -1436,10 +1455,11 @@ class AddClientRequest(_message.Message):
         name: _builtins.str = ...,
         roles: _abc.Iterable[Global___Role.ValueType] | None = ...,
         csr: _builtins.bytes = ...,
+        scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["csr", b"csr", "name", b"name", "request_id", b"request_id", "roles", b"roles"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["csr", b"csr", "name", b"name", "request_id", b"request_id", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -42,6 +42,7 @@ class ApiKey(_message.Message):
     EXPIRES_MS_FIELD_NUMBER: _builtins.int
     REVOKED_MS_FIELD_NUMBER: _builtins.int
     REVOKED_BY_FIELD_NUMBER: _builtins.int
+    SCOPE_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     client: _builtins.str
     """The caller in the audit trail: "key/NAME", or "key/NAME/2" after the name was added again."""
@@ -55,6 +56,10 @@ class ApiKey(_message.Message):
     def roles(self) -> _containers.RepeatedScalarFieldContainer[_administration_pb2.Role.ValueType]: ...
     @_builtins.property
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The groups to which the role ROLE_HELPDESK is limited; empty if it is not limited."""
+
     def __init__(
         self,
         *,
@@ -67,10 +72,11 @@ class ApiKey(_message.Message):
         expires_ms: _builtins.int = ...,
         revoked_ms: _builtins.int = ...,
         revoked_by: _builtins.str = ...,
+        scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "created_by", b"created_by", "created_ms", b"created_ms", "expires_ms", b"expires_ms", "name", b"name", "networks", b"networks", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "created_by", b"created_by", "created_ms", b"created_ms", "expires_ms", b"expires_ms", "name", b"name", "networks", b"networks", "revoked_by", b"revoked_by", "revoked_ms", b"revoked_ms", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -86,6 +92,7 @@ class AddApiKeyRequest(_message.Message):
     ROLES_FIELD_NUMBER: _builtins.int
     NETWORKS_FIELD_NUMBER: _builtins.int
     LIFETIME_MS_FIELD_NUMBER: _builtins.int
+    SCOPE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     name: _builtins.str
     """1 to 64 lowercase letters, digits or any of . _ -"""
@@ -101,6 +108,10 @@ class AddApiKeyRequest(_message.Message):
     def networks(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Up to 32 IP addresses or networks, such as "192.0.2.0/24". Without any, the key works from all networks."""
 
+    @_builtins.property
+    def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """As in AddClientRequest."""
+
     def __init__(
         self,
         *,
@@ -110,10 +121,11 @@ class AddApiKeyRequest(_message.Message):
         roles: _abc.Iterable[_administration_pb2.Role.ValueType] | None = ...,
         networks: _abc.Iterable[_builtins.str] | None = ...,
         lifetime_ms: _builtins.int = ...,
+        scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["digest", b"digest", "lifetime_ms", b"lifetime_ms", "name", b"name", "networks", b"networks", "request_id", b"request_id", "roles", b"roles"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["digest", b"digest", "lifetime_ms", b"lifetime_ms", "name", b"name", "networks", b"networks", "request_id", b"request_id", "roles", b"roles", "scope", b"scope"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -524,20 +524,26 @@ class SetUserRoleRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     USER_ID_FIELD_NUMBER: _builtins.int
     ROLE_FIELD_NUMBER: _builtins.int
+    SCOPE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
     role: _administration_pb2.Role.ValueType
     """ROLE_OPERATOR, ROLE_HELPDESK or ROLE_AUDITOR; unspecified revokes the role."""
+    @_builtins.property
+    def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """As in AddClientRequest."""
+
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         user_id: _builtins.str = ...,
         role: _administration_pb2.Role.ValueType = ...,
+        scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "role", b"role", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "role", b"role", "scope", b"scope", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -917,8 +923,13 @@ class ExplainPersonResponse(_message.Message):
     STATES_FIELD_NUMBER: _builtins.int
     BROWSERS_FIELD_NUMBER: _builtins.int
     MAY_FORGET_BROWSERS_FIELD_NUMBER: _builtins.int
+    REFUSAL_FIELD_NUMBER: _builtins.int
     may_forget_browsers: _builtins.bool
     """Whether the caller may call Administration.ForgetBrowser for this user."""
+    refusal: _builtins.str
+    """The error reason if groups keep the caller from changing this user: PROTECTED_USER, PROTECTION_PENDING or
+    OUTSIDE_SCOPE.
+    """
     @_builtins.property
     def hindrances(self) -> _containers.RepeatedCompositeFieldContainer[Global___Hindrance]:
         """The sign-in problems, in the order in which to fix them. Some are harmless: see `total` and `works`."""
@@ -967,10 +978,11 @@ class ExplainPersonResponse(_message.Message):
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
         browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
         may_forget_browsers: _builtins.bool = ...,
+        refusal: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "states", b"states", "tokens", b"tokens", "user", b"user", "works", b"works"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "browsers", b"browsers", "hindrances", b"hindrances", "mails", b"mails", "may", b"may", "may_forget_browsers", b"may_forget_browsers", "phones", b"phones", "refusal", b"refusal", "states", b"states", "tokens", b"tokens", "user", b"user", "works", b"works"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

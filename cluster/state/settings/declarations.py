@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple, TypeVar
 
-from cluster.state.core.names import LOCATION
+from cluster.state.core.names import LOCATION, SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
 from cluster.state.core.records import COMMAND_VERSION_FIRST, REQUEST_IDS_KEPT_MS_MIN, Record
 from factors import pin as pins
 
@@ -604,6 +604,19 @@ class Settings(Record, frozen=True):
         risk="users can avoid a rule for their network by hiding their IP address",
         needs_certificate=True,
         remedy="rules tighten",
+    )
+    protected_groups: str = _declare(
+        "",
+        TextForm(
+            SOURCED_GROUPS_BYTES_MAX,
+            re.compile(f"(?:{SOURCED_GROUP.pattern}(?:; *{SOURCED_GROUP.pattern})*)?"),
+            "groups with their sources, such as directory:Domain Admins or local:Board, separated by semicolons",
+        ),
+        Group.SERVERS,
+        said("Groups whose members only operators can change"),
+        meaning="The groups whose members [no helpdesk can change](console.md#limit-a-helpdesk).",
+        since=8,
+        needs_certificate=True,
     )
 
     @property

@@ -7,6 +7,7 @@ from cluster.state.core.store import Table
 
 STAFF_ROLES: Final = frozenset({Role.OPERATOR, Role.HELPDESK, Role.AUDITOR})
 STAFF_MAX: Final = 10_000
+SCOPE_GROUPS_MAX: Final = 500  # different groups in the scopes of all helpdesks together
 SESSION_MS: Final = 8 * 3600 * 1000  # from the proof
 IDLE_MS: Final = 15 * 60 * 1000  # a session ends after this time without activity
 PROOF_MS: Final = 10 * 60 * 1000  # issuing a bypass needs a proof that is at most this old
