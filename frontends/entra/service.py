@@ -78,6 +78,10 @@ class EntraPages:
     def issuer(self) -> str:
         return f"{self.site.base}/entra"
 
+    @property
+    def _name(self) -> str:
+        return self.options.application_key or self.options.application
+
     async def entra_discovery(self, _: Request) -> Response:
         """Serve the provider metadata (OpenID Connect Discovery 1.0, section 3)."""
         return JSONResponse(
@@ -112,7 +116,7 @@ class EntraPages:
         return await self.page.ask(question, request)
 
     def _refuse(self, why: NotAsked, correlation_id: str = "") -> Response:
-        self.site.log.warning("sign_in_refused", why=why.reason, correlation_id=correlation_id)
+        self.site.log.warning("sign_in_refused", why=why.reason, application=self._name, correlation_id=correlation_id)
         title = said("We couldn’t sign you in")
         return self.site.pages.problem(400, title, *why.sentences, reference=correlation_id)
 
@@ -151,7 +155,7 @@ class EntraPages:
         if answered.given_up or not answered.method:  # Microsoft takes any token for a second factor
             return self._back("web/pages/onward.html", wanted, error="access_denied")
         if not answered.accepted:
-            self.site.log.warning("sign_in_denied", address=address_of(request))
+            self.site.log.warning("sign_in_denied", application=self._name, address=address_of(request))
             await self._report_fraud(answered.question, address_of(request))
             return self._back("entra/pages/denied.html", wanted, error="access_denied")
         if wanted.unbound and not await self._bind(wanted.unbound, answered.question.user):

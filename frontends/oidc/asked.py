@@ -54,8 +54,8 @@ class Unanswerable(Exception):
 class Refused(Exception):
     """An error that is returned to the application. `error` is the OpenID Connect code, and `text` its description."""
 
-    def __init__(self, error: str, text: str, redirect_uri: str, state: str) -> None:
-        self.error, self.text, self.redirect_uri, self.state = error, text, redirect_uri, state
+    def __init__(self, error: str, text: str, client: str, redirect_uri: str, state: str) -> None:
+        self.error, self.text, self.client, self.redirect_uri, self.state = error, text, client, redirect_uri, state
         super().__init__(error)
 
 
@@ -72,7 +72,7 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
 
     def refuse_if(wrong: bool, error: str, text: str) -> None:
         if wrong:
-            raise Refused(error, text, redirect_uri, state)
+            raise Refused(error, text, client.options.id, redirect_uri, state)
 
     refuse_if(
         "request" in fields, "request_not_supported", "request objects are not supported; send the parameters directly"

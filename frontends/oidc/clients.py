@@ -82,17 +82,23 @@ def authenticated(clients: Mapping[str, OidcClient], fields: Mapping[str, str], 
 
     Returns None if authentication fails, or if the client uses both methods.
     """
-    name, secret = fields.get("client_id", ""), fields.get("client_secret", "")
-    if header:
-        kind, _, value = header.partition(" ")
-        try:
-            user, colon, password = base64.b64decode(value, validate=True).decode().partition(":")
-        except ValueError:
-            return None
-        if kind.lower() != "basic" or not colon or secret or name not in ("", unquote_plus(user)):
-            return None
-        name, secret = unquote_plus(user), unquote_plus(password)
+    name, secret = credentials_in(fields, header)
     client = clients.get(name)
-    if client is None or not hmac.compare_digest(client.secret, secret.encode(errors="replace")):
+    if client is None or secret is None or not hmac.compare_digest(client.secret, secret.encode(errors="replace")):
         return None
     return client
+
+
+def credentials_in(fields: Mapping[str, str], header: str) -> tuple[str, str | None]:
+    """The client ID that a request claims, and its secret, which is None if it was not sent properly."""
+    name, secret = fields.get("client_id", ""), fields.get("client_secret", "")
+    if not header:
+        return name, secret
+    kind, _, value = header.partition(" ")
+    try:
+        user, colon, password = base64.b64decode(value, validate=True).decode().partition(":")
+    except ValueError:
+        return name, None
+    if kind.lower() != "basic" or not colon or secret or name not in ("", unquote_plus(user)):
+        return unquote_plus(user), None
+    return unquote_plus(user), unquote_plus(password)

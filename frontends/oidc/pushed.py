@@ -12,8 +12,8 @@ from starlette.responses import JSONResponse, Response
 
 from frontends.oidc import asked
 from frontends.oidc.asked import Asked, Refused, Unanswerable
-from frontends.oidc.clients import OidcClient, authenticated
-from frontends.oidc.tokens import error_answer
+from frontends.oidc.clients import OidcClient, authenticated, credentials_in
+from frontends.oidc.refusals import Refusals
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
 from frontends.web.site import Site
@@ -29,23 +29,28 @@ class PushedRequests:
     def __init__(self, site: Site, clients: Mapping[str, OidcClient], acr_values: Sequence[str]) -> None:
         self._site = site
         self._clients = clients
+        self._refusals = Refusals(site.log, clients)
         self._acr_values = acr_values
 
     async def oidc_push(self, request: Request) -> Response:
         """Accept a pushed request (RFC 9126, section 2)."""
+        header = request.headers.get("authorization", "")
         try:
             fields = await form_of(request)
         except FormError:
-            return error_answer("invalid_request", "send a form with one value for each field")
-        client = authenticated(self._clients, fields, request.headers.get("authorization", ""))
+            return self._refusals.answer(
+                credentials_in({}, header)[0], "invalid_request", "send a form with one value for each field"
+            )
+        claimed, _ = credentials_in(fields, header)
+        client = authenticated(self._clients, fields, header)
         if client is None or not client.secret:
-            return error_answer("invalid_client", "the client or its secret is wrong", 401)
+            return self._refusals.answer(claimed, "invalid_client", "the client or its secret is wrong", 401)
         try:
             wanted = asked.check({**fields, "client_id": client.options.id}, self._clients, self._acr_values)
         except Unanswerable as why:
-            return error_answer("invalid_request", why.reason)
+            return self._refusals.answer(claimed, "invalid_request", why.reason)
         except Refused as why:
-            return error_answer(why.error, why.text)
+            return self._refusals.answer(claimed, why.error, why.text)
         wanted = msgspec.structs.replace(wanted, password_checked=client.options.password_checked and bool(wanted.user))
         sealed = self._site.forms.seal(PURPOSE, wanted, VALID_S)
         return JSONResponse({"request_uri": PREFIX + sealed, "expires_in": VALID_S}, 201)

@@ -17,6 +17,7 @@ from frontends.oidc.clients import browser_origins, load_clients
 from frontends.oidc.codes import Answered, Codes
 from frontends.oidc.options import OidcOptions
 from frontends.oidc.pushed import PREFIX, PushedRequests
+from frontends.oidc.refusals import Refusals
 from frontends.oidc.tokens import AUTHENTICATION_METHODS, SCOPES, Tokens
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
@@ -70,6 +71,7 @@ class OidcPages:
         self._site = site
         self._issuer = f"{site.base}{ISSUER}"
         self._clients = load_clients(options.clients, site.directory)
+        self._refusals = Refusals(site.log, self._clients)
         self._acr_values = options.acr_values
         self._domains = Domains(options.domains, options.domain_aliases)
         if self._domains.ambiguous:
@@ -116,12 +118,12 @@ class OidcPages:
 
     async def oidc_authorize(self, request: Request) -> Response:
         """Handle the application's authorization request, which arrives through the user's browser."""
+        fields = await form_of(request) if request.method == "POST" else _query_of(request)
         try:
-            fields = await form_of(request) if request.method == "POST" else _query_of(request)
             is_pushed = fields.get("request_uri", "").startswith(PREFIX)
             wanted = self.pushed.find(fields) if is_pushed else asked.check(fields, self._clients, self._acr_values)
         except Unanswerable as why:
-            self._site.log.warning("sign_in_refused", why=why.reason)
+            self._refusals.log(fields.get("client_id", ""), why.reason, why.sentence)
             return self._site.pages.problem(
                 400, said("We couldn’t sign you in"), why.sentence, said("Contact your helpdesk.")
             )
@@ -157,7 +159,7 @@ class OidcPages:
     async def _ask(self, request: Request, wanted: Asked, typed: str) -> Response:
         """Ask for the second factor. The name is untrusted input, so it is validated first."""
         if self._domains.is_ambiguous(typed):
-            self._site.log.warning("sign_in_refused", why="ambiguous_domain")
+            self._refusals.log(wanted.client, "ambiguous_domain", "the domain is ambiguous")
             return self._back(
                 wanted.redirect_uri, wanted.state, error="access_denied", error_description="the domain is ambiguous"
             )
@@ -201,7 +203,7 @@ class OidcPages:
         wanted = msgspec.msgpack.decode(question.context, type=Asked)
         if not answered.accepted:
             if not answered.given_up:
-                self._site.log.warning("sign_in_denied", address=address_of(request))
+                self._site.log.warning("sign_in_denied", application=question.key, address=address_of(request))
             return self._back(wanted.redirect_uri, wanted.state, error="access_denied")
         if not await self._is_wanted_user(wanted, question.user):
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
@@ -238,7 +240,7 @@ class OidcPages:
         return now == wanted.permanent_id and wanted.subject in {"", now}
 
     def _refuse(self, request: Asked | Refused, error: str, text: str) -> Response:
-        self._site.log.warning("sign_in_refused", why=error)
+        self._refusals.log(request.client, error, text)
         return self._back(request.redirect_uri, request.state, error=error, error_description=text)
 
     def _back(self, redirect_uri: str, state: str, **answer: str) -> Response:

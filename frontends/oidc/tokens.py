@@ -6,8 +6,9 @@ from msgspec import Struct
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from frontends.oidc.clients import OidcClient, authenticated
+from frontends.oidc.clients import OidcClient, authenticated, credentials_in
 from frontends.oidc.codes import Answered, Codes
+from frontends.oidc.refusals import Refusals, error_answer
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Site
@@ -32,6 +33,7 @@ class Tokens:
     ) -> None:
         self._issuer = issuer
         self._clients = clients
+        self._refusals = Refusals(site.log, clients)
         self._codes = codes
         self._signing_keys = signing_keys
         self._site = site
@@ -42,13 +44,16 @@ class Tokens:
         try:
             fields = await form_of(request)
         except FormError:
-            return error_answer("invalid_request", "send a form with one value for each field")
+            return self._refusals.answer(
+                credentials_in({}, header)[0], "invalid_request", "send a form with one value for each field"
+            )
+        claimed, _ = credentials_in(fields, header)
         client = authenticated(self._clients, fields, header)
         if client is None:
             headers = {"www-authenticate": f'Basic realm="{self._issuer}"'}
-            return error_answer("invalid_client", "the client or its secret is wrong", 401, headers)
+            return self._refusals.answer(claimed, "invalid_client", "the client or its secret is wrong", 401, headers)
         if fields.get("grant_type") != "authorization_code":
-            return error_answer("unsupported_grant_type", "grant_type must be authorization_code")
+            return self._refusals.answer(claimed, "unsupported_grant_type", "grant_type must be authorization_code")
         try:
             answered = await self._codes.exchange(
                 fields.get("code", ""),
@@ -60,8 +65,10 @@ class Tokens:
             self._site.log.warning("no_decision", why=error.reason)
             return error_answer("temporarily_unavailable", "the cluster does not answer", 503)
         if answered is None:
-            return error_answer(
-                "invalid_grant", "the code is invalid, expired, already used, or was issued for another request"
+            return self._refusals.answer(
+                claimed,
+                "invalid_grant",
+                "the code is invalid, expired, already used, or was issued for another request",
             )
         return JSONResponse(
             {
@@ -96,8 +103,3 @@ class Tokens:
             headers = {"www-authenticate": 'Bearer error="invalid_token"'}
             return error_answer("invalid_token", "the access token is invalid or expired", 401, headers)
         return JSONResponse({"sub": access.subject})
-
-
-def error_answer(error: str, text: str, status: int = 400, headers: Mapping[str, str] | None = None) -> Response:
-    """Build an error response (RFC 6749, section 5.2)."""
-    return JSONResponse({"error": error, "error_description": text}, status, headers)

@@ -67,7 +67,7 @@ class Enrollment:
         if found.for_pin:
             ways = {METHODS[method].name for value, method in BY_API_VALUE.items() if value in found.methods}
             return self.portal.show("first-pin", visit, user=found.user_id, ways=ways)
-        return self.portal.show("enrol", visit, user=found.user_id)
+        return self.portal.show("enroll", visit, user=found.user_id)
 
     async def portal_link_pressed(self, request: Request, visit: Visit) -> Response:
         form, browser = await form_of(request), browser_of(request)

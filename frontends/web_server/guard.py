@@ -18,9 +18,9 @@ from structlog.typing import FilteringBoundLogger
 from frontends.addresses import Host, Network
 from frontends.web import languages
 from frontends.web.languages import said
+from frontends.web.limits import RateLimit
 from frontends.web.pages import POLICY, Pages
 from frontends.web.site import IS_OWN_ADDRESS, Service
-from frontends.web_server.limits import RateLimit
 
 BODY_BYTES_MAX = 64 << 10
 UPLOAD_BYTES_MAX = 1 << 20
@@ -132,7 +132,8 @@ class Guard:
                 bytes_max = UPLOAD_BYTES_MAX if scope["path"] in self._uploads else BODY_BYTES_MAX
                 receive = _again(await _body(receive, headers, bytes_max), receive)
         except Refused as why:
-            self._log.warning("page_refused", why=why.reason, address=scope["client"][0])
+            name = service.name if (service := self._service_of(scope)) else ""
+            self._log.warning("page_refused", why=why.reason, service=name, address=scope["client"][0])
             await self._refusal(scope, why)(scope, receive, send)
             return
         await self._app(scope, receive, send)
@@ -156,9 +157,12 @@ class Guard:
     def _is_listed(self, host: Host | None) -> bool:
         return host is not None and any(host in network for network in self._proxies)
 
+    def _service_of(self, scope: Scope) -> Service | None:
+        return next((service for pattern, service in self._routes if pattern.match(scope["path"])), None)
+
     def _check_network(self, scope: Scope, host: Host | None, *, is_proxy: bool) -> None:
         """A proxy in a private network would otherwise let the whole internet in."""
-        service = next((service for pattern, service in self._routes if pattern.match(scope["path"])), None)
+        service = self._service_of(scope)
         if service is None or service.networks is None:
             return
         if is_proxy or host is None or not any(host in network for network in service.networks):

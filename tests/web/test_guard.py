@@ -15,9 +15,9 @@ from starlette.routing import Route
 
 from frontends.addresses import Address, listen
 from frontends.web.forms import FIELDS_MAX, form_of
+from frontends.web.limits import ADDRESSES_MAX, RateLimit
 from frontends.web.site import Service, address_of
 from frontends.web_server.guard import BODY_BYTES_MAX, HEADERS, Guard
-from frontends.web_server.limits import ADDRESSES_MAX, RateLimit
 from tests.web.in_process import BASE, OTHER_SITE, OWN, Browser, web
 
 FORM = {"a": "1"}

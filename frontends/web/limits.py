@@ -10,20 +10,29 @@ BURST_S = 3.0  # a user who clicks quickly is not refused
 class RateLimit:
     """A token bucket for each address, and for each /64 network of IPv6. The least recently used are forgotten."""
 
-    def __init__(self, per_second: float) -> None:
+    def __init__(self, per_second: float, burst_s: float = BURST_S) -> None:
+        self._burst = per_second * burst_s
         self._per_second = per_second
         self._spent: OrderedDict[str, tuple[float, float]] = OrderedDict()  # when, and how many were spent then
 
     def allows(self, address: str, now_s: float) -> bool:
         """Whether one more request is allowed at `now_s`, on a clock that never goes back. Counts it if so."""
         key = _network_of(address)
-        then_s, spent = self._spent.pop(key, (now_s, 0.0))
-        spent = max(0.0, spent - (now_s - then_s) * self._per_second)
-        allowed = spent + 1 <= self._per_second * BURST_S
+        spent = self._spent_at(key, now_s)
+        allowed = spent + 1 <= self._burst
         self._spent[key] = now_s, spent + allowed
+        self._spent.move_to_end(key)
         if len(self._spent) > ADDRESSES_MAX:
             self._spent.popitem(last=False)
         return allowed
+
+    def is_reached(self, address: str, now_s: float) -> bool:
+        """Whether `allows` would refuse a request. Counts nothing."""
+        return self._spent_at(_network_of(address), now_s) + 1 > self._burst
+
+    def _spent_at(self, key: str, now_s: float) -> float:
+        then_s, spent = self._spent.get(key, (now_s, 0.0))
+        return max(0.0, spent - (now_s - then_s) * self._per_second)
 
 
 def _network_of(address: str) -> str:

@@ -1,0 +1,31 @@
+"""Logs why an application's request was refused, since most applications tell their users only that it failed."""
+
+from collections.abc import Mapping
+
+from starlette.responses import JSONResponse, Response
+from structlog.typing import FilteringBoundLogger
+
+from frontends.oidc.clients import OidcClient
+
+
+class Refusals:
+    """`client` is the ID that a request claims. Only a registered one is logged: another may be a misplaced secret."""
+
+    def __init__(self, log: FilteringBoundLogger, clients: Mapping[str, OidcClient]) -> None:
+        self._log = log
+        self._names = {name: each.options.application_key or name for name, each in clients.items()}
+
+    def log(self, client: str, error: str, cause: str) -> None:
+        self._log.warning("sign_in_refused", why=error, application=self._names.get(client, ""), cause=cause)
+
+    def answer(
+        self, client: str, error: str, cause: str, status: int = 400, headers: Mapping[str, str] | None = None
+    ) -> Response:
+        """Log the refusal of a direct call, and build its response."""
+        self.log(client, error, cause)
+        return error_answer(error, cause, status, headers)
+
+
+def error_answer(error: str, text: str, status: int = 400, headers: Mapping[str, str] | None = None) -> Response:
+    """Build an error response (RFC 6749, section 5.2)."""
+    return JSONResponse({"error": error, "error_description": text}, status, headers)
