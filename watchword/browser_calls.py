@@ -56,6 +56,13 @@ class BrowserCalls(Calls):
             return None
         return Remembered(name_of(authentication.Proof, used.method, "PROOF_"), used.signed_in_ms)
 
+    async def recheck_sign_in(self, sign_in: SignIn, method: str, proved_ms: int = 0) -> int | None:
+        """Return the cluster's time if an accepted second factor still stands, or None if the user must start over."""
+        request = browsers.RecheckSignInRequest(method=_proof(method), proved_ms=proved_ms)
+        self._describe(request, sign_in)
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.challenges.RecheckSignIn, request)).checked_ms or None
+
     async def request_setup_link(
         self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
     ) -> browsers.RequestSetupLinkResponse:
@@ -77,7 +84,10 @@ class BrowserCalls(Calls):
 
     def _describe(
         self,
-        request: browsers.RememberBrowserRequest | browsers.UseBrowserRequest | browsers.RequestSetupLinkRequest,
+        request: browsers.RememberBrowserRequest
+        | browsers.UseBrowserRequest
+        | browsers.RecheckSignInRequest
+        | browsers.RequestSetupLinkRequest,
         sign_in: SignIn,
         request_id: str | None = None,
     ) -> None:

@@ -20,7 +20,7 @@ from cluster.state.app.commands import (
     OpenVisit,
     SetPush,
 )
-from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser, RememberBrowser, UseBrowser
+from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser, RecheckSignIn, RememberBrowser, UseBrowser
 from cluster.state.challenges.commands import (
     BeginByLink,
     BeginChallenge,
@@ -244,6 +244,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "Challenges": {
         "Assess": Assess.ACCESS,
         "RememberBrowser": RememberBrowser.ACCESS,
+        "RecheckSignIn": RecheckSignIn.ACCESS,
         "UseBrowser": UseBrowser.ACCESS,
         "RequestSetupLink": RequestSetupLink.ACCESS,
         "Begin": BeginChallenge.ACCESS,

@@ -12,6 +12,7 @@ from watchword.browser_calls import SignIn
 from watchword.methods import ALL, BY_PHONE, CODE
 
 VALID_S = 300  # from the first page to the last answer
+ASKED_S = 20 * 60  # the whole sign-in, with an enrollment in between; a portal session lasts 15 minutes
 
 
 class Question(msgspec.Struct, frozen=True, array_like=True):
@@ -27,6 +28,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     - `methods`: no other method is offered or accepted.
     - `needs_factor`: the application takes every acceptance as proof of a second factor, so no rule exempts the user.
     - `max_age_s`: a remembered browser counts only if its second factor is more recent than this.
+    - `asked_s`: when the request arrived, with its proof of the password. Pages of release 0.3.0 lack it.
     """
 
     user: str
@@ -41,6 +43,15 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     key: str = ""
     needs_factor: bool = False
     max_age_s: int | None = None
+    asked_s: int = 0
+
+    def dated(self, now_s: float) -> "Question":
+        """The question with the time of its arrival, which never changes once it is set."""
+        return msgspec.structs.replace(self, asked_s=self.asked_s or int(now_s))
+
+    def left_s(self, now_s: float) -> int:
+        """The longest time for which a page or a cookie with this question may be sealed."""
+        return self.dated(now_s).asked_s + ASKED_S - int(now_s)
 
     @property
     def phone_methods(self) -> tuple[str, ...]:
@@ -68,6 +79,7 @@ class Answered:
     - `remembered_s`: in a remembered browser, when the user gave that second factor; otherwise 0.
     - `remember_s`: for how long the user may now have the browser remembered.
     - `visit`: random for each visit that needed no answer, since two of those may fall into the same second.
+    - `proved_ms`: for a form that was accepted earlier, the time after which a revocation ends the sign-in.
     """
 
     accepted: bool
@@ -78,3 +90,4 @@ class Answered:
     remember_s: int = 0
     given_up: bool = False
     visit: bytes = field(default=b"", repr=False)
+    proved_ms: int = 0

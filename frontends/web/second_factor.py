@@ -243,6 +243,7 @@ class SecondFactor:
             "passkey" if passkey else "verify", page.attempt.hex(), passkey or code
         )
         outcome = await self._earlier_outcome(page, request_id)
+        proved_ms = 0 if outcome is None else page.shown_s * 1000
         if outcome is None:
             verification = await self._site.cluster.verify(
                 question.user,
@@ -266,17 +267,16 @@ class SecondFactor:
         method = next((each for each, row in METHODS.items() if row.name == name), name or expected)
         if code and state == PIN_DUE and method in question.methods:
             return self._again(replace(page, passcode=code, method=method))
-        return self._accept(page, method)
+        return self._accept(page, method, proved_ms)
 
-    def _accept(self, page: _Page, method: str) -> Response | Answered:
+    def _accept(self, page: _Page, method: str, proved_ms: int = 0) -> Response | Answered:
         """End the question after the cluster's acceptance, unless the application doesn't allow the method."""
         if method not in page.question.methods:
-            self._site.log.warning("method_refused", method=method.lower())
+            application = page.question.key or page.question.application
+            self._site.log.warning("method_refused", application=application, method=method.lower())
             phone = Phone(ways=page.question.phone_methods, turn=page.phone.turn + 1)
             return self._again(replace(page, phone=phone, view=LIST), NOT_ALLOWED)
-        return Answered(
-            accepted=True, question=page.question, at_s=page.shown_s, method=method, remember_s=page.remember_s
-        )
+        return Answered(True, page.question, page.shown_s, method, remember_s=page.remember_s, proved_ms=proved_ms)
 
     async def _offers_passkeys(self, question: Question) -> bool:
         try:
@@ -445,7 +445,7 @@ class SecondFactor:
         return self._show(page, problem)
 
     def _show(self, page: _Page, problem: str = "", status: int = 200, notice: str = "") -> Response:
-        left_s = max(1, page.until_s - int(self._now_s()))
+        left_s = min(max(1, page.until_s - int(self._now_s())), page.question.left_s(self._now_s()))
         sealed = self._site.forms.seal(self._purpose, page, left_s)
         reload = f"{self._action}?page={sealed}"
         view = page.phone.method or page.view

@@ -14,7 +14,6 @@ from frontends.web.visits import forget, put
 SECRET_BYTES: Final = 32
 METHOD: Final = "__Host-method"  # the method that was last used in this browser, by any user
 METHOD_S: Final = 365 * 86_400
-PAUSED_S: Final = 20 * 60  # for enrolling; a portal session lasts 15 minutes
 PART_CHARACTERS: Final = 3_800  # browsers keep 4,096 bytes of a cookie
 PARTS: Final = 2
 
@@ -45,12 +44,12 @@ class PausedQuestions:
         self._purpose = f"{purpose} paused"
         self._names = [f"__Host-{purpose}-paused-{number}" for number in range(PARTS)]
 
-    def pause(self, answer: Response, question: Question) -> None:
+    def pause(self, answer: Response, question: Question, seconds: int) -> None:
         """Set the cookies, unless the question is too large. The user then has to start again in the application."""
-        sealed = self._forms.seal(self._purpose, question, PAUSED_S)
+        sealed = self._forms.seal(self._purpose, question, seconds)
         if len(sealed) <= PARTS * PART_CHARACTERS:
             for number, name in enumerate(self._names):
-                put(answer, name, sealed[number * PART_CHARACTERS :][:PART_CHARACTERS], PAUSED_S)
+                put(answer, name, sealed[number * PART_CHARACTERS :][:PART_CHARACTERS], seconds)
 
     def find(self, request: Request) -> Question | None:
         return self._forms.open(self._purpose, "".join(request.cookies.get(each, "") for each in self._names), Question)

@@ -2,6 +2,9 @@
 
 After a checked password, the cluster says what the user must do. That may be nothing, a second factor (`SecondFactor`),
 or getting past an obstacle, which the page explains. Without a password, every name gets the same page.
+
+A sealed page proves when the password or the second factor was given, and permits nothing by itself: the cluster is
+asked again in each step that issues a result.
 """
 
 import os
@@ -21,9 +24,9 @@ from frontends.web.browsers import browser_name
 from frontends.web.form_pages import shown_time
 from frontends.web.forms import form_of
 from frontends.web.languages import said
-from frontends.web.questions import VALID_S, Answered, Question
+from frontends.web.questions import ASKED_S, VALID_S, Answered, Question
 from frontends.web.second_factor import SecondFactor, expired
-from frontends.web.site import Site
+from frontends.web.site import Site, until_upgraded
 from frontends.web.visits import put
 from watchword import errors
 from watchword.access import Requirement
@@ -40,7 +43,7 @@ class _Step(msgspec.Struct, frozen=True, array_like=True):
     """The sealed state of a page before or after the second factor.
 
     `method` is set once the user has been accepted, at `at_s`. `secret` is random, and is the cookie's value if the
-    user then has the browser remembered.
+    user then has the browser remembered. `proved_ms` is the time of the acceptance on the cluster's clock.
     """
 
     question: Question
@@ -48,6 +51,7 @@ class _Step(msgspec.Struct, frozen=True, array_like=True):
     secret: bytes
     method: str = ""
     at_s: int = 0
+    proved_ms: int = 0
 
     def __repr__(self) -> str:
         return "_Step()"  # without names and secrets
@@ -76,7 +80,11 @@ class SignInPage:
         """Respond to any request to `action`. Raises FormError or HTTPException if it is not one of the page's."""
         if request.method == "POST" and "step" in (form := await form_of(request)):
             step = self._site.forms.open(f"{self._purpose} step", form["step"], _Step)
-            return expired(self._site) if step is None else await self._take(step, form.get("do", ""), request)
+            now_s = self._site.now_s()
+            if step is None or step.until_s > now_s + ASKED_S + VALID_S:  # release 0.3.0 extended pages without limit
+                return expired(self._site)
+            step = msgspec.structs.replace(step, question=step.question.dated(now_s))
+            return await self._take(step, form.get("do", ""), request)
         if request.method == "GET" and "enrolled" in request.query_params:
             if (question := self._paused.find(request)) is None:
                 return expired(self._site)
@@ -86,7 +94,8 @@ class SignInPage:
         return await self._after(await self._factor.answer(request), request)
 
     def _step(self, question: Question) -> _Step:
-        return _Step(question, int(self._site.now_s()) + VALID_S, os.urandom(cookies.SECRET_BYTES))
+        now_s = int(self._site.now_s())
+        return _Step(question.dated(now_s), now_s + VALID_S, os.urandom(cookies.SECRET_BYTES))
 
     async def _take(self, step: _Step, button: str, request: Request) -> Response:
         if step.method:
@@ -155,12 +164,12 @@ class SignInPage:
             again = msgspec.structs.replace(step, secret=os.urandom(cookies.SECRET_BYTES))
             return self._tell(again, steps.Tell(Obstacle.EMAIL_LINK if by_email else Obstacle.ENROLL), NO_LINK)
         if by_email:
-            waiting = msgspec.structs.replace(step, until_s=step.until_s + cookies.PAUSED_S - VALID_S)
+            waiting = msgspec.structs.replace(step, until_s=step.question.asked_s + ASKED_S)
             return self._show("obstacle", waiting, obstacle="EMAILED", problem="")
         methods = {Proof.Name(each).removeprefix("PROOF_") for each in link.methods} & set(step.question.methods)
         query = urlencode({"t": link.secret, "then": self._purpose, "methods": " ".join(sorted(methods))})
         answer = RedirectResponse(f"/enrol?{query}", 303)
-        self._paused.pause(answer, step.question)
+        self._paused.pause(answer, step.question, step.question.left_s(self._site.now_s()))
         return answer
 
     async def _by_browser(self, step: _Step, request: Request) -> Answered | None:
@@ -182,8 +191,12 @@ class SignInPage:
         if isinstance(result, Response):
             return result
         question = result.question
+        proved_ms = await self._recheck(question, result.method, result.proved_ms, request) if result.accepted else 0
+        if proved_ms is None:
+            return expired(self._site)
         if result.accepted and result.remember_s and result.method in ALL - FALLBACKS:
-            step = _Step(question, result.at_s + VALID_S, os.urandom(cookies.SECRET_BYTES), result.method, result.at_s)
+            secret = os.urandom(cookies.SECRET_BYTES)
+            step = _Step(question, result.at_s + VALID_S, secret, result.method, result.at_s, proved_ms)
             return self._show("remember", step, until=shown_time(int(self._site.now_s() + result.remember_s) * 1000))
         answer = await self._finish(request, result)
         if result.accepted and question.without_password and result.method in {CODE, PASSKEY}:
@@ -193,6 +206,8 @@ class SignInPage:
     async def _remembered(self, step: _Step, request: Request, *, wanted: bool) -> Response:
         """End the sign-in. It succeeds even if the browser can't be remembered."""
         question, until_ms = step.question, 0
+        if await self._recheck(question, step.method, step.proved_ms, request) is None:
+            return expired(self._site)
         if wanted:
             name = browser_name(request.headers.get("user-agent", ""))
             with suppress(errors.WatchwordError):
@@ -204,8 +219,19 @@ class SignInPage:
             cookies.remember(answer, question, step.secret, until_ms // 1000 - int(self._site.now_s()))
         return answer
 
+    async def _recheck(self, question: Question, method: str, proved_ms: int, request: Request) -> int | None:
+        """The cluster's time if the second factor still stands, or else None. It is 0 until all nodes are upgraded."""
+        with until_upgraded():
+            proved = await self._site.cluster.recheck_sign_in(question.sign_in(request), method, proved_ms)
+            if proved is None:
+                self._site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
+            return proved
+        return 0
+
     def _sealed(self, step: _Step) -> str:
-        return self._site.forms.seal(f"{self._purpose} step", step, max(1, step.until_s - int(self._site.now_s())))
+        now_s = int(self._site.now_s())
+        left_s = min(max(1, step.until_s - now_s), step.question.left_s(now_s))
+        return self._site.forms.seal(f"{self._purpose} step", step, left_s)
 
     def _show(self, template: str, step: _Step, **values: Any) -> Response:
         question = step.question

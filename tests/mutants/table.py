@@ -17,6 +17,7 @@ from tests.mutants import (
     ldap_proxy,
     locations,
     offsite,
+    pages,
     promises,
     rules,
     site,
@@ -51,6 +52,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *locations.MUTANTS,
     *web_tokens.MUTANTS,
     *browsers.MUTANTS,
+    *pages.MUTANTS,
     *failover.MUTANTS,
     *authority.MUTANTS,
 )

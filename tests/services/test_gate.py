@@ -151,6 +151,7 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Challenges/Assess",
         "/watchword.v1.Challenges/RememberBrowser",
         "/watchword.v1.Challenges/UseBrowser",
+        "/watchword.v1.Challenges/RecheckSignIn",
         "/watchword.v1.Challenges/RequestSetupLink",
         "/watchword.v1.Authentication/VerifyStream",
         "/watchword.v1.Authentication/BeginPasskey",

@@ -87,6 +87,10 @@ class FakeCluster:
         found = self.browsers.get(secret)
         return found if found and found.method in methods and (max_age_s is None or max_age_s > 3600) else None
 
+    async def recheck_sign_in(self, sign_in: SignIn, method: str, proved_ms: int = 0) -> int | None:
+        self._since(8)
+        return int(time.time() * 1000)
+
     async def request_setup_link(
         self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
     ) -> RequestSetupLinkResponse:

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from watchword.v1 import authentication_pb2 as watchword_dot_v1_dot_authentication__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/browsers.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\"\x97\x01\n\x11RememberedBrowser\x12\x12\n\nbrowser_id\x18\x01 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12#\n\x06method\x18\x04 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x05 \x01(\x03\x12\x10\n\x08until_ms\x18\x06 \x01(\x03\"\xca\x01\n\x16RememberBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12#\n\x06method\x18\x06 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x0c\n\x04name\x18\x07 \x01(\t\"+\n\x17RememberBrowserResponse\x12\x10\n\x08until_ms\x18\x01 \x01(\x03\"\xea\x01\n\x11UseBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12$\n\x07methods\x18\x06 \x03(\x0e\x32\x13.watchword.v1.Proof\x12\x1c\n\x0fmax_age_seconds\x18\x07 \x01(\rH\x00\x88\x01\x01\x42\x12\n\x10_max_age_seconds\"y\n\x12UseBrowserResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12#\n\x06method\x18\x02 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x03 \x01(\x03\"T\n\x14\x46orgetBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x17\n\x15\x46orgetBrowserResponse\"W\n\x17\x46orgetOwnBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07session\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x1a\n\x18\x46orgetOwnBrowserResponse\"\x95\x01\n\x17RequestSetupLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x10\n\x08\x62y_email\x18\x05 \x01(\x08\"f\n\x18RequestSetupLinkResponse\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12\x13\n\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01\x12$\n\x07methods\x18\x03 \x03(\x0e\x32\x13.watchword.v1.Proofb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/browsers.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\"\x97\x01\n\x11RememberedBrowser\x12\x12\n\nbrowser_id\x18\x01 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12#\n\x06method\x18\x04 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x05 \x01(\x03\x12\x10\n\x08until_ms\x18\x06 \x01(\x03\"\xca\x01\n\x16RememberBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12#\n\x06method\x18\x06 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x0c\n\x04name\x18\x07 \x01(\t\"+\n\x17RememberBrowserResponse\x12\x10\n\x08until_ms\x18\x01 \x01(\x03\"\xea\x01\n\x11UseBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12$\n\x07methods\x18\x06 \x03(\x0e\x32\x13.watchword.v1.Proof\x12\x1c\n\x0fmax_age_seconds\x18\x07 \x01(\rH\x00\x88\x01\x01\x42\x12\n\x10_max_age_seconds\"y\n\x12UseBrowserResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12#\n\x06method\x18\x02 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x03 \x01(\x03\"\xb8\x01\n\x14RecheckSignInRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12#\n\x06method\x18\x05 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x11\n\tproved_ms\x18\x06 \x01(\x03\"+\n\x15RecheckSignInResponse\x12\x12\n\nchecked_ms\x18\x01 \x01(\x03\"T\n\x14\x46orgetBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x17\n\x15\x46orgetBrowserResponse\"W\n\x17\x46orgetOwnBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07session\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x1a\n\x18\x46orgetOwnBrowserResponse\"\x95\x01\n\x17RequestSetupLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x10\n\x08\x62y_email\x18\x05 \x01(\x08\"f\n\x18RequestSetupLinkResponse\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12\x13\n\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01\x12$\n\x07methods\x18\x03 \x03(\x0e\x32\x13.watchword.v1.Proofb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -40,6 +40,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_USEBROWSERREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_USEBROWSERREQUEST'].fields_by_name['secret']._loaded_options = None
   _globals['_USEBROWSERREQUEST'].fields_by_name['secret']._serialized_options = b'\200\001\001'
+  _globals['_RECHECKSIGNINREQUEST'].fields_by_name['user_id']._loaded_options = None
+  _globals['_RECHECKSIGNINREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_FORGETBROWSERREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_FORGETBROWSERREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_FORGETOWNBROWSERREQUEST'].fields_by_name['session']._loaded_options = None
@@ -58,16 +60,20 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_USEBROWSERREQUEST']._serialized_end=719
   _globals['_USEBROWSERRESPONSE']._serialized_start=721
   _globals['_USEBROWSERRESPONSE']._serialized_end=842
-  _globals['_FORGETBROWSERREQUEST']._serialized_start=844
-  _globals['_FORGETBROWSERREQUEST']._serialized_end=928
-  _globals['_FORGETBROWSERRESPONSE']._serialized_start=930
-  _globals['_FORGETBROWSERRESPONSE']._serialized_end=953
-  _globals['_FORGETOWNBROWSERREQUEST']._serialized_start=955
-  _globals['_FORGETOWNBROWSERREQUEST']._serialized_end=1042
-  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_start=1044
-  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_end=1070
-  _globals['_REQUESTSETUPLINKREQUEST']._serialized_start=1073
-  _globals['_REQUESTSETUPLINKREQUEST']._serialized_end=1222
-  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_start=1224
-  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_end=1326
+  _globals['_RECHECKSIGNINREQUEST']._serialized_start=845
+  _globals['_RECHECKSIGNINREQUEST']._serialized_end=1029
+  _globals['_RECHECKSIGNINRESPONSE']._serialized_start=1031
+  _globals['_RECHECKSIGNINRESPONSE']._serialized_end=1074
+  _globals['_FORGETBROWSERREQUEST']._serialized_start=1076
+  _globals['_FORGETBROWSERREQUEST']._serialized_end=1160
+  _globals['_FORGETBROWSERRESPONSE']._serialized_start=1162
+  _globals['_FORGETBROWSERRESPONSE']._serialized_end=1185
+  _globals['_FORGETOWNBROWSERREQUEST']._serialized_start=1187
+  _globals['_FORGETOWNBROWSERREQUEST']._serialized_end=1274
+  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_start=1276
+  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_end=1302
+  _globals['_REQUESTSETUPLINKREQUEST']._serialized_start=1305
+  _globals['_REQUESTSETUPLINKREQUEST']._serialized_end=1454
+  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_start=1456
+  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_end=1558
 # @@protoc_insertion_point(module_scope)

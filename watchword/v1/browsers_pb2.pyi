@@ -197,6 +197,66 @@ class UseBrowserResponse(_message.Message):
 Global___UseBrowserResponse: _TypeAlias = UseBrowserResponse  # noqa: Y015
 
 @_typing.final
+class RecheckSignInRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    NEEDS_FACTOR_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    PROVED_MS_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    needs_factor: _builtins.bool
+    """As in AssessRequest."""
+    method: _authentication_pb2.Proof.ValueType
+    """The method with which the user was accepted."""
+    proved_ms: _builtins.int
+    """The `checked_ms` of an earlier check, or 0 if the user has just been accepted. A revocation after this time ends the
+    sign-in, even if the user has signed in again since.
+    """
+    @_builtins.property
+    def client(self) -> _authentication_pb2.ClientInfo: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        client: _authentication_pb2.ClientInfo | None = ...,
+        needs_factor: _builtins.bool = ...,
+        method: _authentication_pb2.Proof.ValueType = ...,
+        proved_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "method", b"method", "needs_factor", b"needs_factor", "proved_ms", b"proved_ms", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecheckSignInRequest: _TypeAlias = RecheckSignInRequest  # noqa: Y015
+
+@_typing.final
+class RecheckSignInResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CHECKED_MS_FIELD_NUMBER: _builtins.int
+    checked_ms: _builtins.int
+    """The cluster's time (Unix time in milliseconds) if the sign-in still stands; otherwise 0."""
+    def __init__(
+        self,
+        *,
+        checked_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checked_ms", b"checked_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecheckSignInResponse: _TypeAlias = RecheckSignInResponse  # noqa: Y015
+
+@_typing.final
 class ForgetBrowserRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

@@ -50,6 +50,11 @@ class ChallengesStub:
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserResponse.FromString,
                 _registered_method=True)
+        self.RecheckSignIn = channel.unary_unary(
+                '/watchword.v1.Challenges/RecheckSignIn',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInResponse.FromString,
+                _registered_method=True)
         self.RequestSetupLink = channel.unary_unary(
                 '/watchword.v1.Challenges/RequestSetupLink',
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkRequest.SerializeToString,
@@ -103,6 +108,14 @@ class ChallengesServicer:
 
     def UseBrowser(self, request, context):
         """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RecheckSignIn(self, request, context):
+        """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
+        method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -176,6 +189,11 @@ def add_ChallengesServicer_to_server(servicer, server):
                     servicer.UseBrowser,
                     request_deserializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_browsers__pb2.UseBrowserResponse.SerializeToString,
+            ),
+            'RecheckSignIn': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecheckSignIn,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInResponse.SerializeToString,
             ),
             'RequestSetupLink': grpc.unary_unary_rpc_method_handler(
                     servicer.RequestSetupLink,
@@ -289,6 +307,33 @@ class Challenges:
             '/watchword.v1.Challenges/UseBrowser',
             watchword_dot_v1_dot_browsers__pb2.UseBrowserRequest.SerializeToString,
             watchword_dot_v1_dot_browsers__pb2.UseBrowserResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecheckSignIn(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/RecheckSignIn',
+            watchword_dot_v1_dot_browsers__pb2.RecheckSignInRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.RecheckSignInResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -54,6 +54,10 @@ class ChallengesStub:
     """Remembers the browser in which a user has just given a second factor, if Requirement.remember_ms allows it."""
     UseBrowser: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.UseBrowserRequest, _browsers_pb2.UseBrowserResponse]
     """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure."""
+    RecheckSignIn: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RecheckSignInRequest, _browsers_pb2.RecheckSignInResponse]
+    """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
+    method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
+    """
     RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
     """Gives a user the setup link that Assess has offered."""
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
@@ -93,6 +97,10 @@ class ChallengesAsyncStub(ChallengesStub):
     """Remembers the browser in which a user has just given a second factor, if Requirement.remember_ms allows it."""
     UseBrowser: _aio.UnaryUnaryMultiCallable[_browsers_pb2.UseBrowserRequest, _browsers_pb2.UseBrowserResponse]  # type: ignore[assignment]
     """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure."""
+    RecheckSignIn: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RecheckSignInRequest, _browsers_pb2.RecheckSignInResponse]  # type: ignore[assignment]
+    """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
+    method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
+    """
     RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
     """Gives a user the setup link that Assess has offered."""
     Begin: _aio.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
@@ -147,6 +155,16 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_browsers_pb2.UseBrowserResponse, _abc.Awaitable[_browsers_pb2.UseBrowserResponse]]:
         """Accepts a user in a remembered browser, if the present rules still allow it. A rejection counts as no failure."""
+
+    @_abc_1.abstractmethod
+    def RecheckSignIn(
+        self,
+        request: _browsers_pb2.RecheckSignInRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.RecheckSignInResponse, _abc.Awaitable[_browsers_pb2.RecheckSignInResponse]]:
+        """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
+        method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
+        """
 
     @_abc_1.abstractmethod
     def RequestSetupLink(

@@ -12,10 +12,11 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
-from cluster.state.browsers.commands import RememberBrowser, UseBrowser
+from cluster.state.browsers.commands import RecheckSignIn, RememberBrowser, UseBrowser
 from cluster.state.browsers.forgetting import remembered
 from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX
 from cluster.state.core import expiring
+from cluster.state.core.results import Reason
 from cluster.state.rules import enforcement
 from cluster.state.sessions import links
 from cluster.state.sessions.commands import RequestSetupLink
@@ -72,6 +73,17 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
             method=authentication.Proof.ValueType(method),
             signed_in_ms=signed_in_ms,
         )
+
+    async def RecheckSignIn(
+        self, request: messages.RecheckSignInRequest, context: Context
+    ) -> messages.RecheckSignInResponse:
+        if not request.method or request.method not in set(map(int, Proof)):
+            raise invalid("method", "must be the method with which the user was accepted")
+        user_id, method = fields.user_id(request.user_id), Proof(request.method)
+        command = RecheckSignIn(user_id, method, request.proved_ms, *client_info(request.client), request.needs_factor)
+        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        stands = result.reason is Reason.ACCEPTED
+        return messages.RecheckSignInResponse(checked_ms=self._gateway.state.position.stamp_ms if stands else 0)
 
     async def RequestSetupLink(
         self, request: messages.RequestSetupLinkRequest, context: Context

@@ -40,6 +40,21 @@ class UseBrowser(Command, frozen=True):
     needs_factor: bool = False
 
 
+class RecheckSignIn(Command, frozen=True):
+    """Asks whether a sign-in with `method` still stands, and changes nothing. browsers.proto explains `proved_ms`."""
+
+    KIND = 640
+    SINCE = 8
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+    COST = 3
+    user_id: str
+    method: Proof
+    proved_ms: int = 0
+    application: str = ""
+    address: str = ""
+    needs_factor: bool = False
+
+
 class ForgetBrowser(Command, frozen=True):
     """Forgets one of a user's browsers, for the helpdesk."""
 

@@ -10,6 +10,7 @@ BROWSERS_MAX: Final = 10  # of one user; one more replaces the oldest
 DIGEST_BYTES: Final = 32
 NAME_BYTES_MAX: Final = 64
 REMEMBER_WITHIN_MS: Final = 5 * 60 * 1000  # after the second factor
+RECHECK_WITHIN_MS: Final = 10 * 60 * 1000  # longer than any page is valid after the second factor
 # A recovery code or a bypass works once, so a sign-in with one is never remembered.
 METHODS: Final = frozenset({Proof.CODE, Proof.PASSKEY, Proof.PHONE_CALL, Proof.TEXT_MESSAGE, Proof.APP})
 _ID_BYTES: Final = 8
@@ -43,3 +44,4 @@ class Browsers(Record, frozen=True):
 
 
 BROWSERS: Final = Table("browsers", Browsers, of_user=True)  # by user id
+REVOKED: Final = Table("revoked_sign_ins", int, of_user=True)  # by user id: no earlier sign-in may be completed

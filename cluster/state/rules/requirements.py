@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.state.browsers.commands import RememberBrowser, UseBrowser
+from cluster.state.browsers.commands import RecheckSignIn, RememberBrowser, UseBrowser
 from cluster.state.challenges.records import LEASE_OF, PROOF_OF
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
@@ -128,7 +128,7 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
 
 
 def required_for(
-    reads: Reads, command: RememberBrowser | UseBrowser | RequestSetupLink, context: Context
+    reads: Reads, command: RememberBrowser | UseBrowser | RecheckSignIn | RequestSetupLink, context: Context
 ) -> tuple[Verdict, str, Requirement]:
     """Assess a sign-in again for a later command. Returns the verdict, the application and the requirement."""
     asked = Assess(command.user_id, command.application, command.address, needs_factor=command.needs_factor)

@@ -1,0 +1,41 @@
+"""Mutants for the guards of sealed pages, of devices that users add, and against wrong API keys."""
+
+from cluster.state.browsers import forgetting, rechecking
+from frontends.api.service import Api
+from frontends.web.questions import Question
+from frontends.web.second_factor import SecondFactor
+from frontends.web.sign_in_page import SignInPage
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+
+SEALED = "a sealed page proves a time, not a permission", "tests/rules/test_sealed_pages.py"
+KEYS = "the HTTP API does little for a wrong key", "tests/api/test_wrong_keys.py"
+
+
+def _row(name, group, function, old, new, test):
+    guards, file = group
+    return Mutant(f"pages_{name}", guards, editing(function, old, new), Test(f"{file}::test_{test}"), "it was let in")
+
+
+_HELD = "a_page_that_was_held_back_gives_no_token_after_a_change"
+_REVIVED = "a_later_sign_in_does_not_revive_a_page"
+_BODY = "the_body_is_parsed_only_for_a_valid_key"
+
+# fmt: off
+MUTANTS = (
+    _row("body_before_key", KEYS, Api._check_key, "isinstance(error, errors.NotAllowed)", "False", _BODY),
+    _row("body_for_a_revoked_key", KEYS, Api._call, "self._accepted.discard(caller)", "pass", _BODY),
+    _row("endless_wrong_keys", KEYS, Api._call, "self._wrong_keys.allows(address, monotonic())", "pass",
+         "wrong_keys_are_limited_for_each_address"),
+    _row("remember_page_decides", SEALED, SignInPage._remembered, "request) is None", "request) == -1", _HELD),
+    _row("repeated_form_decides", SEALED, SignInPage._after, "if proved_ms is None", "if False", _HELD),
+    _row("outlasts_revocation", SEALED, forgetting.forget_all, "key, context.now_ms)", "key, 0)", _HELD),
+    _row("outlasts_its_rule", SEALED, rechecking.recheck_sign_in, "refusal(verdict.rule", "refusal(None", _HELD),
+    _row("revived_page", SEALED, rechecking._is_on_record, "0 < command.proved_ms < revoked_ms", "False", _REVIVED),
+    _row("revived_form", SEALED, SecondFactor._verify, "page.shown_s * 1000", "0", _REVIVED),
+    _row("revived_by_guesses", SEALED, rechecking._is_on_record, "and revoked_ms <", "and 0 <",
+         "wrong_codes_neither_end_nor_revive_a_sign_in"),
+    _row("password_never_expires", SEALED, Question.dated, "self.asked_s or ", "",
+         "no_button_extends_the_proof_of_the_password"),
+)
+# fmt: on

@@ -1,0 +1,125 @@
+"""A sign-in page that a browser holds back, or sends again, is worth no more than the cluster says now."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import httpx
+import pytest
+
+from cluster.state.sign_in.records import CONTINUATIONS
+from tests.oidc import flow
+from tests.oidc.test_pushed import CHECKED
+from tests.rules.organization import Organization
+from tests.rules.test_browsers import WEEK, block, delete_another_device, disable
+from tests.rules.test_enforcement import rule
+from tests.web.entra import form_in
+from tests.web.in_process import BASE, OWN, web
+from watchword.v1 import settings_pb2
+
+LET_IN = "it was let in"
+
+
+@dataclass
+class Wiki:
+    browser: httpx.AsyncClient
+
+    async def arrive(self, user: str = "anna") -> httpx.Response:
+        question = flow.Flow(None).question | {"login_hint": user, "client_secret": flow.SECRET}
+        pushed = (await self.browser.post("/oidc/push", data=question)).json()["request_uri"]
+        return await self.browser.get("/oidc/authorize", params={"client_id": "wiki", "request_uri": pushed})
+
+    async def send(self, page: httpx.Response, **typed: str) -> httpx.Response:
+        action, fields = form_in(page.text)
+        return await self.browser.post(action, data=fields | typed)
+
+
+def is_in(answer: httpx.Response) -> bool:
+    return "?code=" in answer.headers.get("location", "")
+
+
+@pytest.fixture
+async def wiki(org: Organization, tmp_path: Path) -> AsyncIterator[Wiki]:
+    await org.add("anna")
+    await org.manage(oidc=["wiki"], portal=[])
+    await org.apply(WEEK)
+    flow.oidc_files(tmp_path)
+    cluster = await org.service("oidc")
+    org.node.now_ms += 3_600_000
+    app = web(tmp_path, f"posts_per_second = 1000\n{CHECKED}", cluster, now_s=lambda: org.node.now_ms / 1000).client.app
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url=BASE, headers=OWN) as browser:
+        yield Wiki(browser)
+
+
+async def replace_the_user(org: Organization) -> None:
+    await org.operator.delete_user("anna")
+    await org.add("anna")
+
+
+async def require_passkeys(org: Organization) -> None:
+    await org.apply(rule('methods = ["passkey"]'))
+
+
+@pytest.mark.parametrize("change", [disable, block, delete_another_device, replace_the_user, require_passkeys])
+async def test_a_page_that_was_held_back_gives_no_token_after_a_change(org: Organization, wiki: Wiki, change) -> None:
+    code, form = org.code("anna"), await wiki.arrive()
+    held = await wiki.send(form, code=code)
+    assert is_in(await wiki.send(held, do="forget"))
+    org.node.now_ms += 1
+    await change(org)
+    assert (await wiki.send(held, do="forget")).status_code == 410, LET_IN
+    assert (await wiki.send(form, code=code)).status_code == 410, LET_IN
+
+
+async def test_a_later_sign_in_does_not_revive_a_page(org: Organization, wiki: Wiki) -> None:
+    code, form = org.code("anna"), await wiki.arrive()
+    held = await wiki.send(form, code=code)
+    while not org.node.state.keys(CONTINUATIONS):  # noqa: ASYNC110 - the form's outcome is stored in the background
+        await asyncio.sleep(0.01)
+    org.node.now_ms += 60_000
+    open_before = await wiki.arrive()
+    await delete_another_device(org)
+    assert is_in(await wiki.send(await wiki.send(open_before, code=org.code("anna")), do="forget"))
+    assert (await wiki.send(held, do="forget")).status_code == 410, LET_IN
+    assert (await wiki.send(form, code=code)).status_code == 410, LET_IN
+
+
+async def test_wrong_codes_neither_end_nor_revive_a_sign_in(org: Organization, wiki: Wiki) -> None:
+    async def guess() -> None:
+        for number in range(10):
+            await org.frontend.verify("anna", f"{number:06}")
+
+    code, form = org.code("anna"), await wiki.arrive()
+    held = await wiki.send(form, code=code)
+    await guess()
+    assert is_in(await wiki.send(held, do="forget"))
+    org.node.now_ms += 1
+    await delete_another_device(org)
+    await guess()
+    assert (await wiki.send(form, code=code)).status_code == 410, LET_IN
+
+
+async def test_a_recovery_code_and_a_change_of_the_pin_complete_a_sign_in(org: Organization, wiki: Wiki) -> None:
+    code, *_ = await org.operator.issue_recovery_codes("anna")
+    assert is_in(await wiki.send(await wiki.arrive(), other=code))
+    await org.operator.set_pin("anna", "739184", must_change=True)
+    await org.operator.set_settings(settings_pb2.Settings(oath_pin=settings_pb2.OATH_PIN_REQUIRED))
+    page = await wiki.send(await wiki.arrive(), code="739184" + org.code("anna"))
+    page = await wiki.send(page, new_pin="582946", new_pin_again="582946", code=org.code("anna"))
+    assert is_in(await wiki.send(page, do="forget"))
+
+
+@pytest.mark.parametrize("button", ["email", "enroll"])
+async def test_no_button_extends_the_proof_of_the_password(org: Organization, wiki: Wiki, button: str) -> None:
+    await org.add("new", token=False, mail="new@example.org")
+    await org.apply(rule('unenrolled = "enroll"' if button == "enroll" else ""))
+    page = await wiki.arrive("new")
+    for _ in range(6):
+        org.node.now_ms += 190_000
+        page = await wiki.send(page, do=button)
+        if page.is_redirect:
+            page = await wiki.browser.get("/oidc/answer?enrolled")
+        assert page.status_code == 200
+    org.node.now_ms += 60_000
+    assert (await wiki.send(page, do=button)).status_code == 410, LET_IN
