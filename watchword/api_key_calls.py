@@ -8,13 +8,14 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
 from watchword import api_keys
-from watchword.calls import PINS_S_MAX, Calls, Stubs, newer_call
+from watchword.calls import PINS_S_MAX, Stubs, newer_call
+from watchword.scopes import ScopeCalls
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import api_keys_pb2 as messages
 from watchword.verification import text
 
 
-class ApiKeyCalls(Calls):
+class ApiKeyCalls(ScopeCalls):
     """A part of `watchword.client.Client`."""
 
     async def add_api_key(
@@ -24,6 +25,7 @@ class ApiKeyCalls(Calls):
         *,
         lifetime_ms: int,
         networks: Sequence[str] = (),
+        scope: Sequence[str] = (),
     ) -> tuple[str, messages.ApiKey]:
         """Generate a key, and return it with its record. Only its digest is sent, so nothing can show it again."""
         key = api_keys.new_key(name)
@@ -32,6 +34,7 @@ class ApiKeyCalls(Calls):
             name=text("name", name),
             digest=api_keys.digest_of(key),
             roles=roles,
+            scope=await self._scope(scope),
             networks=[text("networks", each) for each in networks],
             lifetime_ms=lifetime_ms,
         )

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
-from watchword.calls import Calls
+from watchword.scopes import ScopeCalls
 from watchword.v1 import administration_pb2 as administration
 from watchword.verification import text
 
 
-class ClientCalls(Calls):
+class ClientCalls(ScopeCalls):
     """A part of `watchword.client.Client`."""
 
     async def add_client(
@@ -16,11 +16,16 @@ class ClientCalls(Calls):
         roles: Sequence[administration.Role.ValueType],
         csr: bytes,
         *,
+        scope: Sequence[str] = (),
         request_id: str | None = None,
     ) -> administration.AddClientResponse:
         """Issue a certificate for the key that signed `csr` (PKCS #10, PEM). A retry gets the same serial number."""
         request = administration.AddClientRequest(
-            request_id=self._request_id(request_id), name=text("name", name), roles=roles, csr=csr
+            request_id=self._request_id(request_id),
+            name=text("name", name),
+            roles=roles,
+            scope=await self._scope(scope),
+            csr=csr,
         )
         return await self._call(lambda stubs: stubs.administration.AddClient, request)
 

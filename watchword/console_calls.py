@@ -1,16 +1,17 @@
 """The client's calls for the helpdesk's console, and for reports."""
 
 import copy
+from collections.abc import Sequence
 from typing import Self
 
 from watchword.access import AccessContext
-from watchword.calls import Calls
+from watchword.scopes import ScopeCalls
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 from watchword.verification import describe_client, text
 
 
-class ConsoleCalls(Calls):
+class ConsoleCalls(ScopeCalls):
     """A part of `watchword.client.Client`.
 
     With a certificate of the role `console`, sign a user in, and make all other calls on behalf of that user:
@@ -41,11 +42,22 @@ class ConsoleCalls(Calls):
         return await self._call(lambda stubs: stubs.console.SignIn, request)
 
     async def set_user_role(
-        self, user_id: str, role: administration.Role.ValueType, *, request_id: str | None = None
+        self,
+        user_id: str,
+        role: administration.Role.ValueType,
+        *,
+        scope: Sequence[str] = (),
+        request_id: str | None = None,
     ) -> None:
-        """Grant a user a console role, or revoke it with ROLE_UNSPECIFIED. Requires an operator's certificate."""
+        """Grant a user a console role, or revoke it with ROLE_UNSPECIFIED. Requires an operator's certificate.
+
+        `scope` limits a helpdesk to the members of these groups, such as `directory:Berlin`.
+        """
         request = console.SetUserRoleRequest(
-            request_id=self._request_id(request_id), user_id=text("user_id", user_id), role=role
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            role=role,
+            scope=await self._scope(scope),
         )
         await self._call(lambda stubs: stubs.console.SetUserRole, request)
 

@@ -53,6 +53,7 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
     staff = state.read(STAFF, user.user_id.encode())
     if staff is not None:
         user.role = administration_pb2.Role.Value(f"ROLE_{staff.role.name}")
+        user.scope.extend(staff.scope)
     methods = methods_of(state, get_details(state, user.user_id))
     if working_factors.has_app(state, user.user_id.encode()):
         methods |= {Method.APP}
@@ -120,6 +121,7 @@ def client_message(client: ClientView) -> administration_pb2.Client:
         name=client.name,
         identity=client.identity,
         roles=[administration_pb2.Role.Value(f"ROLE_{role.name}") for role in client.roles],
+        scope=client.scope,
         created_ms=client.created_ms,
         created_by=client.created_by,
         revoked_ms=client.revoked_ms,

@@ -46,7 +46,10 @@ def genesis(
         (REQUEST_KEY.name, SINGLE, encode(RequestKey(digest_key))),
         (SETTINGS.name, SINGLE, encode(settings)),
         *((MEMBERS.name, member_id.encode(), encode(member)) for member_id, member in members.items()),
-        *((ROLES.name, identity.encode(), encode(Roles(tuple(sorted(set(own)))))) for identity, own in roles.items()),
+        *(
+            (ROLES.name, identity.encode(), ROLES.encode(Roles(tuple(sorted(set(own))))))
+            for identity, own in roles.items()
+        ),
     ]
     records.sort()
     first = sha256(encode(records)).digest()

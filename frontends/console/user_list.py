@@ -54,7 +54,9 @@ FAILURES: Final = {
     "NO_MAIL_ADDRESS": said("has no email address"),
     "USER_DISABLED": said("is disabled"),
     "NO_SUCH_USER": said("no longer exists"),
-    "NOT_ALLOWED": said("your role does not allow it"),
+    **dict.fromkeys(
+        ("NOT_ALLOWED", "PROTECTED_USER", "PROTECTION_PENDING", "OUTSIDE_SCOPE"), said("your role does not allow it")
+    ),
 }
 NOT_DONE: Final = said("the servers did not respond; try again")
 

@@ -12,6 +12,7 @@ from starlette.routing import Route
 
 from frontends.console import remedies, sign_in_problems
 from frontends.console.devices import device_of
+from frontends.console.notices import REFUSED, WRONG
 from frontends.console.pages import Console, Staff, signed_in
 from frontends.console.words import REASONS, ROLES, STATES
 from frontends.web.forms import form_of
@@ -99,6 +100,7 @@ class UserPage:
             staff,
             user=found.user.user_id or user,
             found=found,
+            refusal=WRONG[REFUSED.get(found.refusal, "not_allowed")] if found.refusal else "",
             hindrances=shown,
             is_invited=any(each.kind in INVITED for each in found.hindrances),
             further=remedies.further(offered, found.may, found.user),

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from tools.output import ExitCode
+from tools.scopes import GroupsOption, scope_of, with_scope
 from tools.session import Session, command, group
 from tools.times import moment, now_ms, seconds_option
 from watchword import errors
@@ -56,6 +57,7 @@ async def add(
             show_default=False,
         ),
     ] = None,
+    groups: GroupsOption = None,
 ) -> ExitCode:
     """Create a key, and print it once.
 
@@ -72,7 +74,9 @@ async def add(
     roles = [Role.Value(f"ROLE_{each.name}") for each in role]
     async with session.client() as client:
         try:
-            key, added = await client.add_api_key(name, roles, lifetime_ms=int(expires * 1000), networks=network or ())
+            key, added = await client.add_api_key(
+                name, roles, lifetime_ms=int(expires * 1000), networks=network or (), scope=scope_of(groups)
+            )
         except errors.Unavailable as error:
             error.advice = "if `watchword api-key list` shows the key, revoke it; then add it again"
             raise
@@ -86,7 +90,7 @@ async def list_(session: Session) -> ExitCode:
     """List all keys, including expired and revoked ones.
 
     With --json: {"keys": [{"name", "client", "roles", "state", "networks", "created_ms", "created_by", "expires_ms",
-    "revoked_ms", "revoked_by"}]}; "client" is the key's name in the audit trail
+    "revoked_ms", "revoked_by", "scope"}]}; "client" is the key's name in the audit trail
     """
     async with session.client() as client:
         found = [_document(each) for each in await client.list_api_keys()]
@@ -120,6 +124,7 @@ def _document(key: "ApiKey") -> dict[str, Any]:
         "client": key.client,
         "roles": [name_of(Role, role, "ROLE_").lower() for role in key.roles],
         "state": "revoked" if key.revoked_ms else "expired" if key.expires_ms <= now_ms() else "active",
+        "scope": list(key.scope),
         "networks": list(key.networks),
         "created_ms": key.created_ms,
         "created_by": key.created_by,
@@ -132,7 +137,7 @@ def _document(key: "ApiKey") -> dict[str, Any]:
 def _row(key: dict[str, Any]) -> tuple[str, ...]:
     return (
         key["name"],
-        " ".join(key["roles"]),
+        with_scope(" ".join(key["roles"]), key["scope"]),
         key["state"],
         moment(key["expires_ms"]),
         " ".join(key["networks"]) or "any",

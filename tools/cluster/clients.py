@@ -9,6 +9,7 @@ import typer
 
 from tools.output import ExitCode, command_line
 from tools.prompt import STANDARD_INPUT
+from tools.scopes import GroupsOption, scope_of, with_scope
 from tools.session import Common, Session, command, group
 from tools.times import moment, now_ms
 from watchword import errors
@@ -51,6 +52,7 @@ def client_document(client: "administration.Client", now_ms: int) -> dict[str, A
         "name": client.name,
         "identity": client.identity,
         "roles": role_names(client),
+        "scope": list(client.scope),
         "state": state_of(client, now_ms),
         "created_ms": client.created_ms or None,
         "created_by": client.created_by or None,
@@ -86,7 +88,7 @@ def state_of(client: "administration.Client", now_ms: int) -> str:
 def client_row(client: "administration.Client", now_ms: int) -> tuple[str, ...]:
     return (
         client.name,
-        " ".join(role_names(client)),
+        with_scope(" ".join(role_names(client)), client.scope),
         state_of(client, now_ms),
         moment(valid_until_ms(client) or 0),
         moment(client.created_ms),
@@ -119,6 +121,7 @@ async def add(
             show_default=False,
         ),
     ] = None,
+    groups: GroupsOption = None,
 ) -> ExitCode:
     """Create a certificate and a profile for a new client.
 
@@ -141,14 +144,14 @@ async def add(
         return session.output.wrong_use("--out and --csr cannot be combined", "choose one of them")
     roles = [Role.Value(f"ROLE_{each.name}") for each in role]
     if csr is not None:
-        return await _add_with_request(session, name, roles, _read_request(csr))
+        return await _add_with_request(session, name, roles, scope_of(groups), _read_request(csr))
     from tools.cluster.client_files import making_files
 
     directory = Path(name) if out is None else out
     with making_files(directory, name) as files:
         async with session.client() as client:
             try:
-                answer = await client.add_client(name, roles, files.request)
+                answer = await client.add_client(name, roles, files.request, scope=scope_of(groups))
             except errors.Unavailable as error:
                 error.advice = _AFTER_NO_ANSWER
                 raise
@@ -179,9 +182,11 @@ _AFTER_NO_ANSWER = (
 )
 
 
-async def _add_with_request(session: Session, name: str, roles: list[Any], request: bytes) -> ExitCode:
+async def _add_with_request(
+    session: Session, name: str, roles: list[Any], scope: list[str], request: bytes
+) -> ExitCode:
     async with session.client() as client:
-        answer = await client.add_client(name, roles, request)
+        answer = await client.add_client(name, roles, request, scope=scope)
     document = client_document(answer.client, now_ms())
     chain, root = answer.certificate_chain.decode(), answer.root_certificate.decode()
     session.output.answer({**document, "certificate": chain, "ca": root}, *chain.splitlines())

@@ -19,10 +19,12 @@ from cluster.state.rules.records import ACTIVE, RULE_LISTS, WAITING, RuleList
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
 from cluster.state.staff.records import STAFF
+from cluster.state.staff.scopes import protected_groups
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users.records import BLOCKS, NOBODY, USER_DETAILS, USERS
 from watchword.client import Client
 from watchword.v1.administration_pb2 import Role
+from watchword.v1.settings_pb2 import Settings
 
 Repeat = Callable[[Client], Awaitable[Any]]
 BLOCK_S_MIN: Final = 60
@@ -60,7 +62,8 @@ def parted_ms(old: State, new: State) -> int:
 
 def revocations(old: State, new: State, now_ms: int) -> list[Revocation]:
     sides = _Sides(old, new, parted_ms(old, new), now_ms)
-    return [each for find in (_users, _tokens, _access, _secrets, _documents) for each in find(sides)]
+    finders = (_users, _tokens, _staff, _protected_groups, _clients, _machines, _secrets, _documents)
+    return [each for find in finders for each in find(sides)]
 
 
 def _users(sides: _Sides) -> Iterator[Revocation]:
@@ -118,15 +121,34 @@ def _tokens(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", unassign)
 
 
-def _access(sides: _Sides) -> Iterator[Revocation]:
-    """Roles in the console, certificates, API keys and machines."""
-    old, new = sides.old, sides.new
-    for key in new.keys(STAFF):
-        staff, there, name = new.read(STAFF, key), old.read(STAFF, key), key.decode()
-        if staff and staff.since_ms <= sides.parted_ms and (there is None or there.role != staff.role):
-            role = Role.Value(f"ROLE_{there.role.name if there else 'UNSPECIFIED'}")
+def _staff(sides: _Sides) -> Iterator[Revocation]:
+    """Roles in the console, with their scopes."""
+    for key in sides.new.keys(STAFF):
+        staff, there, name = sides.new.read(STAFF, key), sides.old.read(STAFF, key), key.decode()
+        if staff is None or staff.since_ms > sides.parted_ms:
+            continue
+        role = Role.Value(f"ROLE_{there.role.name if there else 'UNSPECIFIED'}")
+        repeat = partial(Client.set_user_role, user_id=name, role=role, scope=there.scope if there else ())
+        if there is None or there.role != staff.role:
             text = f"the role {staff.role} of {name} was {f'changed to {there.role}' if there else 'removed'}"
-            yield Revocation("role_removed", name, text, partial(Client.set_user_role, user_id=name, role=role))
+            yield Revocation("role_removed", name, text, repeat)
+        elif there.scope and not (staff.scope and set(staff.scope) <= set(there.scope)):
+            yield Revocation(
+                "scope_limited", name, f"the helpdesk {name} was limited to {'; '.join(there.scope)}", repeat
+            )
+
+
+def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
+    here, there = protected_groups(sides.new), protected_groups(sides.old)
+    if missing := "; ".join(str(each) for each in there if each not in here):
+        both = Settings(protected_groups="; ".join(filter(None, (sides.new.settings.protected_groups, missing))))
+        text = f"these groups are protected only on the old side: {missing}"
+        yield Revocation("groups_protected", "protected_groups", text, lambda client: client.set_settings(both))
+
+
+def _clients(sides: _Sides) -> Iterator[Revocation]:
+    """Certificates and API keys. Their roles and scopes change only by revoking them."""
+    old, new = sides.old, sides.new
     for key in new.keys(ROLES):
         client, known, name = new.read(ROLES, key), old.read(ROLES, key), client_name(key.decode())
         if client and known and known.revoked_ms and not client.revoked_ms and known.created_ms == client.created_ms:
@@ -138,11 +160,21 @@ def _access(sides: _Sides) -> Iterator[Revocation]:
         if api_key and same and is_shared and (same.revoked_ms or same.digest != api_key.digest):
             repeat = partial(Client.revoke_api_key, name=name)
             yield Revocation("api_key_revoked", name, f"the API key {name} was revoked", repeat)
-    for key in new.keys(MACHINES):
-        machine, enrolled, name = new.read(MACHINES, key), old.read(MACHINES, key), key.decode()
-        if machine and machine.enrolled_ms <= sides.parted_ms and enrolled is None:
-            repeat = partial(Client.remove_machine, name=name)
-            yield Revocation("machine_removed", name, f"the machine {name} was removed", repeat)
+
+
+def _machines(sides: _Sides) -> Iterator[Revocation]:
+    for key in sides.new.keys(MACHINES):
+        machine, there, name = sides.new.read(MACHINES, key), sides.old.read(MACHINES, key), key.decode()
+        if machine is None:
+            continue
+        # Enrolling a machine again ends its earlier certificates, as removing it does.
+        if machine.enrolled_ms <= sides.parted_ms and (there is None or there.enrolled_ms > machine.enrolled_ms):
+            text = f"the machine {name} was {'enrolled again (to be removed)' if there else 'removed'}"
+            yield Revocation("machine_removed", name, text, partial(Client.remove_machine, name=name))
+        elif there and (withdrawn := [each for each in machine.services if each not in there.services]):
+            kept = [each for each in machine.services if each in there.services]
+            text = f"the machine {name} may not run {', '.join(withdrawn)} on the old side"
+            yield Revocation("services_withdrawn", name, text, partial(Client.set_machine, name=name, services=kept))
 
 
 def _secrets(sides: _Sides) -> Iterator[Revocation]:

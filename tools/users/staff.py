@@ -7,6 +7,7 @@ import typer
 
 from tools.output import ExitCode
 from tools.prompt import confirmed, is_interactive
+from tools.scopes import GroupsOption, scope_of, with_scope
 from tools.session import Session, command
 from tools.users import token_view
 from tools.users.users import UserArgument, users
@@ -33,26 +34,29 @@ async def role(
     session: Session,
     user: UserArgument,
     wanted: Annotated[StaffRole, typer.Argument(metavar="operator|helpdesk|auditor|none", show_default=False)],
+    groups: GroupsOption = None,
 ) -> ExitCode:
     """Assign a console role to a user.
 
     `none` removes the role. Requires an operator's certificate. The user's devices are listed: confirm with the user
     that all are theirs. Devices that were added with a single proof or by the helpdesk need `watchword user approve`.
 
-    With --json: {"user_id", "role", "unapproved_tokens"}
+    With --json: {"user_id", "role", "scope", "unapproved_tokens"}
 
     For example: watchword user role anna helpdesk
     """
     from watchword.v1.administration_pb2 import Role
 
-    is_staff = wanted is not StaffRole.NONE
+    is_staff, scope = wanted is not StaffRole.NONE, scope_of(groups)
     async with session.client() as client:
-        await client.set_user_role(user, Role.Value(f"ROLE_{wanted.name if is_staff else 'UNSPECIFIED'}"))
+        await client.set_user_role(user, Role.Value(f"ROLE_{wanted.name if is_staff else 'UNSPECIFIED'}"), scope=scope)
         tokens = (await client.get_user(user)).tokens if is_staff else ()
         waiting = await _unapproved(client, user) if tokens else []
     session.output.answer(
-        {"user_id": user, "role": wanted.value if is_staff else None, "unapproved_tokens": waiting},
-        f"{user} works in the console as {wanted}" if is_staff else f"{user} has no role in the console",
+        {"user_id": user, "role": wanted.value if is_staff else None, "scope": scope, "unapproved_tokens": waiting},
+        f"{user} works in the console as {with_scope(wanted, scope)}"
+        if is_staff
+        else f"{user} has no role in the console",
         *(
             f"{'needs approval' if each.token_id in waiting else 'device'}: {token_view.description(each)}"
             for each in tokens

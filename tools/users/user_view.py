@@ -2,6 +2,7 @@
 
 from typing import TYPE_CHECKING, Any
 
+from tools.scopes import with_scope
 from tools.times import moment
 from tools.users.detail_view import contact_lines, details_document
 
@@ -32,6 +33,7 @@ def user_document(user: "administration.User") -> dict[str, Any]:
         "blocked_until_ms": user.block.until_ms or None,
         "paused_until_ms": user.paused_until_ms or None,
         "role": role_of(user),
+        "scope": list(user.scope),
         "barred_phones": list(user.barred_phones),
         "person": details_document(user.person, user.source),
     }
@@ -68,7 +70,7 @@ def user_row(user: "administration.User") -> tuple[str, ...]:
 
 def detail_lines(user: "administration.User") -> list[str]:
     """Describe the user's PIN, recovery codes, bypass and contact details."""
-    lines = [f"works in the console as {role_of(user)}"] if user.role else []
+    lines = [with_scope(f"works in the console as {role_of(user)}", user.scope)] if user.role else []
     if user.HasField("pin"):
         due = ", to be changed at the next sign-in" if user.pin.due else ""
         lines.append(f"PIN since {moment(user.pin.changed_ms)}{due}")

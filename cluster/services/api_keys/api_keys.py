@@ -6,13 +6,15 @@ from ipaddress import ip_address, ip_network
 from typing import Any, TypeAlias
 
 from grpc import aio
+from msgspec.structs import asdict
 
 from cluster.services.clients.clients import ROLES
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.staff.scopes import scope_in
 from cluster.state.api_keys import keys, records
-from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
+from cluster.state.api_keys.commands import AddApiKey, AddScopedApiKey, RevokeApiKey
 from cluster.state.api_keys.records import API_KEYS, ApiKey
 from cluster.state.core.names import client_prefix
 from watchword import api_keys
@@ -39,6 +41,8 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
             _networks(request.networks),
             fields.within("lifetime_ms", request.lifetime_ms, records.LIFETIME_MS_MIN, records.LIFETIME_MS_MAX),
         )
+        if request.scope:
+            command = AddScopedApiKey(**asdict(command), scope=scope_in(request.scope, command.roles))
         await self._gateway.change(command, request.request_id, context)
         key = self._gateway.state.read(API_KEYS, command.name.encode())
         assert key is not None, "names are never removed"
@@ -108,6 +112,7 @@ def _message(name: str, key: ApiKey) -> messages.ApiKey:
         name=name,
         client=keys.path_of(name, key),
         roles=[administration_pb2.Role.Value(f"ROLE_{role.name}") for role in key.roles],
+        scope=key.scope,
         networks=key.networks,
         created_ms=key.created_ms,
         created_by=key.created_by,

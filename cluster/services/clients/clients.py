@@ -4,6 +4,7 @@ from hashlib import sha256
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
+from msgspec.structs import asdict
 
 from cluster.services import limits
 from cluster.services.clients.authority import Authority, Terms, check_may_issue, requested_key
@@ -12,10 +13,11 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.staff.scopes import scope_in
 from cluster.services.views import client_message
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import serial_of
-from cluster.state.clients.commands import AddClient, RenewClient, RevokeClient
+from cluster.state.clients.commands import AddClient, AddScopedClient, RenewClient, RevokeClient
 from cluster.state.clients.records import IssuedCertificate
 from cluster.state.core.records import Role
 from watchword.v1 import administration_pb2 as messages
@@ -54,6 +56,8 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
         key = requested_key(self._authority, request.csr)
         check_may_issue(self._gateway.state)
         command = AddClient(name, roles, sha256(key).digest(), limits.CLIENT_LIFETIME_MS, self._issuer_until_ms())
+        if request.scope:
+            command = AddScopedClient(**asdict(command), scope=scope_in(request.scope, command.roles))
         await self._gateway.change(command, request.request_id, context)
         found = client_reads.client_with(self._gateway.state, name, self._serial(request.request_id, key))
         if found is None:

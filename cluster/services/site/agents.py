@@ -6,7 +6,7 @@ from hashlib import sha256
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from cluster.services import limits
 from cluster.services.clients.authority import Authority, Terms, check_may_issue, requested_key
@@ -29,6 +29,7 @@ from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
     ISSUED_BYTES_MAX,
     MACHINE_REPORTS,
+    MACHINES,
     PROBLEM_BYTES_MAX,
     REVISIONS,
     SECRETS,
@@ -143,7 +144,10 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
     async def ReportMachine(
         self, request: messages.ReportMachineRequest, context: Context
     ) -> messages.ReportMachineResponse:
-        report = _report(request.report)
+        report, machine = _report(request.report), self._gateway.state.read(MACHINES, self._machine().encode())
+        # Programs of other services are left out, not refused: a withdrawn service runs until the agent has stopped it.
+        allowed = set(machine.services if machine else ())
+        report = replace(report, programs=tuple(each for each in report.programs if allowed >= set(each.services)))
         if report != self._gateway.state.read(MACHINE_REPORTS, self._machine().encode()):
             await self._gateway.change(ReportMachine(report), request.request_id, context)
         return messages.ReportMachineResponse()

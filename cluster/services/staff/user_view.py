@@ -25,6 +25,7 @@ from cluster.state.sign_in.commands import IssueBypass
 from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
 from cluster.state.sign_in.problems import Problem, Remedy
 from cluster.state.sign_in.reads import AttemptView
+from cluster.state.staff import scopes
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken, EnableToken, ReleasePhones, ReportLost
 from cluster.state.tokens.reads import TokenView
@@ -59,6 +60,8 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     answer.browsers.extend(browser_messages(state, user_id, now_ms))
     answer.may_forget_browsers = bool(answer.browsers) and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
     answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))
+    if (refusal := gateway.trial(UnlockUser(user_id)).field) in scopes.REFUSALS:
+        answer.refusal = refusal.upper()
     return answer
 
 

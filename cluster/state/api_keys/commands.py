@@ -17,6 +17,15 @@ class AddApiKey(Command, frozen=True):
     lifetime_ms: int
 
 
+class AddScopedApiKey(AddApiKey, frozen=True):
+    """Adds a helpdesk's key that can change only the members of these groups."""
+
+    KIND = 522
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR)
+    scope: tuple[str, ...] = ()
+
+
 class RevokeApiKey(Command, frozen=True):
     KIND = 401
     SINCE = 7

@@ -10,7 +10,7 @@ that declare `key=True`, and it changes nothing about staff.
 from msgspec.structs import replace
 
 from cluster.state.api_keys import records
-from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
+from cluster.state.api_keys.commands import AddApiKey, AddScopedApiKey, RevokeApiKey
 from cluster.state.api_keys.records import API_KEYS, ApiKey
 from cluster.state.core.commands import NOT_ADMINISTRATIVE, Command
 from cluster.state.core.context import Context, Reads
@@ -19,7 +19,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.staff import protection
+from cluster.state.staff import protection, scopes
 
 
 def path_of(name: str, key: ApiKey) -> str:
@@ -56,7 +56,7 @@ def out_of_range(name: str, key: ApiKey) -> str:
     return next((field for field, valid in is_valid.items() if not valid), "")
 
 
-@handles(AddApiKey)
+@handles(AddApiKey, AddScopedApiKey)
 def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) -> Result:
     """ALREADY_EXISTS: `api_key`, a valid key has this name. FAILED_PRECONDITION: `api_keys_max`."""
     if not records.LIFETIME_MS_MIN <= command.lifetime_ms <= records.LIFETIME_MS_MAX:
@@ -71,6 +71,8 @@ def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) 
         created_by=context.client_short,
         expires_ms=context.now_ms + command.lifetime_ms,
     )
+    if isinstance(command, AddScopedApiKey):
+        key = replace(key, scope=scopes.checked(transaction, command.scope, command.roles, context.now_ms))
     if wrong := out_of_range(command.name, key):
         raise Refused(Code.INVALID_ARGUMENT, wrong)
     if before is not None and before.is_valid(context.now_ms):
@@ -78,7 +80,8 @@ def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) 
     transaction.write(API_KEYS, command.name.encode(), key)
     if transaction.count(API_KEYS) > records.KEYS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "api_keys_max")
-    return context.changed("api_key_added", " ".join((path_of(command.name, key), *key.roles)))
+    subject = " ".join((path_of(command.name, key), *key.roles))
+    return context.changed("api_key_added", scopes.with_scope(subject, key.scope))
 
 
 @handles(RevokeApiKey)

@@ -31,9 +31,10 @@ class ApiKey(Record, frozen=True):
     expires_ms: int
     revoked_ms: int = 0
     revoked_by: str = ""
+    scope: tuple[str, ...] = ()  # the groups to which a helpdesk is limited: see `staff.scopes`
 
     def is_valid(self, now_ms: int) -> bool:
         return not self.revoked_ms and now_ms < self.expires_ms
 
 
-API_KEYS: Final = Table("api_keys", ApiKey)
+API_KEYS: Final = Table("api_keys", ApiKey, later_fields=1)

@@ -21,6 +21,15 @@ class AddClient(Command, frozen=True):
     issuer_until_ms: int
 
 
+class AddScopedClient(AddClient, frozen=True):
+    """Adds a helpdesk's certificate that can change only the members of these groups."""
+
+    KIND = 521
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR)
+    scope: tuple[str, ...] = ()
+
+
 class RevokeClient(Command, frozen=True):
     KIND = 61
     ACCESS = allow(Role.OPERATOR)

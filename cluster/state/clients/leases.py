@@ -20,9 +20,11 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.members.versions import ROLES_SINCE
-from cluster.state.site.records import RENEWAL, TURN
+from cluster.state.site import machines
+from cluster.state.site.records import ISSUED, RENEWAL, TURN
 
 CALLERS_SINCE: Final = 6  # the command version
+MACHINES_SINCE: Final = 8
 MAIL: Final = "mail"
 ALERTS: Final = "watchword/alerts"
 _EPOCH_BITS: Final = 32
@@ -37,6 +39,7 @@ def acquire_lease(transaction: Transaction, command: AcquireLease, context: Cont
     """
     key = _key(command.name)
     _check_role(command.name, context)
+    _check_machine(transaction, command.name, context)
     _check_ttl(command.ttl_ms)
     before = transaction.read(LEASES, key)
     if before is None:
@@ -68,6 +71,14 @@ def _check_role(name: str, context: Context) -> None:
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")
 
 
+def _check_machine(reads: Reads, name: str, context: Context) -> None:
+    """Only a machine that orders certificates may make the others wait for it. PERMISSION_DENIED: `machine`."""
+    if name == RENEWAL and context.command_version >= MACHINES_SINCE:
+        readable = machines.secrets_of(reads, machines.name_of_agent(reads, context.client_short))
+        if not any(account in readable for _, account in ISSUED.values()):
+            raise Refused(Code.PERMISSION_DENIED, "machine")
+
+
 def _is_full(transaction: Transaction, *, of_nodes: bool) -> bool:
     """Whether the limit of leases is reached. Nodes have their own limit, so that clients cannot exhaust it."""
     names = [name for name in transaction.keys(LEASES) if name.startswith(b"node:") is of_nodes]
@@ -91,6 +102,7 @@ def renew_lease(transaction: Transaction, command: RenewLease, context: Context)
     key = _key(command.name)
     _check_ttl(command.ttl_ms)
     check_lease(transaction, command.name, command.epoch, context)
+    _check_machine(transaction, command.name, context)
     lease = transaction.read(LEASES, key)
     assert lease is not None, "check_lease found it"
     transaction.write(LEASES, key, replace(lease, until_ms=context.now_ms + command.ttl_ms))

@@ -53,6 +53,7 @@ class ClientView:
     revoked_ms: int
     revoked_by: str
     certificates: tuple[IssuedCertificate, ...]
+    scope: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +81,7 @@ def get_client(state: State, identity: str) -> ClientView | None:
         record.revoked_ms,
         full_client(state, record.revoked_by),
         certificates,
+        record.scope,
     )
 
 

@@ -43,6 +43,7 @@ class Roles(Record, frozen=True):
     revoked_ms: int = 0
     revoked_by: str = ""
     certificates: tuple[IssuedCertificate, ...] = ()  # the latest, oldest first; empty for initial clients
+    scope: tuple[str, ...] = ()  # the groups to which a helpdesk is limited: see `staff.scopes`
 
     @property
     def belongs_to_node(self) -> bool:
@@ -120,7 +121,7 @@ class Connector(Record, frozen=True):
 
 
 CONNECTORS: Final = Table("connectors", Connector)  # by the name of the connector's lease
-ROLES: Final = Table("roles", Roles, unpacked=True)  # the clients, by identity
+ROLES: Final = Table("roles", Roles, unpacked=True, later_fields=1)  # the clients, by identity
 LEASES: Final = Table("leases", Lease)  # by the lease's name
 REPLACEMENT: Final = Table("authority_replacement", Replacement)  # at most one, under SINGLE
 HOLDERS: Final = Table("authority_holders", Holder)

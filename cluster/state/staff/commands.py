@@ -40,6 +40,15 @@ class SetUserRole(Command, frozen=True):
     role: Role | None
 
 
+class SetScopedRole(SetUserRole, frozen=True):
+    """Makes a user a helpdesk that can change only the members of these groups."""
+
+    KIND = 520
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR, effect=Effect.ACCOUNT)
+    scope: tuple[str, ...] = ()
+
+
 class ApproveDevices(Command, frozen=True):
     """Makes the console accept these devices of the user."""
 

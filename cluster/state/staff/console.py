@@ -27,10 +27,12 @@ from cluster.state.sign_in import attempts, authentication, pins
 from cluster.state.sign_in.commands import IssueBypass
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.staff import protection as staff_protection
+from cluster.state.staff import scopes
 from cluster.state.staff.commands import (
     OpenConsoleByCode,
     OpenConsoleByPasskey,
     OpenConsoleByPin,
+    SetScopedRole,
     SetUserRole,
     UseSession,
 )
@@ -133,7 +135,7 @@ def is_use_due(session: Session, now_ms: int) -> bool:
 # Roles
 
 
-@handles(SetUserRole)
+@handles(SetUserRole, SetScopedRole)
 def set_user_role(transaction: Transaction, command: SetUserRole, context: Context) -> Result:
     """Assign or remove a role. The user has to sign in again."""
     key = command.user_id.encode()
@@ -142,7 +144,10 @@ def set_user_role(transaction: Transaction, command: SetUserRole, context: Conte
     if transaction.packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     before = transaction.read(STAFF, key)
-    if command.role == (before and before.role):
+    scope: tuple[str, ...] = ()
+    if isinstance(command, SetScopedRole):
+        scope = scopes.checked(transaction, command.scope, [command.role], context.now_ms)
+    if (command.role, scope) == ((before.role, before.scope) if before else (None, ())):
         return Result(Code.OK)
     if command.role is None:
         transaction.delete(STAFF, key)
@@ -150,11 +155,12 @@ def set_user_role(transaction: Transaction, command: SetUserRole, context: Conte
         if transaction.count(STAFF) >= STAFF_MAX:
             raise Refused(Code.FAILED_PRECONDITION, "staff_max")
         strict = context.is_strict if before is None else before.strict
-        transaction.write(STAFF, key, StaffRole(command.role, context.now_ms, context.client_short, strict))
+        transaction.write(STAFF, key, StaffRole(command.role, context.now_ms, context.client_short, strict, scope))
     sessions.end_others(transaction, command.user_id)
     forgetting.forget_all(transaction, command.user_id, context)
     links.end(transaction, command.user_id, only_shown=True)  # anyone who saw it could otherwise enroll as staff
-    return Result(Code.OK, events=(context.change("role_set", command.role or "none", command.user_id),))
+    subject = scopes.with_scope(command.role or "none", scope)
+    return Result(Code.OK, events=(context.change("role_set", subject, command.user_id),))
 
 
 def role_of(reads: Reads, user_id: str, now_ms: int) -> Role | None:
@@ -208,6 +214,7 @@ def check_others(transaction: Transaction, command: Command, context: Context) -
         _check_passkey(transaction, context)
     if context.is_strict:
         staff_protection.check(transaction, command, context)
+    scopes.check(transaction, command, context)
     if context.person is None and (Role.HELPDESK not in context.roles or Role.OPERATOR in context.roles):
         return
     for user_id in staff_protection.concerned(transaction, command):

@@ -21,6 +21,7 @@ class StaffRole(Record, frozen=True):
     since_ms: int
     by: str  # an identity, stored as in Attempt
     strict: bool = False  # became staff since command version 7, so devices of unknown origin need approval
+    scope: tuple[str, ...] = ()  # the groups to which a helpdesk is limited: see `staff.scopes`
 
 
 class WaitingChange(Record, frozen=True):
@@ -33,5 +34,5 @@ class WaitingChange(Record, frozen=True):
     renamed: bool = False
 
 
-STAFF: Final = Table("staff", StaffRole, later_fields=1, of_user=True)  # by user id
+STAFF: Final = Table("staff", StaffRole, later_fields=2, of_user=True)  # by user id
 WAITING_CHANGES: Final = Table("waiting_changes", WaitingChange, of_user=True)  # by user id

@@ -1,0 +1,113 @@
+"""Limits whom a helpdesk may change: no member of `protected_groups`, and with a scope only members of its groups.
+
+An unknown membership is the worst case for the helpdesk: it protects the user, and it is outside every scope. Settings
+and scopes are empty before command version 8, so earlier logs keep their results.
+"""
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+from cluster.state.api_keys.records import API_KEYS
+from cluster.state.clients.records import ROLES
+from cluster.state.core.commands import NOT_ADMINISTRATIVE, Command
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
+from cluster.state.core.records import Role
+from cluster.state.core.results import Code, Refused
+from cluster.state.core.store import SINGLE
+from cluster.state.rules.sourced_groups import Membership, SourcedGroup, groups_in
+from cluster.state.settings.records import SETTINGS
+from cluster.state.staff import protection
+from cluster.state.staff.records import SCOPE_GROUPS_MAX, STAFF
+from cluster.state.users import resolver
+from cluster.state.users.commands import PutUser
+
+REFUSALS: Final = frozenset({"protected_user", "protection_pending", "outside_scope"})
+
+
+def check(reads: Reads, command: Command, context: Context) -> None:
+    """Refuse the administration of a user who is off limits to the caller. PERMISSION_DENIED: one of REFUSALS."""
+    if command.effect in NOT_ADMINISTRATIVE or Role.OPERATOR in context.roles:
+        return
+    if isinstance(command, PutUser) and command.lease:
+        return  # a synchronization must disable an administrator who has left, and it decides the memberships anyway
+    users = list(protection.concerned(reads, command))
+    for user_id in users:
+        _check_unprotected(reads, user_id)
+    scope = [SourcedGroup.of(each) for each in _scope_of(reads, context)]
+    # An unassigned token belongs to no scope.
+    if scope and not (users and all(_is_within(reads, scope, user_id) for user_id in users)):
+        raise Refused(Code.PERMISSION_DENIED, "outside_scope")
+
+
+def _check_unprotected(reads: Reads, user_id: str) -> None:
+    names = (user_id, *resolver.namesakes(reads, user_id))
+    found = {group.membership(reads, name) for group in protected_groups(reads) for name in names}
+    if Membership.YES in found:
+        raise Refused(Code.PERMISSION_DENIED, "protected_user")
+    if Membership.UNKNOWN in found:
+        raise Refused(Code.PERMISSION_DENIED, "protection_pending")
+
+
+def _is_within(reads: Reads, scope: Sequence[SourcedGroup], user_id: str) -> bool:
+    return any(group.membership(reads, user_id) is Membership.YES for group in scope)
+
+
+def _scope_of(reads: Reads, context: Context) -> tuple[str, ...]:
+    """The groups to which the caller is limited. Services have no record, and no scope."""
+    holder = (
+        reads.read(STAFF, context.person.encode())
+        if context.person is not None
+        else reads.read(API_KEYS, context.client_short.split("/")[1].encode())
+        if context.is_api_key
+        else reads.read(ROLES, context.client.encode())
+    )
+    return holder.scope if holder else ()
+
+
+def protected_groups(reads: Reads) -> list[SourcedGroup]:
+    settings = reads.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    return groups_in(settings.protected_groups)
+
+
+def scope_groups(reads: Reads, now_ms: int) -> set[SourcedGroup]:
+    """The groups in the scopes of all users, and of the certificates and API keys that are still valid."""
+
+    def texts() -> Iterator[str]:
+        for key in reads.keys(STAFF):
+            if staff := reads.read(STAFF, key):
+                yield from staff.scope
+        for key in reads.keys(ROLES):
+            if (client := reads.read(ROLES, key)) and client.scope and client.is_current(now_ms):
+                yield from client.scope
+        for key in reads.keys(API_KEYS):
+            if (api_key := reads.read(API_KEYS, key)) and api_key.is_valid(now_ms):
+                yield from api_key.scope
+
+    return set(map(SourcedGroup.of, set(texts())))
+
+
+def problem_of(scope: Sequence[str], roles: Collection[Role | None]) -> str:
+    """Why these roles can't have this scope, or an empty string."""
+    if Role.HELPDESK not in roles or Role.OPERATOR in roles or Role.CONNECTOR in roles:
+        return "needs the role helpdesk, and can't be combined with operator or connector"
+    if len(";".join(scope).encode()) > SOURCED_GROUPS_BYTES_MAX:
+        return f"must be at most {SOURCED_GROUPS_BYTES_MAX:,} bytes"
+    if not scope or not all(map(SOURCED_GROUP.fullmatch, scope)):
+        return "must name each group with its source, such as directory:Berlin or local:Contractors"
+    return ""
+
+
+def checked(reads: Reads, scope: tuple[str, ...], roles: Collection[Role | None], now_ms: int) -> tuple[str, ...]:
+    """Return a new scope if it is valid. FAILED_PRECONDITION: `scope_groups_max`."""
+    if problem_of(scope, roles):
+        raise Refused(Code.INVALID_ARGUMENT, "scope")
+    if len(scope_groups(reads, now_ms).union(map(SourcedGroup.of, scope))) > SCOPE_GROUPS_MAX:
+        raise Refused(Code.FAILED_PRECONDITION, "scope_groups_max")
+    return scope
+
+
+def with_scope(subject: str, scope: Sequence[str]) -> str:
+    """The subject of the event that grants a role."""
+    return f"{subject} scope={';'.join(scope)}" if scope else subject
