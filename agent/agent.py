@@ -16,7 +16,7 @@ from typing import Final
 
 from structlog.typing import FilteringBoundLogger
 
-from agent import certificates
+from agent import certificates, problems
 from agent.authority import AuthorityFollower
 from agent.backups import NodeBackups
 from agent.checks import Checks
@@ -58,7 +58,7 @@ class Agent:
         self._kept = kept or Kept()
         self._good = Delivery.FromString(self._kept.delivery)
         self._client = self._connected()
-        self._following = asyncio.Lock()  # held while `_follow` uses the client
+        self._following = asyncio.Lock()  # held while a background task uses the client
         self._running: dict[str, Supervised] = {}
         self._backups = NodeBackups(options)
         self._offsite = OffsiteWatch(options, self._backups, lambda: self._running.get(offsite.SERVICE))
@@ -77,6 +77,7 @@ class Agent:
     async def run(self, on_started: Callable[[], object]) -> None:
         """Run until cancelled, and then stop all programs. `on_started` is called when the last good revision runs."""
         following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
+        reporting = asyncio.create_task(self._report_problems())
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
@@ -93,6 +94,7 @@ class Agent:
                 await asyncio.sleep(FOLLOW_S / 10)
         finally:
             following.cancel()
+            reporting.cancel()
             renewing.cancel()
             await asyncio.wait({renewing})
             await asyncio.gather(*(each.stop() for each in self._running.values()))
@@ -110,6 +112,13 @@ class Agent:
                 if error.reason == "CERTIFICATE_REVOKED" and self._running:
                     await self._forget()
             await asyncio.sleep(FOLLOW_S)
+
+    async def _report_problems(self) -> None:
+        reports = problems.ProblemReports(self._directory)
+        while True:
+            async with self._following:
+                await reports.send(self._client)
+            await asyncio.sleep(problems.REPORT_S)
 
     async def _forget(self) -> None:
         """The machine was removed: stop its programs, and delete their secrets."""

@@ -24,6 +24,7 @@ from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import file_name
 from cluster.node.interpreter import prepare
 from cluster.services.core.slices import in_slices
+from cluster.services.problems.listing import all_problems
 from cluster.services.rules import traits
 from cluster.services.rules.review import reviewed
 from cluster.services.rules.rule_file import rules_in
@@ -40,6 +41,7 @@ from cluster.state.sign_in.records import ATTEMPTS, Attempt
 from cluster.state.users.records import USER_DETAILS, Method, UserDetails
 from watchword.v1 import cluster_pb2
 from watchword.v1 import console_pb2 as messages
+from watchword.v1.site_pb2 import ListMachinesResponse
 
 USERS_COUNT: Final = 100_000
 EVENTS: Final = 200_000
@@ -165,7 +167,7 @@ async def measure(directory: Path) -> dict[str, dict[str, float]]:
     status = cluster_pb2.GetStatusResponse(quorum=True)
     reads = ConsoleReads(  # type: ignore[abstract]  # only what is measured
         SimpleNamespace(state=state),  # type: ignore[arg-type]  # all that reads use of it
-        SimpleNamespace(cluster_status=lambda: status),
+        lambda: all_problems(status, ListMachinesResponse(), (), state, NOW_MS),
         TrailReader(directory, lambda: state),
         lambda: NOW_MS,
     )

@@ -42,7 +42,6 @@ MESSAGE_READERS = {
     "frontends/site/reading.py": "msgspec's errors have no reasons",
     "connectors/imports/tokens/assignments.py": "rewords advice that names released options",
     "tools/users/import_dialog.py": "rewords advice that names released options",
-    "tools/cluster/status.py": "does not use `expired` and `refused` yet",
 }
 BROAD = {"Exception", "BaseException"}
 NOQA = re.compile(r"#\s*noqa:\s*[A-Z]+[0-9]+(?:,\s*[A-Z]+[0-9]+)*")

@@ -56,6 +56,7 @@ MODULES: Final = {
     "failover.commands": {"failover", "rejoin"},
     "restore.commands": {"restore"},
     "cluster.status": {"status"},
+    "cluster.problems": {"acknowledge"},
     "users.users": {"user", "unlock"},
     "users.enrollment": {"user"},
     "users.staff": {"user"},
@@ -99,7 +100,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 # In the order in which help lists the commands.
 SECTIONS: Final = {
     "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export", "report", "mail", "phones", "directory"),
-    "Cluster": ("status", "events", "settings", "client", "api-key", "key", "authority", "lease"),
+    "Cluster": ("status", "acknowledge", "events", "settings", "client", "api-key", "key", "authority", "lease"),
     "Site": ("site", "application", "rules", "secret", "machine", "agent"),
     "Machines": ("setup", "join", "restart", "leave"),
     "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),

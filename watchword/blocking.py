@@ -162,6 +162,8 @@ class BlockingClient:
     set_machine = _blocking(Client.set_machine)
     set_location = _blocking(Client.set_location)
     remove_machine = _blocking(Client.remove_machine)
+    list_problems = _blocking(Client.list_problems)
+    acknowledge_problem = _blocking(Client.acknowledge_problem)
     list_machines = _blocking(Client.list_machines)
 
 

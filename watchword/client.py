@@ -54,6 +54,7 @@ from watchword.ms_chap_calls import MsChapCalls
 from watchword.nearness import Nearness
 from watchword.people_calls import PeopleCalls
 from watchword.phone_calls import PhoneCalls
+from watchword.problem_calls import ProblemCalls
 from watchword.profile import Profile
 from watchword.rule_calls import RuleCalls
 from watchword.self_service_calls import SelfServiceCalls
@@ -98,6 +99,7 @@ class Client(
     AppCalls,
     ConsoleCalls,
     SiteCalls,
+    ProblemCalls,
     RuleCalls,
     BrowserCalls,
 ):

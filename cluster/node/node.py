@@ -65,18 +65,19 @@ from cluster.services.challenges.phone_operations import PhonesService
 from cluster.services.clients.failed_servers import StatusWithReports
 from cluster.services.core.gate import Gate
 from cluster.services.core.health import Health
+from cluster.services.core.slices import at_once
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.backup import BackupService
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
 from cluster.services.members.redemption import Redemption
+from cluster.services.problems.calls import SiteWithProblems
 from cluster.services.rules.rules import RulesService
 from cluster.services.server import HEALTH_NAMES, PhoneServicers, build_server
 from cluster.services.sessions.self_service import SelfService
 from cluster.services.sign_in.authentication import AuthenticationService
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.sign_ins import SignIns
-from cluster.services.site.site import SiteService
 from cluster.services.staff.console import ConsoleService
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.services.tokens.passkeys import Passkeys
@@ -220,8 +221,8 @@ class Node:
         )
         self._backups = backups_of(self._consensus, log)
         self._trail = TrailReader(prepared.opened.directory / DIRECTORY, lambda: self._consensus.state)
+        self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
         self._console = self._console_service()
-        self._site = SiteService(self._gateway, IssuingAuthority(), self._clock.wall_ms)
         self._gate = self._make_gate(measures)
         self._client_port = ClientPort(
             configuration.ports["client_address"], self._build_server, drain_s=float(self._options.limits.drain_s)
@@ -243,7 +244,9 @@ class Node:
 
     def _console_service(self) -> ConsoleService:
         passkeys = Passkeys(self._gateway, self._hashes, os.urandom, self._clock.wall_ms)
-        return ConsoleService(self._gateway, self._sign_ins, passkeys, self._status, self._trail, self._clock.wall_ms)
+        return ConsoleService(
+            self._gateway, self._sign_ins, passkeys, self._status, self._site.problems, self._trail, self._clock.wall_ms
+        )
 
     def _make_gate(self, measures: Measures) -> Gate:
         return Gate(
@@ -354,6 +357,7 @@ class Node:
             self._gate,
             chain_pem=lambda: self._files.certificate.tls.chain_pem,
             offsite=self._site.offsite_copy,
+            problems=lambda: at_once(self._site.problems()).problems,
         )
 
     def _hosting(self) -> Hosting:

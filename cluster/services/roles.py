@@ -95,6 +95,7 @@ from cluster.state.sign_in.commands import (
     VerifyHidden,
 )
 from cluster.state.site.commands import (
+    AcknowledgeProblem,
     ActivateSite,
     AddMachine,
     ChangeApplication,
@@ -340,6 +341,9 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "SetLocation": SetLocation.ACCESS,
         "RemoveMachine": RemoveMachine.ACCESS,
         "ListMachines": allow(*READERS, console=True),
+        "ListProblems": allow(*READERS),
+        "AcknowledgeProblem": AcknowledgeProblem.ACCESS,
+        "ReportProblems": allow(Role.AGENT),
         "RecordKit": RecordKit.ACCESS,
         "RequestCheck": RequestCheck.ACCESS,
         "Follow": allow(Role.AGENT),

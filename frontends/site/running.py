@@ -1,20 +1,10 @@
 """Where the site's services run, and how applications reach them. It is pure."""
 
-from typing import Any, Final
+from typing import Any
 from urllib.parse import urlsplit
 
-from watchword.v1.site_pb2 import ListMachinesResponse, Machine
-
-SILENT_MS: Final = 15_000
-
-
-def is_silent(machine: Machine) -> bool:
-    return machine.silent_ms >= SILENT_MS
-
-
-def is_pending(machine: Machine, found: ListMachinesResponse) -> bool:
-    """Whether the machine has not dealt with the latest change yet."""
-    return machine.report.changed_ms < found.changed_ms
+from watchword.machines import is_pending, is_silent
+from watchword.v1.site_pb2 import ListMachinesResponse
 
 
 def services_of(found: ListMachinesResponse) -> list[dict[str, Any]]:

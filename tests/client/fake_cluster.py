@@ -25,12 +25,14 @@ from watchword.v1 import (
     events_pb2,
     people_pb2,
     phones_pb2,
+    site_pb2,
 )
 
 MODULES = (
     *(authentication_pb2, administration_pb2, backup_pb2, challenges_pb2, cluster_pb2, events_pb2, console_pb2),
     people_pb2,
     phones_pb2,
+    site_pb2,
 )
 
 # How a node handles one VerifyStream: from the messages that arrive to those that it sends.

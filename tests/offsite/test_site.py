@@ -5,6 +5,7 @@ import pytest
 from agent.backups import NodeBackups
 from agent.offsite import OffsiteWatch
 from agent.units import unit_of
+from cluster.services.problems.site import of_site
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.machine_options import MachineOptions
 from tests.site.documents import WHOLE, changed, delivery, plans, refusal
@@ -77,5 +78,5 @@ def test_status_warns_of_a_weak_account_and_of_a_kit_for_another_storage():
     found = ListMachinesResponse(
         machines=[machine], offsite={"weakness": "it can delete"}, kit=RecoveryKit(offsite_url="https://s3.example/old")
     )
-    weak, kit = services_view.warnings_of(found)
+    weak, kit = (each.text for each in of_site(found))
     assert ("it can delete" in weak, "--offsite-account" in kit) == (True, True)

@@ -24,13 +24,13 @@ from cluster.services.core.ports import Unavailable
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
+from cluster.services.problems.calls import SiteWithProblems
 from cluster.services.rules.rules import RulesService
 from cluster.services.server import PhoneServicers
 from cluster.services.sessions.self_service import SelfService
 from cluster.services.sign_in.authentication import AuthenticationService
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.sign_ins import SignIns
-from cluster.services.site.site import SiteService
 from cluster.services.staff.console import ConsoleService
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.user_details import PeopleService
@@ -215,7 +215,10 @@ class DirectNode:
     def services(self, _gate: Gate, _log: FilteringBoundLogger) -> Services:
         proposals, sign_ins = self.proposals_and_sign_ins()
         status = StatusWithReports(self, lambda: self.now_ms)
-        console = ConsoleService(proposals, sign_ins, self.passkeys(proposals), status, self, lambda: self.now_ms)
+        site = SiteWithProblems(proposals, IssuingAuthority(), status, lambda: self.now_ms)
+        console = ConsoleService(
+            proposals, sign_ins, self.passkeys(proposals), status, site.problems, self, lambda: self.now_ms
+        )
         return Services(
             AuthenticationService(proposals, sign_ins, self.passkeys(proposals)),
             AdministrationService(
@@ -228,7 +231,7 @@ class DirectNode:
             phones=self.phones(proposals),
             api_keys=ApiKeysService(proposals, lambda: self.now_ms),
             rules=RulesService(proposals, self.hashes, lambda: self.now_ms, console.samples),
-            site=SiteService(proposals, IssuingAuthority(), lambda: self.now_ms),
+            site=site,
             console=console,
             self_service=SelfService(
                 proposals,

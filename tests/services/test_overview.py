@@ -1,5 +1,6 @@
 """What the console's first page says is wrong, and its sign-ins by hour."""
 
+from cluster.services.problems.listing import all_problems
 from cluster.services.staff import overview
 from cluster.state.challenges.records import HOUR_MS
 from cluster.state.clients.commands import AddClient, ApproveConnector, PutConnector
@@ -9,13 +10,21 @@ from tests.services.test_user_index import done
 from tests.state.fixtures import Driver
 from tests.state.test_sign_in_problems import CONNECTOR, Directory
 from watchword.v1 import cluster_pb2
+from watchword.v1.console_pb2 import OverviewProblem
+from watchword.v1.site_pb2 import ListMachinesResponse
 
 DAY_S = 24 * 3600
 
 
+def shown(driver: Driver, status: cluster_pb2.GetStatusResponse) -> list[OverviewProblem]:
+    return overview.problems(
+        done(all_problems(status, ListMachinesResponse(), (), driver.state, driver.now_ms)).problems
+    )
+
+
 def found(driver: Driver, status: cluster_pb2.GetStatusResponse) -> dict[str, str]:
     """The subject of each problem, by name, in the order of the page."""
-    return {each.name: each.subject for each in done(overview.problems(status, driver.state, driver.now_ms))}
+    return {each.name: each.subject for each in shown(driver, status)}
 
 
 def test_each_problem_is_said_until_it_is_mended() -> None:
@@ -38,7 +47,7 @@ def test_each_problem_is_said_until_it_is_mended() -> None:
         "certificate_ends": "gateway",
     }
     assert found(directory, status) == problems
-    (run,) = (each.run for each in done(overview.problems(status, directory.state, directory.now_ms)) if each.run)
+    (run,) = (each.run for each in shown(directory, status) if each.run)
     directory.run(ApproveConnector("ldap", run))
     directory.pass_time(2 * 3600)  # the leases have ended
     later = found(directory, status)

@@ -5,10 +5,10 @@ import socket
 
 import pytest
 
+from cluster.services.problems.site import of_kit
 from tests.debian_packages import packages, program
 from tests.end_to_end.running import Process, free_ports, wait_for
 from tools import sealing
-from tools.cluster import reminders
 from tools.install import kit_file
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.site_pb2 import ListMachinesResponse, RecoveryKit
@@ -53,7 +53,7 @@ def test_a_wrong_passphrase_and_a_cut_file_are_told_apart():
 )
 def test_status_says_when_the_kit_needs_attention(changes, words):
     kit = RecoveryKit(**{"kek_id": "now", "until_ms": 10**12, "verified": True} | changes)
-    lines = list(reminders.about_kit(ListMachinesResponse(kit=kit), "now", 0))
+    lines = [each.text for each in of_kit(ListMachinesResponse(kit=kit), "now", 0)]
     assert [words in line for line in lines] == [True] * bool(words)
 
 

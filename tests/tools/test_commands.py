@@ -426,6 +426,7 @@ def test_status(watchword: Run, node: FakeNode) -> None:
             "certificates",
             "services",
             "offsite",
+            "problems",
         ),
     ]
     assert document["last_backup"] == {"made_ms": 1_000, "made_by": last.made_by, "index": 7, "age_ms": 3_999_000}

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
+from cluster.services.problems.nodes import rotation_line
 from datastore.keys import load_kek
 from tests.client.fake_cluster import FakeCluster, FakeNode
-from tools.cluster.key_view import rotation_line
 from tools.main import run
 from watchword.v1 import keys_pb2 as keys
 

@@ -9,6 +9,7 @@ from tests.client.fake_cluster import FakeCluster, FakeNode
 from tools.cluster import status
 from tools.main import run
 from watchword.v1 import cluster_pb2 as cluster
+from watchword.v1.problems_pb2 import ListProblemsResponse
 
 
 def answer(own: cluster.NodeStatus, *peers: cluster.NodeStatus) -> cluster.GetStatusResponse:
@@ -98,6 +99,9 @@ def test_monitoring_gets_one_line_and_its_own_exit_codes(
         return code, printed.out
 
     first.answers["GetStatus"], second.answers["GetStatus"] = [well[0]], [well[1]]
+    code, line = check()
+    assert (code, "problems_unknown" in line) == (1, True), "a missing list counts as an empty one"
+    first.answers["ListProblems"] = [ListProblemsResponse()]
     assert check() == (0, "OK: the cluster can lose 1 more node\n")
     second.stop()
     code, line = check()

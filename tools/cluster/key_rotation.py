@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from tools.cluster.key_view import key_document, rotation_line, waiting_for
+from cluster.services.problems.nodes import rotation_line, waiting_for
+from tools.cluster.key_view import key_document
 from tools.output import ExitCode
 from tools.progress import Progress
 from tools.session import Session, command

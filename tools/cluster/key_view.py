@@ -1,4 +1,4 @@
-"""Formats the state of a key rotation as JSON and as text. Pure."""
+"""Formats the state of a key rotation as JSON. Pure."""
 
 from typing import Any
 
@@ -26,24 +26,3 @@ def key_document(keys: KeyStatus) -> dict[str, Any]:
             for node in keys.nodes
         ],
     }
-
-
-def waiting_for(keys: KeyStatus) -> str:
-    """The names of the nodes that still use the old key."""
-    return ", ".join(node.id for node in keys.nodes if not node.done) or "its last step"
-
-
-def rotation_line(keys: KeyStatus) -> str:
-    """What the rotation waits for, or what to do after it; empty if there is nothing to do."""
-    if not keys.done:
-        # A node without a data key number joined after the key change, and has no files under the old key.
-        followed = any(node.data_key_number for node in keys.nodes if not node.done)
-        old = keys.previous_kek_id or (keys.retired_kek_id if followed else "")
-        still = f"; key-encryption key {old} is still needed" if old else ""
-        return f"key rotation {keys.number} waits for {waiting_for(keys)}{still}"
-    if keys.retired_kek_id and any(keys.retired_kek_id in node.kek_ids for node in keys.nodes):
-        return (
-            f"no node needs key-encryption key {keys.retired_kek_id} any more: in each configuration, let `kek` name"
-            f" {keys.kek_id} and remove the old key; keep the old key with the backups that were made under it"
-        )
-    return ""

@@ -1,6 +1,6 @@
 """What `watchword status` says about locations. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from tools.cluster.view import ClusterView
@@ -25,14 +25,3 @@ def _consequence(location: dict[str, Any], locations: Sequence[dict[str, Any]]) 
     if location["loss_survived_when_healthy"]:
         return "sign-ins stop, since other nodes are offline"
     return f"sign-ins stop until `watchword {'failover' if len(locations) > 1 else 'restore'}`"
-
-
-def warnings_of(view: ClusterView) -> Iterator[str]:
-    if view.locations:
-        for name in (each["id"] for each in view.nodes if each["member_id"] and not each["location"]):
-            yield f"{name} has no location: run `watchword machine set {name} --location LOCATION`"
-    if view.preferred_location and all(each["name"] != view.preferred_location for each in view.locations):
-        yield (
-            f"no node is at the preferred location, {view.preferred_location}: add one there, or run"
-            " `watchword settings set preferred_location LOCATION`"
-        )

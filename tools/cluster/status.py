@@ -9,13 +9,15 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from tools.cluster.problems import document_of
 from tools.output import ExitCode, is_terminal
 from tools.session import Session, command
 from tools.times import duration, moment, now_ms
-from watchword.errors import CredentialsError, NoConnection, Unavailable, WatchwordError
+from watchword.errors import CredentialsError, NoConnection, NotAllowed, Unavailable, WatchwordError
 
 if TYPE_CHECKING:
     from tools.cluster.view import Answer, ClusterView
+    from watchword.v1.problems_pb2 import SiteProblem
     from watchword.v1.site_pb2 import ListMachinesResponse
 
 COLUMNS = (
@@ -38,6 +40,7 @@ ARCHIVE_COLUMNS = ("ARCHIVE OF", "ARCHIVED", "BEHIND", "LAST BACKUP", "OF INDEX"
 # The timeout for nodes that the profile does not name: this machine may be unable to reach them.
 FURTHER_S = 2.0
 ELECTION_S = 3.0
+NOTICES_SHOWN = 2  # in the summary, which has to fit 24 lines
 LEASE_COLUMNS = ("LEASE", "HOLDER", "EPOCH", "UNTIL")
 
 
@@ -66,6 +69,8 @@ async def status(
 ) -> int:
     """Show the health of the cluster and of each node and service.
 
+    A terminal gets a summary and the list of problems; --verbose adds every service, archive, lease and notice.
+
     LAG is the number of log entries that a node is behind the leader. DATA FILE is the age of its last snapshot. CLOCK
     is its offset from the median clock of a majority of nodes. --wide adds DIGEST: nodes with the same digest at the
     same entry have identical data. RECOVERY POINT is how much data would be lost if all nodes were lost now.
@@ -73,9 +78,9 @@ async def status(
     Exit codes: 3 if the cluster has no quorum. With --check, 2 means that users cannot sign in, and 1 that something
     should be fixed before the next failure.
 
-    With --json: an object that docs/command-line.md describes; with --check {"verdict", "lines"}
+    With --json: an object that docs/command-line.md describes; with --check {"verdict", "lines", "problems"}
     """
-    from tools.cluster import locations_view, services_view
+    from tools.cluster import services_view
     from tools.cluster.view import view_of
 
     if check:
@@ -83,7 +88,7 @@ async def status(
     try:
         answers = await ask_when_led(session)
     except CredentialsError as error:
-        if "expired" in error.message:
+        if error.expired:
             from cluster.node.recovery_advice import EXPIRY_CASE
 
             error.advice = f"{error.advice}; if all operators' certificates have expired, see {EXPIRY_CASE}"
@@ -94,42 +99,37 @@ async def status(
     view = view_of(answers)
     site = await ask_for_services(session, answers)
     services = services_view.services_of(site)
-    problems = [*problems_of(session, view, answers), *services_view.problems_of(site)]
-    problems += await ask_about_rules(session, answers)
+    problems = await ask_for_problems(session, answers)
+    is_brief = is_terminal() and not (session.output.verbose or session.output.wide)
     if session.output.as_json:
         certificates = services_view.certificates_of(site)
         of_site = {"certificates": certificates, "services": services, "offsite": services_view.offsite_of(site)}
-        session.output.answer(view.document() | of_site)
+        session.output.answer(view.document() | of_site | {"problems": [*map(document_of, problems)]})
     else:
         is_healthy = view.quorum and not needs_repair(view, problems) and all(each["serving"] for each in view.nodes)
         healthy = f"Healthy: {len(view.nodes)} of {len(view.nodes)} nodes; " if is_healthy else ""
         session.output.answer({}, healthy + view.headline())
-        print_tables(session, view, services)
-        for line in services_view.offsite_lines(site):
+        print_tables(session, view, services, is_brief=is_brief)
+        for line in (*backup_lines(view), *services_view.offsite_lines(site)):
             session.output.answer({}, line)
-    for line in problems:
+    for line in problem_lines(problems, is_brief=is_brief):
         session.output.note(line)
-    for unsafe in view.unsafe_settings:
-        session.output.note(f"warning: {unsafe['text']}")
-    for line in (
-        *locations_view.warnings_of(view),
-        *services_view.warnings_of(site),
-        *reminders_of(session, view, site),
-    ):
-        session.output.note(f"warning: {line}")
-    if view.waiting_changes:
-        session.output.note("warning: a directory wants to change staff: review it with `watchword user approve`")
+    update_root_profile(session, view)
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
 
 
-def print_tables(session: Session, view: "ClusterView", services: list[dict[str, Any]]) -> None:
+def print_tables(session: Session, view: "ClusterView", services: list[dict[str, Any]], *, is_brief: bool) -> None:
     from tools.cluster import locations_view, services_view
 
     session.output.table(COLUMNS, [node_row(node) for node in view.nodes], CORE)
-    if view.command_version is not None and (session.output.wide or not is_terminal()):
+    if view.command_version is not None and not is_brief:
         session.output.answer({}, f"command version of the cluster: {view.command_version}")
     if view.locations:
         session.output.table(locations_view.COLUMNS, locations_view.rows_of(view))
+    if is_brief:
+        if services:
+            session.output.answer({}, services_view.summary_of(services))
+        return
     if services:
         session.output.table(services_view.COLUMNS, [services_view.row_of(each) for each in services])
     if archives := [archive_row(node) for node in view.nodes if node["archive"]]:
@@ -141,20 +141,38 @@ def print_tables(session: Session, view: "ClusterView", services: list[dict[str,
         session.output.table(LEASE_COLUMNS, [lease_row(lease) for lease in view.leases])
 
 
-def reminders_of(session: Session, view: "ClusterView", site: "ListMachinesResponse") -> Iterator[str]:
-    """The warnings about the recovery kit and this machine. Root's profile also learns the nodes that have joined."""
+def backup_lines(view: "ClusterView") -> Iterator[str]:
+    if archives := [node["archive"] for node in view.nodes if node["archive"]]:
+        points = [point for each in archives if (point := each["surviving_recovery_point_ms"]) is not None]
+        point = duration(min(points)) if points else "no copy is known to survive"
+        yield f"recovery point if the machines are lost: {point}"
+
+
+def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[str]:
+    """A summary has all problems that need attention, but only a few notices."""
+    from watchword.problems import line_of, needs_attention
+
+    if not is_brief:
+        return [*map(line_of, problems)]
+    notices = {each.name: each for each in problems if not needs_attention(each) and not each.acknowledged}
+    lines = [*map(line_of, (*filter(needs_attention, problems), *[*notices.values()][:NOTICES_SHOWN]))]
+    if more := len(problems) - len(lines):
+        lines.append(f"notices and acknowledged warnings that only --verbose shows: {more}")
+    return lines
+
+
+def update_root_profile(session: Session, view: "ClusterView") -> None:
     from tools import host
-    from tools.cluster import reminders
+    from tools.cluster.root_profile import note_nodes
 
-    yield from reminders.about_kit(site, view.keys.kek_id if view.keys else "", now_ms())
-    if session.profile().ca_file.parent == (here := host.this_host()).profile.parent:
-        yield from reminders.about_machine(here, [each["id"] for each in view.nodes])
-        if view.quorum:
-            reminders.note_nodes(here, [each["address"] for each in view.nodes if each["address"]])
+    if view.quorum and session.profile().ca_file.parent == (here := host.this_host()).profile.parent:
+        note_nodes(here, [each["address"] for each in view.nodes if each["address"]])
 
 
-def needs_repair(view: "ClusterView", problems: Sequence[str]) -> bool:
-    return bool(problems) or (len(view.nodes) > 2 and not view.failure_tolerance)
+def needs_repair(view: "ClusterView", problems: "Sequence[SiteProblem]") -> bool:
+    from watchword.problems import needs_attention
+
+    return any(map(needs_attention, problems)) or (len(view.nodes) > 2 and not view.failure_tolerance)
 
 
 async def ask_for_services(session: Session, answers: "dict[str, Answer]") -> "ListMachinesResponse":
@@ -168,58 +186,43 @@ async def ask_for_services(session: Session, answers: "dict[str, Answer]") -> "L
     return ListMachinesResponse()
 
 
-async def ask_about_rules(session: Session, answers: "dict[str, Answer]") -> list[str]:
-    """The warnings about access rules, from the most recent node. Empty if it is too old, or this role may not ask."""
-    if endpoint := _most_recent(answers):
-        with suppress(WatchwordError):
-            async with session.client(endpoint=endpoint, timeout_s=FURTHER_S) as client:
-                return [each.text for each in (await client.get_rules(only_warnings=True)).warnings]
-    return []
-
-
 def _most_recent(answers: "dict[str, Answer]") -> str:
     applied = {at: each.node.applied_index for at, each in answers.items() if not isinstance(each, WatchwordError)}
     return max(applied, key=applied.__getitem__, default="")
 
 
-def problems_of(session: Session, view: "ClusterView", answers: "dict[str, Answer]") -> Iterator[str]:
-    """Yield each problem, with advice on how to fix it."""
-    from tools.cluster.key_view import rotation_line
+async def ask_for_problems(session: Session, answers: "dict[str, Answer]") -> "list[SiteProblem]":
+    """The site's problems. For a node on this machine that does not answer, its files may tell the cause."""
+    from watchword.problems import NODE_AWAY, current_statuses, listed, notice, of_cluster, warning
 
-    for node in view.nodes:
-        if node.get("events_failing"):
-            yield f"{node['id']} cannot write its audit trail: see its log"
-    for node in view.nodes:
-        for problem in node["problems"]:
-            yield f"{node['id']}: {problem['text']} ({problem['name']}, since {moment(problem['since'])})"
-    for failed in view.failed_servers:
-        yield (
-            f"client {failed['client']} can't use {failed['server']}: {failed['problem']}"
-            f" ({failed['kind']}, since {moment(failed['since_ms'])})"
-        )
-    if view.keys is not None and (line := rotation_line(view.keys)):
-        yield line
-    explained = {node["id"] for node in view.nodes if node["problems"]}
-    if any(isinstance(answer, WatchwordError) for answer in answers.values()):
-        from tools.cluster.local_nodes import local_problems
+    try:
+        async with session.client() as client:
+            found = await client.list_problems(answers)
+    except NotAllowed:
+        why = "this profile's role sees only the problems of nodes: use a profile with the role auditor"
+        found = listed([*of_cluster(answers), notice("problems_hidden", why)], ())
+    if not any(isinstance(answer, WatchwordError) for answer in answers.values()):
+        return found
+    from tools.cluster.local_nodes import local_problems
 
-        answered = {answer.node.id for answer in answers.values() if not isinstance(answer, WatchwordError)}
-        for name, problem in local_problems(session.profile(), answered | explained, now_ms()).items():
-            explained.add(name)
-            yield f"{name}, on this machine: {problem}"
-    for endpoint, answer in answers.items():
-        if isinstance(answer, WatchwordError):
-            yield without_answer(endpoint, answer, view, explained)
-        elif endpoint in view.left_out:
-            yield f"{endpoint} is a node from before a restore: stop it"
-    if not explained and any(isinstance(answer, NoConnection) for answer in answers.values()):
-        yield "if a node does not start, or its IP address has changed, run `watchword diagnose` on its machine"
+    statuses = current_statuses(answers).values()
+    explained = {peer.id for each in statuses for peer in each.peers if peer.problems}
+    causes = local_problems(session.profile(), explained | {each.node.id for each in statuses}, now_ms())
+    for name, cause in causes.items():
+        away = next((each for each in found if (each.name, each.machine) == (NODE_AWAY, name)), None)
+        if away is None:
+            found.append(away := warning(NODE_AWAY, "", machine=name))
+        away.text = f"{name}, on this machine: {cause}"
+    if not (explained or causes) and any(isinstance(answer, NoConnection) for answer in answers.values()):
+        advice = "if a node does not start, or its IP address has changed, run `watchword diagnose` on its machine"
+        found.append(notice("diagnose", advice))
+    return found
 
 
 async def print_check(session: Session) -> int:
     """Print one line in the format of Nagios plug-ins, which other monitoring systems also understand."""
-    from tools.cluster import services_view
     from tools.cluster.view import view_of
+    from watchword.problems import needs_attention
 
     try:
         answers = await ask(session)
@@ -227,16 +230,16 @@ async def print_check(session: Session) -> int:
         if refusal is not None:
             raise refusal
     except WatchwordError as error:
-        verdict, lines = Verdict.UNKNOWN, [str(error)]
+        verdict, lines, problems = Verdict.UNKNOWN, [str(error)], None
     else:
         view = view_of(answers)
-        site = await ask_for_services(session, answers)
-        lines = [view.check_line(), *problems_of(session, view, answers), *services_view.problems_of(site)]
-        lines += await ask_about_rules(session, answers)
+        problems = await ask_for_problems(session, answers)
+        lines = [view.check_line(), *(f"{each.text} ({each.name})" for each in problems if needs_attention(each))]
         verdict = (
-            Verdict.CRITICAL if not view.quorum else Verdict.WARNING if needs_repair(view, lines[1:]) else Verdict.OK
+            Verdict.CRITICAL if not view.quorum else Verdict.WARNING if needs_repair(view, problems) else Verdict.OK
         )
-    document = {"verdict": verdict.name, "lines": lines}
+    shown = None if problems is None else [*map(document_of, problems)]
+    document = {"verdict": verdict.name, "lines": lines, "problems": shown}
     session.output.answer(document, f"{verdict.name}: {'. '.join(line.replace('|', ' ') for line in lines)}")
     return verdict
 
@@ -278,18 +281,6 @@ async def ask(session: Session) -> "dict[str, Answer]":
         else:
             answers[endpoint] = answer
     return answers
-
-
-def without_answer(endpoint: str, error: WatchwordError, view: "ClusterView", explained: set[str]) -> str:
-    """Explain why a node returned no status. `explained` holds the nodes whose problem was already reported."""
-    names = [node["id"] for node in view.nodes if node["address"] == endpoint != node["id"]]
-    if not names:
-        return str(error)
-    if names[0] in explained:
-        return f"{names[0]} ({endpoint}) does not answer: see its problem above"
-    if isinstance(error, NoConnection) and "refused)" in error.message:
-        return f"{names[0]} ({endpoint}) does not answer: start it"
-    return f"{names[0]}: {error}"
 
 
 def refusal_of(answers: "dict[str, Answer]") -> WatchwordError | None:

@@ -293,6 +293,9 @@ class ArchiveStatus(_message.Message):
     BACKUP_INDEX_FIELD_NUMBER: _builtins.int
     BACKUP_AGE_MS_FIELD_NUMBER: _builtins.int
     RECOVERY_POINT_MS_FIELD_NUMBER: _builtins.int
+    SURVIVING_RECOVERY_POINT_MS_FIELD_NUMBER: _builtins.int
+    FOLDER_FIELD_NUMBER: _builtins.int
+    IDLE_FIELD_NUMBER: _builtins.int
     archived_index: _builtins.int
     """The last entry in the archive."""
     lag_ms: _builtins.int
@@ -302,6 +305,16 @@ class ArchiveStatus(_message.Message):
     backup_age_ms: _builtins.int
     recovery_point_ms: _builtins.int
     """The period of acknowledged changes that would be lost if all nodes were lost now. Absent without a backup."""
+    surviving_recovery_point_ms: _builtins.int
+    """The same, counting only copies that would survive this node's machine. Absent if there is none."""
+    folder: _builtins.str
+    """"shared" if another node writes to the same directory, or if the only node has it on a network share. Otherwise
+    "local", "unmounted" or "unwritable". Empty until it is known.
+    """
+    idle: _builtins.bool
+    """Whether the entries after archived_index change no data. Such entries, like lease renewals, are archived later, and
+    don't count for the lag or the recovery points.
+    """
     def __init__(
         self,
         *,
@@ -310,10 +323,13 @@ class ArchiveStatus(_message.Message):
         backup_index: _builtins.int | None = ...,
         backup_age_ms: _builtins.int | None = ...,
         recovery_point_ms: _builtins.int | None = ...,
+        surviving_recovery_point_ms: _builtins.int | None = ...,
+        folder: _builtins.str = ...,
+        idle: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__archived_index: _TypeAlias = _typing.Literal["archived_index"]  # noqa: Y015
     _WhichOneofArgType__archived_index: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index"]  # noqa: Y015
@@ -321,10 +337,14 @@ class ArchiveStatus(_message.Message):
     _WhichOneofArgType__backup_age_ms: _TypeAlias = _typing.Literal["_backup_age_ms", b"_backup_age_ms"]  # noqa: Y015
     _WhichOneofReturnType__backup_index: _TypeAlias = _typing.Literal["backup_index"]  # noqa: Y015
     _WhichOneofArgType__backup_index: _TypeAlias = _typing.Literal["_backup_index", b"_backup_index"]  # noqa: Y015
+    _WhichOneofReturnType__idle: _TypeAlias = _typing.Literal["idle"]  # noqa: Y015
+    _WhichOneofArgType__idle: _TypeAlias = _typing.Literal["_idle", b"_idle"]  # noqa: Y015
     _WhichOneofReturnType__lag_ms: _TypeAlias = _typing.Literal["lag_ms"]  # noqa: Y015
     _WhichOneofArgType__lag_ms: _TypeAlias = _typing.Literal["_lag_ms", b"_lag_ms"]  # noqa: Y015
     _WhichOneofReturnType__recovery_point_ms: _TypeAlias = _typing.Literal["recovery_point_ms"]  # noqa: Y015
     _WhichOneofArgType__recovery_point_ms: _TypeAlias = _typing.Literal["_recovery_point_ms", b"_recovery_point_ms"]  # noqa: Y015
+    _WhichOneofReturnType__surviving_recovery_point_ms: _TypeAlias = _typing.Literal["surviving_recovery_point_ms"]  # noqa: Y015
+    _WhichOneofArgType__surviving_recovery_point_ms: _TypeAlias = _typing.Literal["_surviving_recovery_point_ms", b"_surviving_recovery_point_ms"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__archived_index) -> _WhichOneofReturnType__archived_index | None: ...
     @_typing.overload
@@ -332,9 +352,13 @@ class ArchiveStatus(_message.Message):
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__backup_index) -> _WhichOneofReturnType__backup_index | None: ...
     @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__idle) -> _WhichOneofReturnType__idle | None: ...
+    @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__lag_ms) -> _WhichOneofReturnType__lag_ms | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__recovery_point_ms) -> _WhichOneofReturnType__recovery_point_ms | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__surviving_recovery_point_ms) -> _WhichOneofReturnType__surviving_recovery_point_ms | None: ...
 
 Global___ArchiveStatus: _TypeAlias = ArchiveStatus  # noqa: Y015
 

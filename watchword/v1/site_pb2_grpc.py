@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import problems_pb2 as watchword_dot_v1_dot_problems__pb2
 from watchword.v1 import site_pb2 as watchword_dot_v1_dot_site__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
@@ -101,6 +102,21 @@ class SiteStub:
                 '/watchword.v1.Site/ListMachines',
                 request_serializer=watchword_dot_v1_dot_site__pb2.ListMachinesRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.ListMachinesResponse.FromString,
+                _registered_method=True)
+        self.ListProblems = channel.unary_unary(
+                '/watchword.v1.Site/ListProblems',
+                request_serializer=watchword_dot_v1_dot_problems__pb2.ListProblemsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_problems__pb2.ListProblemsResponse.FromString,
+                _registered_method=True)
+        self.AcknowledgeProblem = channel.unary_unary(
+                '/watchword.v1.Site/AcknowledgeProblem',
+                request_serializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemResponse.FromString,
+                _registered_method=True)
+        self.ReportProblems = channel.unary_unary(
+                '/watchword.v1.Site/ReportProblems',
+                request_serializer=watchword_dot_v1_dot_problems__pb2.ReportProblemsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_problems__pb2.ReportProblemsResponse.FromString,
                 _registered_method=True)
         self.RequestCheck = channel.unary_unary(
                 '/watchword.v1.Site/RequestCheck',
@@ -240,6 +256,27 @@ class SiteServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListProblems(self, request, context):
+        """Returns the site's problems as this node knows them, also without a quorum. Roles: operator, helpdesk, auditor.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def AcknowledgeProblem(self, request, context):
+        """Declares a warning as intended, for a limited time. Role: operator.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReportProblems(self, request, context):
+        """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RequestCheck(self, request, context):
         """Asks the agents to try their outside connections. ListMachines has the results. Role: operator.
         """
@@ -357,6 +394,21 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.ListMachines,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.ListMachinesRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.ListMachinesResponse.SerializeToString,
+            ),
+            'ListProblems': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListProblems,
+                    request_deserializer=watchword_dot_v1_dot_problems__pb2.ListProblemsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_problems__pb2.ListProblemsResponse.SerializeToString,
+            ),
+            'AcknowledgeProblem': grpc.unary_unary_rpc_method_handler(
+                    servicer.AcknowledgeProblem,
+                    request_deserializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemResponse.SerializeToString,
+            ),
+            'ReportProblems': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportProblems,
+                    request_deserializer=watchword_dot_v1_dot_problems__pb2.ReportProblemsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_problems__pb2.ReportProblemsResponse.SerializeToString,
             ),
             'RequestCheck': grpc.unary_unary_rpc_method_handler(
                     servicer.RequestCheck,
@@ -748,6 +800,87 @@ class Site:
             '/watchword.v1.Site/ListMachines',
             watchword_dot_v1_dot_site__pb2.ListMachinesRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.ListMachinesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListProblems(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ListProblems',
+            watchword_dot_v1_dot_problems__pb2.ListProblemsRequest.SerializeToString,
+            watchword_dot_v1_dot_problems__pb2.ListProblemsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AcknowledgeProblem(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/AcknowledgeProblem',
+            watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemRequest.SerializeToString,
+            watchword_dot_v1_dot_problems__pb2.AcknowledgeProblemResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportProblems(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ReportProblems',
+            watchword_dot_v1_dot_problems__pb2.ReportProblemsRequest.SerializeToString,
+            watchword_dot_v1_dot_problems__pb2.ReportProblemsResponse.FromString,
             options,
             channel_credentials,
             insecure,

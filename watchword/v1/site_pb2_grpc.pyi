@@ -5,6 +5,7 @@ The site's configuration: its file, its secrets, and the machines whose agents r
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import problems_pb2 as _problems_pb2
 from watchword.v1 import site_pb2 as _site_pb2
 import abc as _abc_1
 import grpc as _grpc
@@ -69,6 +70,12 @@ class SiteStub:
     """Ends all certificates of the machine. Role: operator."""
     ListMachines: _grpc.UnaryUnaryMultiCallable[_site_pb2.ListMachinesRequest, _site_pb2.ListMachinesResponse]
     """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
+    ListProblems: _grpc.UnaryUnaryMultiCallable[_problems_pb2.ListProblemsRequest, _problems_pb2.ListProblemsResponse]
+    """Returns the site's problems as this node knows them, also without a quorum. Roles: operator, helpdesk, auditor."""
+    AcknowledgeProblem: _grpc.UnaryUnaryMultiCallable[_problems_pb2.AcknowledgeProblemRequest, _problems_pb2.AcknowledgeProblemResponse]
+    """Declares a warning as intended, for a limited time. Role: operator."""
+    ReportProblems: _grpc.UnaryUnaryMultiCallable[_problems_pb2.ReportProblemsRequest, _problems_pb2.ReportProblemsResponse]
+    """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent."""
     RequestCheck: _grpc.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]
     """Asks the agents to try their outside connections. ListMachines has the results. Role: operator."""
     RecordKit: _grpc.UnaryUnaryMultiCallable[_site_pb2.RecordKitRequest, _site_pb2.RecordKitResponse]
@@ -127,6 +134,12 @@ class SiteAsyncStub(SiteStub):
     """Ends all certificates of the machine. Role: operator."""
     ListMachines: _aio.UnaryUnaryMultiCallable[_site_pb2.ListMachinesRequest, _site_pb2.ListMachinesResponse]  # type: ignore[assignment]
     """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
+    ListProblems: _aio.UnaryUnaryMultiCallable[_problems_pb2.ListProblemsRequest, _problems_pb2.ListProblemsResponse]  # type: ignore[assignment]
+    """Returns the site's problems as this node knows them, also without a quorum. Roles: operator, helpdesk, auditor."""
+    AcknowledgeProblem: _aio.UnaryUnaryMultiCallable[_problems_pb2.AcknowledgeProblemRequest, _problems_pb2.AcknowledgeProblemResponse]  # type: ignore[assignment]
+    """Declares a warning as intended, for a limited time. Role: operator."""
+    ReportProblems: _aio.UnaryUnaryMultiCallable[_problems_pb2.ReportProblemsRequest, _problems_pb2.ReportProblemsResponse]  # type: ignore[assignment]
+    """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent."""
     RequestCheck: _aio.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]  # type: ignore[assignment]
     """Asks the agents to try their outside connections. ListMachines has the results. Role: operator."""
     RecordKit: _aio.UnaryUnaryMultiCallable[_site_pb2.RecordKitRequest, _site_pb2.RecordKitResponse]  # type: ignore[assignment]
@@ -260,6 +273,30 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_site_pb2.ListMachinesResponse, _abc.Awaitable[_site_pb2.ListMachinesResponse]]:
         """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
+
+    @_abc_1.abstractmethod
+    def ListProblems(
+        self,
+        request: _problems_pb2.ListProblemsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_problems_pb2.ListProblemsResponse, _abc.Awaitable[_problems_pb2.ListProblemsResponse]]:
+        """Returns the site's problems as this node knows them, also without a quorum. Roles: operator, helpdesk, auditor."""
+
+    @_abc_1.abstractmethod
+    def AcknowledgeProblem(
+        self,
+        request: _problems_pb2.AcknowledgeProblemRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_problems_pb2.AcknowledgeProblemResponse, _abc.Awaitable[_problems_pb2.AcknowledgeProblemResponse]]:
+        """Declares a warning as intended, for a limited time. Role: operator."""
+
+    @_abc_1.abstractmethod
+    def ReportProblems(
+        self,
+        request: _problems_pb2.ReportProblemsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_problems_pb2.ReportProblemsResponse, _abc.Awaitable[_problems_pb2.ReportProblemsResponse]]:
+        """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent."""
 
     @_abc_1.abstractmethod
     def RequestCheck(

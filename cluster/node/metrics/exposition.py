@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -29,7 +30,9 @@ from cluster.state.members.key_rotation import behind, rotation
 from cluster.state.sign_in import failure_budget
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS, Method
+from watchword.problems import severity_of
 from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.problems_pb2 import SiteProblem
 from watchword.v1.site_pb2 import OffsiteCopy
 
 CONTENT_TYPE: Final = CONTENT_TYPE_PLAIN_0_0_4
@@ -47,6 +50,7 @@ class Sources:
     gate: Gate
     chain_pem: Callable[[], bytes]
     offsite: Callable[[], OffsiteCopy | None] = lambda: None
+    problems: Callable[[], Iterable[SiteProblem]] = tuple
 
 
 def gauge(name: str, value: float, about: str) -> Metric:
@@ -179,8 +183,16 @@ def current(sources: Sources) -> Iterator[Metric]:
     yield from _events(consensus)
     if sources.views.archiving is not None:
         yield from _archive(sources.views.archiving.status())
+    yield _site_problems(sources.problems())
     if (copy := sources.offsite()) is not None:
         yield gauge("offsite_age_seconds", copy.age_ms / 1000, "Seconds of changes that are not copied off site yet.")
+
+
+def _site_problems(problems: Iterable[SiteProblem]) -> Metric:
+    """Subjects are left out, since the page needs no certificate."""
+    counts = Counter((each.name, severity_of(each), each.machine) for each in problems if not each.acknowledged)
+    about = "Problems of the whole site that are not acknowledged."
+    return gauges("site_problems", about, ("name", "severity", "machine"), counts.items())
 
 
 def _phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:

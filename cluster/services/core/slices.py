@@ -34,3 +34,13 @@ async def in_slices(
         if perf_counter() >= until:
             await asyncio.sleep(pause_s())
             until = perf_counter() + slice_s
+
+
+def at_once(work: Generator[None, None, T]) -> T:
+    """Run the generator `work` without a pause, and return its result."""
+    while True:
+        try:
+            next(work)
+        except StopIteration as done:
+            result: T = done.value
+            return result

@@ -187,6 +187,9 @@ class SiteService(AgentCalls):
     async def ListMachines(
         self, request: messages.ListMachinesRequest, context: Context
     ) -> messages.ListMachinesResponse:
+        return self.machine_list()
+
+    def machine_list(self) -> messages.ListMachinesResponse:
         state = self._gateway.state
         head, kit = revisions.head_of(state), state.read(KIT, SINGLE)
         return messages.ListMachinesResponse(

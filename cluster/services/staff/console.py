@@ -12,6 +12,7 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
+from cluster.services.problems.listing import Listing
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.staff.console_reads import SIGN_INS, ConsoleReads
@@ -45,10 +46,12 @@ class ConsoleService(ConsoleReads):
         sign_ins: SignIns,
         passkeys: Passkeys,
         source: StatusSource,
+        problems: Callable[[], Listing],
         trail: PagedEvents,
         wall_ms: Callable[[], int],
     ) -> None:
-        super().__init__(gateway, source, trail, wall_ms)
+        super().__init__(gateway, problems, trail, wall_ms)
+        self._source = source
         self._opening = SessionOpening(gateway, sign_ins, passkeys, OpenConsoleByCode, OpenConsoleByPasskey)
 
     async def SignIn(self, request: messages.StaffSignInRequest, context: Context) -> messages.StaffSignInResponse:

@@ -14,10 +14,10 @@ from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
-from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.problems.listing import Listing
 from cluster.services.rules import traits
 from cluster.services.staff import overview, reports
 from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
@@ -54,10 +54,10 @@ _REASONS: Final = {name.removeprefix(REASON_PREFIX): value for name, value in au
 
 class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     def __init__(
-        self, gateway: StateGateway, source: StatusSource, trail: PagedEvents, wall_ms: Callable[[], int]
+        self, gateway: StateGateway, problems: Callable[[], Listing], trail: PagedEvents, wall_ms: Callable[[], int]
     ) -> None:
         self._gateway = gateway
-        self._source = source
+        self._problems = problems
         self._trail = trail
         self._wall_ms = wall_ms
         self._index = UserIndex()
@@ -154,7 +154,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
                 await asyncio.wait({self._counting}, timeout=COUNTED_WITHIN_S)
         state = self._gateway.state
         known = messages.GetOverviewResponse() if self._overview is None else self._overview[1]
-        found = await in_slices(overview.problems(self._source.cluster_status(), state, self._wall_ms()))
+        found = overview.problems((await in_slices(self._problems())).problems)
         now_ms = self._wall_ms()
         hours = await in_slices(self._hours.refresh(state, now_ms))
         answer = messages.GetOverviewResponse(problems=found, hours=hours, now_ms=now_ms)

@@ -219,6 +219,7 @@ EVENT_KINDS: Final = (
     "application_changed",
     "application_removed",
     "drill_finished",
+    "problem_acknowledged",
     "caller_challenged",
     "fraud_report_reviewed",
     "secret_set",

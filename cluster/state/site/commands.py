@@ -156,3 +156,14 @@ class RecordKit(Command, frozen=True):
     SINCE = 7
     ACCESS = allow(Role.OPERATOR)
     kit: Kit
+
+
+class AcknowledgeProblem(Command, frozen=True):
+    """Declares a warning as intended for so many days. 0 withdraws that."""
+
+    KIND = 560
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR)
+    COST = 20
+    problem_id: str
+    days: int

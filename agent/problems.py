@@ -1,0 +1,36 @@
+"""Tells every node the problems that only this machine can see, including those of its node."""
+
+import asyncio
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from cluster.state.site.records import PROBLEM_BYTES_MAX
+from tools import sealing
+from tools.host import Host
+from watchword.client import Client
+from watchword.errors import one_line
+from watchword.problems import MACHINE_PROBLEMS_MAX, notice
+from watchword.v1.problems_pb2 import SiteProblem
+
+REPORT_S: Final = 3.0
+
+
+class ProblemReports:
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._of_node: list[SiteProblem] = []
+
+    async def send(self, client: Client) -> None:
+        found = [*self._of_node, *await asyncio.to_thread(lambda: list(of_machine(self._directory)))]
+        for each in found:
+            each.text = one_line(each.text).encode()[:PROBLEM_BYTES_MAX].decode(errors="ignore")
+        self._of_node = await client.report_problems(found[:MACHINE_PROBLEMS_MAX])
+
+
+def of_machine(directory: Path) -> Iterator[SiteProblem]:
+    """The problems of the installation to which an agent's directory belongs. Blocks on the disk."""
+    for host in map(Host, directory.parents):
+        if host.agent == directory and os.path.exists(host.etc / sealing.PLAIN):
+            yield notice("key_not_sealed", sealing.NO_TPM)

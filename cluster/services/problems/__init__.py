@@ -1,0 +1,1 @@
+"""The one list of problems that `status`, the console, the metrics and the alerts show."""

@@ -1,0 +1,78 @@
+"""The calls of the Site service for the list of problems."""
+
+from collections.abc import Callable
+from typing import Final
+
+from cluster.services.clients.authority import Authority
+from cluster.services.core import fields
+from cluster.services.core.ports import StatusSource
+from cluster.services.core.slices import in_slices
+from cluster.services.core.state_gateway import StateGateway
+from cluster.services.errors import invalid
+from cluster.services.problems.listing import Listing, all_problems
+from cluster.services.site.site import Context, SiteService
+from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
+from cluster.state.site.commands import AcknowledgeProblem
+from cluster.state.site.records import PROBLEM_BYTES_MAX
+from watchword.machines import is_silent
+from watchword.problems import MACHINE_PROBLEMS_MAX, notice, of_node, warning
+from watchword.v1 import problems_pb2 as messages
+
+# ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
+
+_NAME_CHARACTERS_MAX: Final = 64
+
+
+class SiteWithProblems(SiteService):
+    """Agents report to every node, which keeps their reports in memory. So the list needs no quorum."""
+
+    def __init__(
+        self, gateway: StateGateway, authority: Authority, source: StatusSource, wall_ms: Callable[[], int]
+    ) -> None:
+        super().__init__(gateway, authority, wall_ms)
+        self._source = source
+        self._reported: dict[str, list[messages.SiteProblem]] = {}
+
+    def problems(self) -> Listing:
+        found = self.machine_list()
+        self._reported = {
+            each.name: self._reported.get(each.name, []) for each in found.machines if not is_silent(each)
+        }
+        reported = [each for report in self._reported.values() for each in report]
+        return all_problems(self._source.cluster_status(), found, reported, self._gateway.state, self._wall_ms())
+
+    async def ListProblems(
+        self, request: messages.ListProblemsRequest, context: Context
+    ) -> messages.ListProblemsResponse:
+        return await in_slices(self.problems())
+
+    async def AcknowledgeProblem(
+        self, request: messages.AcknowledgeProblemRequest, context: Context
+    ) -> messages.AcknowledgeProblemResponse:
+        command = AcknowledgeProblem(
+            fields.shown_text("id", request.id, ID_BYTES_MAX), fields.within("days", request.days, 0, DAYS_MAX)
+        )
+        await self._gateway.change(command, request.request_id, context)
+        return messages.AcknowledgeProblemResponse()
+
+    async def ReportProblems(
+        self, request: messages.ReportProblemsRequest, context: Context
+    ) -> messages.ReportProblemsResponse:
+        name = self._machine()
+        if len(request.problems) > MACHINE_PROBLEMS_MAX:
+            raise invalid("problems", f"must have at most {MACHINE_PROBLEMS_MAX} entries")
+        self._reported[name] = [_checked(each, name) for each in request.problems]
+        node = self._source.cluster_status().node
+        return messages.ReportProblemsResponse(problems=of_node(node) if node.id == name else ())
+
+
+def _checked(given: messages.SiteProblem, machine: str) -> messages.SiteProblem:
+    """An agent can report only about its own machine, and nothing critical. Raises CallError."""
+    name = fields.visible_ascii("problems.name", given.name, _NAME_CHARACTERS_MAX)
+    if not name.isidentifier():
+        raise invalid("problems.name", "must have only letters, digits and underscores")
+    text = fields.shown_text("problems.text", given.text, PROBLEM_BYTES_MAX)
+    since_ms = fields.within("problems.since_ms", given.since_ms, 0, 1 << 43)
+    return (notice if given.severity == messages.SEVERITY_NOTICE else warning)(
+        name, text, machine=machine, since_ms=since_ms
+    )

@@ -1,0 +1,46 @@
+"""Puts together the list of problems as one node knows it. It is pure.
+
+To add a problem, yield it from a function in `nodes`, `site` or `services`. What only one machine can see is set in the
+node's `Problems`, or yielded in `agent/problems.py`.
+"""
+
+from collections.abc import Generator, Iterable
+
+from cluster.services.problems import nodes, services, site
+from cluster.state.apply import State
+from cluster.state.clients.records import ROLES
+from cluster.state.site.acknowledgments import in_effect
+from watchword.problems import listed, of_cluster
+from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.problems_pb2 import Acknowledgment, ListProblemsResponse, SiteProblem
+from watchword.v1.site_pb2 import ListMachinesResponse
+
+Listing = Generator[None, None, ListProblemsResponse]  # work for `in_slices`
+
+
+def all_problems(
+    status: GetStatusResponse,
+    machines: ListMachinesResponse,
+    reported: Iterable[SiteProblem],
+    state: State,
+    now_ms: int,
+) -> Listing:
+    """`reported` has what the machines' agents have told this node."""
+    created_ms = state.identity.created_ms
+    found = [
+        *of_cluster({status.node.address: status}),
+        *reported,
+        *nodes.of_status(status, created_ms, now_ms),
+        *site.of_site(machines),
+        *site.of_kit(machines, status.keys.kek_id, now_ms),
+        *site.of_drill(machines, created_ms, now_ms),
+    ]
+    yield
+    found += services.of_state(state, now_ms)
+    for key in tuple(state.keys(ROLES)):
+        yield
+        found += services.of_client(state, key.decode(), now_ms)
+    acknowledgments = [
+        Acknowledgment(id=key, at_ms=each.at_ms, until_ms=each.until_ms) for key, each in in_effect(state, now_ms)
+    ]
+    return ListProblemsResponse(problems=listed(found, acknowledgments), acknowledgments=acknowledgments)

@@ -1,0 +1,130 @@
+"""The problems that follow from the replicated state: of connectors, sign-ins, rules and clients. It is pure."""
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from cluster.services.challenges.phone_operations import routes_of
+from cluster.services.rules import review
+from cluster.state.apply import State
+from cluster.state.challenges import reads as challenge_reads
+from cluster.state.challenges.records import HOUR_MS, LEASE_OF
+from cluster.state.clients.reads import get_client, list_leases
+from cluster.state.clients.records import CONNECTORS
+from cluster.state.mail import reads as mail_reads
+from cluster.state.mail.records import MAILS
+from cluster.state.sign_in import failure_budget
+from cluster.state.sign_in.problems import MAIL_WAITS_MS
+from cluster.state.staff.records import WAITING_CHANGES
+from watchword.problems import critical, notice, warning
+from watchword.v1.problems_pb2 import SiteProblem
+
+NO_CONNECTORS: Final = ("node:", "watchword/")  # the prefixes of the leases that nodes and agents hold
+DAY_MS: Final = 24 * 3600 * 1000
+ENDS_SOON_MS: Final = 30 * DAY_MS
+# Connectors and certificates that have been offline or expired for this long are considered retired.
+FORGOTTEN_MS: Final = 7 * DAY_MS
+
+
+class _Run(msgspec.Struct):
+    """The fields needed here of the run state that a directory connector stores (connectors/directory/run_state.py)."""
+
+    run: str = ""
+    departures: int = 0
+
+
+class _Memory(msgspec.Struct):
+    waiting: _Run | None = None
+    error: str = ""
+    begun_ms: int = 0
+
+
+_memory: Final = msgspec.msgpack.Decoder(_Memory)
+
+
+def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
+    yield from _of_connectors(state, now_ms)
+    yield from _of_mail(state, now_ms)
+    yield from _of_directories(state)
+    yield from _of_phones(state)
+    yield from _of_sign_ins(state, now_ms)
+    for each in islice(review.problems(state, now_ms), review.WARNINGS_MAX):
+        yield warning(f"rule_{each.kind}", each.text, subject=each.subject or each.rule)
+
+
+def _of_connectors(state: State, now_ms: int) -> Iterator[SiteProblem]:
+    for lease in list_leases(state, now_ms):
+        if lease.held or lease.name.startswith(NO_CONNECTORS) or lease.until_ms < now_ms - FORGOTTEN_MS:
+            continue
+        text = f"the connector {lease.name} is not running: start it; its log says why it stopped"
+        # Other connectors may have been run by hand. Agents report the failures of those in the site file.
+        level = critical if lease.name in LEASE_OF.values() else notice
+        yield level("connector_away", text, since_ms=lease.until_ms, subject=lease.name)
+
+
+def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
+    failed = mail_reads.failed(state)
+    if failed:
+        text = (
+            "emails could not be delivered: `watchword mail status` says why; `watchword mail retry` sends them again"
+        )
+        yield notice("mail_failed", text, count=failed)
+    oldest = next(state.keys_from(MAILS, b""), None)
+    mail = None if oldest is None else state.read(MAILS, oldest)
+    if mail is not None and mail.created_ms < now_ms - MAIL_WAITS_MS:
+        text = "emails are queued: check that the email connector is running and can reach the mail server"
+        yield warning("mail_waits", text, since_ms=mail.created_ms, count=mail_reads.waiting(state))
+
+
+def _of_directories(state: State) -> Iterator[SiteProblem]:
+    for key in state.keys(CONNECTORS):
+        connector, name = state.read(CONNECTORS, key), key.decode()
+        try:
+            memory = _memory.decode(connector.memory) if connector is not None else _Memory()
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            continue  # another kind of connector, with another format
+        run = memory.waiting
+        if connector is not None and run is not None and run.run and run.run != connector.approved:
+            text = f"{run.departures} users left the directory {name}: approve the change, or fix the directory"
+            yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
+        if memory.error:
+            text = f"the directory {name} can't be synchronized: {memory.error}"
+            yield warning("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
+
+
+def _of_phones(state: State) -> Iterator[SiteProblem]:
+    for lease in sorted(LEASE_OF.values()):
+        for route in routes_of(state, lease):
+            if route.error:
+                text = f"the route {route.name} of {lease} is failing: {route.error}; see `watchword phones status`"
+                yield warning("route_failed", text, subject=f"{lease} {route.name}", cause=route.error)
+    for code, country in challenge_reads.list_countries(state):
+        if country.closed_ms:
+            text = f"{code} was closed automatically, as few sign-ins there succeeded: reopen it if that was no attack"
+            yield warning("country_closed_itself", text, subject=code, since_ms=country.closed_ms)
+
+
+def _of_sign_ins(state: State, now_ms: int) -> Iterator[SiteProblem]:
+    if waiting := state.count(WAITING_CHANGES):
+        text = "a directory wants to change staff: review it with `watchword user approve`"
+        yield warning("change_waits", text, count=waiting)
+    for application, failures in failure_budget.failures(state, now_ms):
+        if 0 < state.settings.failure_budget_hour <= failures:
+            text = (
+                "too many sign-ins without a password have failed in this hour: look for an attack in the audit trail"
+            )
+            until_ms = (now_ms // HOUR_MS + 1) * HOUR_MS
+            yield critical("failure_budget", text, subject=application, count=failures, until_ms=until_ms)
+
+
+def of_client(state: State, identity: str, now_ms: int) -> Iterator[SiteProblem]:
+    client = get_client(state, identity)
+    if client is None or client.revoked_ms or not client.certificates:
+        return
+    until_ms = max(each.valid_until_ms for each in client.certificates)
+    if now_ms - FORGOTTEN_MS < until_ms < now_ms + ENDS_SOON_MS:
+        text = f"the certificate of {client.name} is expiring: renew it with `watchword client renew` where it is used"
+        level = critical if until_ms < now_ms + 3 * DAY_MS else warning
+        yield level("certificate_ends", text, until_ms=until_ms, subject=client.name)

@@ -1,0 +1,111 @@
+"""The problems of machines, their services, web certificates, off-site copies, the kit and the drill. It is pure."""
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from typing import Final
+
+from watchword.machines import is_pending, is_silent, offsite_url, web_certificates
+from watchword.problems import notice, warning
+from watchword.v1.problems_pb2 import SiteProblem
+from watchword.v1.site_pb2 import ListMachinesResponse, Machine
+
+KIT_RENEWAL_MS: Final = 90 * 86_400_000
+DRILL_OVERDUE_MS: Final = 50 * 3_600_000  # two nights, and the timer's random delay
+
+
+def of_site(found: ListMachinesResponse) -> Iterator[SiteProblem]:
+    for machine in found.machines:
+        yield from _of_machine(machine)
+    yield from _of_offsite(found)
+    yield from _of_certificates(found)
+    for service in found.services:
+        if not any(service in each.services for each in found.machines):
+            text = f"no machine runs the service {service}: start `watchword agent`, or use `watchword machine set`"
+            yield warning("service_unassigned", text, subject=service)
+        elif service == "backups" and not any(_may_back_up(each, found) for each in found.machines):
+            text = "no machine with a node runs the service backups: start `watchword agent` with --node"
+            yield warning("service_unassigned", text, subject=service)
+
+
+def _of_machine(machine: Machine) -> Iterator[SiteProblem]:
+    name, report = machine.name, machine.report
+    if is_silent(machine):
+        text = f"the agent of {name} is offline: start it, or run `watchword machine remove`"
+        yield (warning if machine.services else notice)("machine_silent", text, machine=name)
+        return
+    if report.problem:
+        text = f"{name} could not take the latest change of the site: {report.problem}"
+        yield warning("change_failed", text, machine=name, since_ms=report.changed_ms)
+    for each in report.programs:
+        if each.problem and each.problem not in report.problem:
+            state = "is failing" if each.name == "offsite" else "is not running"
+            text = f"{each.name} {state} on {name}: {each.problem}"
+            yield warning("service_failed", text, machine=name, subject=each.name)
+
+
+def _may_back_up(machine: Machine, found: ListMachinesResponse) -> bool:
+    has_node = any("backups" in each.services for each in machine.report.programs)
+    return "backups" in machine.services and (has_node or is_pending(machine, found))
+
+
+def _of_offsite(found: ListMachinesResponse) -> Iterator[SiteProblem]:
+    copy = found.offsite
+    if copy.overdue:
+        age = f"{copy.age_ms // 1000} s" if copy.age_ms < 120_000 else f"{copy.age_ms // 60_000:,} min"
+        what = f"the newest off-site copy is {age} old" if copy.confirmed else f"no off-site copy for {age}"
+        yield warning("offsite_overdue", f"{what}: run `watchword site check`")
+    if copy.weakness:
+        text = f"an intruder on a machine may be able to destroy the off-site copies: {copy.weakness}"
+        yield notice("offsite_unprotected", text)
+    if (url := offsite_url(found)) and found.HasField("kit") and found.kit.offsite_url != url:
+        advice = "run: watchword kit create --from KIT --offsite-account NAME"
+        yield warning("kit_without_offsite", f"the recovery kit can't read the off-site copies; {advice}")
+
+
+def _of_certificates(found: ListMachinesResponse) -> Iterator[SiteProblem]:
+    for each in web_certificates(found):
+        is_ordered = each.source == "acme"
+        if each.problem:
+            text = f"the certificate for {each.host} can't be ordered by ACME: {each.problem}"
+            yield warning("acme_failed", text, subject=each.host)
+        if each.expires_soon:
+            # An agent has reported the time, and no value may keep the list from being made.
+            day = datetime.fromtimestamp(min(max(each.expires_ms // 1000, 0), 1 << 33), UTC).date()
+            advice = "check ACME" if is_ordered else "store a new one with `watchword secret set`"
+            text = f"the certificate for {each.host} is valid only until {day}: {advice}"
+            yield warning("web_certificate_expiring", text, subject=each.host, until_ms=each.expires_ms)
+        if each.temporary:
+            advice = "the CA has not issued one yet" if is_ordered else "add certificate_file and key, or [web.acme]"
+            text = f"{each.host} has a temporary certificate, which browsers don't trust: {advice}"
+            yield notice("web_certificate_temporary", text, subject=each.host)
+
+
+def of_kit(found: ListMachinesResponse, kek_id: str, now_ms: int) -> Iterator[SiteProblem]:
+    """`kek_id` is the cluster's present key-encryption key."""
+    if not found.HasField("kit"):
+        return
+    renew = "to renew it, run: watchword kit create --from KIT"
+    if kek_id != found.kit.kek_id:
+        yield warning("kit_outdated", f"the recovery kit has a former key-encryption key; {renew}")
+    elif found.kit.until_ms < now_ms + KIT_RENEWAL_MS:
+        yield warning("kit_expiring", f"the certificate in the recovery kit expires soon or has expired; {renew}")
+    elif not found.kit.verified:
+        text = "the recovery kit is not verified; store it away from the machines, run: watchword kit verify COPY"
+        yield warning("kit_unverified", text)
+
+
+def of_drill(found: ListMachinesResponse, created_ms: int, now_ms: int) -> Iterator[SiteProblem]:
+    """`created_ms` is when the cluster was created."""
+    drill = found.last_drill
+    if drill.failed_step:
+        text = (
+            f'the restore drill has failed at the step "{drill.failed_step}", so a restore may fail too: fix the cause'
+            " that `journalctl -u watchword-drill` shows, and repeat the drill"
+        )
+        yield warning("drill_failed", text, since_ms=drill.at_ms)
+    due_ms = (drill.at_ms or created_ms) + DRILL_OVERDUE_MS
+    if "backups" in found.services and due_ms < now_ms:
+        text = (
+            "no restore drill has run for two days; on one machine, run: systemctl enable --now watchword-drill.timer"
+        )
+        yield warning("drill_overdue", text, since_ms=due_ms)

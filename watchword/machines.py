@@ -1,0 +1,28 @@
+"""Interprets what `Client.list_machines` returns. It is pure."""
+
+from typing import Final
+
+from watchword.v1.site_pb2 import CertificateReport, ListMachinesResponse, Machine
+
+SILENT_MS: Final = 15_000
+
+
+def is_silent(machine: Machine) -> bool:
+    return machine.silent_ms >= SILENT_MS
+
+
+def is_pending(machine: Machine, found: ListMachinesResponse) -> bool:
+    """Whether the machine has not dealt with the latest change yet."""
+    return machine.report.changed_ms < found.changed_ms
+
+
+def web_certificates(found: ListMachinesResponse) -> list[CertificateReport]:
+    """The certificates that browsers see. For each host name, the worst report counts."""
+    reports = [each for machine in found.machines if not is_silent(machine) for each in machine.report.certificates]
+    reports.sort(key=lambda each: (each.host, bool(each.problem), each.expires_soon, each.temporary))
+    return [*{each.host: each for each in reports}.values()]
+
+
+def offsite_url(found: ListMachinesResponse) -> str | None:
+    programs = (each for machine in found.machines for each in machine.report.programs)
+    return next((url for each in programs if each.name == "offsite" for url in each.addresses), None)

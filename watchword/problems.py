@@ -1,0 +1,143 @@
+"""The entries of the site's list of problems, and the problems that follow from the nodes' statuses. It is pure.
+
+Both nodes and clients use this module, since only a client can tell that no node answers.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from functools import partial
+from typing import Any, Final
+
+from watchword.errors import NoConnection, WatchwordError
+from watchword.v1.cluster_pb2 import NODE_ROLE_LEADER, NODE_ROLE_UNREACHABLE, GetStatusResponse, NodeStatus
+from watchword.v1.problems_pb2 import (
+    SEVERITY_CRITICAL,
+    SEVERITY_NOTICE,
+    SEVERITY_WARNING,
+    Acknowledgment,
+    Severity,
+    SiteProblem,
+)
+
+Answers = Mapping[str, GetStatusResponse | WatchwordError]  # by endpoint
+
+NO_QUORUM: Final = "no_quorum"
+NODE_AWAY: Final = "node_away"
+MACHINE_PROBLEMS_MAX: Final = 32  # in an agent's report
+ARCHIVE_LAGS_MS: Final = 10 * 60_000
+
+
+def _problem(severity: Severity.ValueType, name: str, text: str, **details: Any) -> SiteProblem:
+    return SiteProblem(name=name, severity=severity, text=text, **details)
+
+
+critical: Final = partial(_problem, SEVERITY_CRITICAL)
+warning: Final = partial(_problem, SEVERITY_WARNING)
+notice: Final = partial(_problem, SEVERITY_NOTICE)
+
+
+def id_of(problem: SiteProblem) -> str:
+    """The ID stays the same while the problem lasts, although its text and severity may change."""
+    return problem.name + f":{problem.subject}" * bool(problem.subject) + f"@{problem.machine}" * bool(problem.machine)
+
+
+def needs_attention(problem: SiteProblem) -> bool:
+    """Whether the problem fails `watchword status --check`."""
+    return problem.severity != SEVERITY_NOTICE and not problem.acknowledged
+
+
+def severity_of(problem: SiteProblem) -> str:
+    return {SEVERITY_CRITICAL: "critical", SEVERITY_NOTICE: "notice"}.get(problem.severity, "warning")
+
+
+def line_of(problem: SiteProblem) -> str:
+    return f"{'acknowledged' if problem.acknowledged else severity_of(problem)} [{id_of(problem)}] {problem.text}"
+
+
+def listed(problems: Iterable[SiteProblem], acknowledgments: Iterable[Acknowledgment]) -> list[SiteProblem]:
+    """Keep the first problem with each ID, mark the acknowledged ones, and put the most severe first."""
+    at_ms = {each.id: each.at_ms for each in acknowledgments}
+    found: dict[str, SiteProblem] = {}
+    for each in problems:
+        found.setdefault(id_of(each), each)
+    for key, each in found.items():
+        each.acknowledged = key in at_ms and each.severity != SEVERITY_CRITICAL and each.since_ms <= at_ms[key]
+    return sorted(found.values(), key=lambda each: (each.acknowledged, -each.severity, id_of(each)))
+
+
+def current_statuses(answers: Answers) -> dict[str, GetStatusResponse]:
+    """The statuses by endpoint, the best informed first, without those from before a restore."""
+    statuses = {at: each for at, each in answers.items() if isinstance(each, GetStatusResponse)}
+    newest = max((each.incarnation.counter for each in statuses.values()), default=0)
+
+    def rank(at: str) -> tuple[bool, bool, int]:
+        return statuses[at].quorum, statuses[at].node.role == NODE_ROLE_LEADER, statuses[at].node.applied_index
+
+    ordered = sorted(statuses, key=rank, reverse=True)
+    return {at: statuses[at] for at in ordered if statuses[at].incarnation.counter == newest}
+
+
+def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
+    """The problems in the nodes' answers, and the nodes that gave none."""
+    statuses = current_statuses(answers)
+    best = next(iter(statuses.values()), GetStatusResponse())
+    if not best.quorum:
+        text = "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline"
+        yield critical(NO_QUORUM, text)
+    found = [each for status in statuses.values() for node in (status.node, *status.peers) for each in of_node(node)]
+    yield from found
+    for peer in best.peers:
+        answer = answers.get(peer.address)
+        is_cut_off = best.quorum and isinstance(answer, GetStatusResponse) and not answer.quorum
+        if peer.role == NODE_ROLE_UNREACHABLE or isinstance(answer, WatchwordError) or is_cut_off:
+            text = _why_away(peer, answer, is_explained=any(each.machine == peer.id for each in found))
+            yield (warning if best.failure_tolerance else critical)(NODE_AWAY, text, machine=peer.id)
+    for at, answer in answers.items():
+        if isinstance(answer, GetStatusResponse):
+            if at not in statuses:
+                yield warning("node_before_restore", f"{at} is a node from before a restore: stop it", subject=at)
+        elif all(peer.address != at for peer in best.peers):
+            yield warning("endpoint_failed", str(answer), subject=at)
+    yield from _of_servers(statuses.values())
+
+
+def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | None, *, is_explained: bool) -> str:
+    if is_explained:
+        return f"{peer.id} ({peer.address}) is out of service: see its other problem"
+    if isinstance(answer, NoConnection) and answer.refused:
+        return f"{peer.id} ({peer.address}) does not answer: start it"
+    if isinstance(answer, WatchwordError):
+        return f"{peer.id}: {answer}"
+    return f"{peer.id} is unreachable: check that it is running, and check its log and its network"
+
+
+def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
+    reports = sorted((each for status in statuses for each in status.failed_servers), key=lambda each: each.since_ms)
+    for client in {each.client for each in reports}:
+        own = {each.server: each for each in reversed(reports) if each.client == client}
+        cause = "; ".join(f"{server}: {own[server].problem}" for server in sorted(own))
+        text = f"client {client} can't use {cause}; check that server and the network"
+        since_ms = max(each.since_ms for each in own.values())  # so that an acknowledgment covers no further server
+        yield warning("server_failed", text, subject=client, since_ms=since_ms, cause=cause)
+
+
+def of_node(node: NodeStatus) -> Iterator[SiteProblem]:
+    def own(name: str, text: str, since_ms: int = 0) -> SiteProblem:
+        return warning(name, f"{node.id}: {text}", machine=node.id, since_ms=since_ms)
+
+    for each in node.problems:
+        yield own(each.name, each.text, each.since)
+    if node.events_failing:
+        yield own("events_failing", "the node cannot write its audit trail: see its log")
+    archive = node.archive
+    if archive.lag_ms > ARCHIVE_LAGS_MS:
+        yield own("archive_lags", "the archive lags behind: check that its directory is mounted, writable and not full")
+    if archive.folder == "unmounted":
+        yield own("share_unmounted", "the backup share is in /etc/fstab, but is not mounted: run `mount -a` there")
+    elif archive.folder == "unwritable":
+        yield own("share_unwritable", "the backup folder can't be written: check its mount, owner and free space")
+    elif archive.folder == "local" and not archive.HasField("surviving_recovery_point_ms"):
+        yield own(
+            "backups_not_shared",
+            "no other machine sees the backup folder, so the backups may be lost with this machine's own disk: mount"
+            " the same share on all machines and run `watchword setup backups`, or copy the backups off site",
+        )
