@@ -1,7 +1,7 @@
 """Tries the outside connections of one program, in a child of the agent. No message is sent and no phone is called.
 
 Each result is a line of JSON on standard error. Every connection is first announced as not checked, so one that
-hangs or crashes never counts as working.
+hangs or crashes never counts as working. Each service's declaration names the function that lists its connections.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ from typing import Any, Final
 import httpx
 import msgspec
 
+from cluster.state.site.declarations import BY_COMMAND
 from connectors.ldap import Code, LdapError, connected
 from connectors.outgoing import HttpAccess, ServerFailed, http_client, problem_of
 from connectors.sms import smpp_session
@@ -41,7 +42,8 @@ class Probe:
 
 
 def probe(command: list[str], file: Path) -> int:
-    probes = {(each.kind, each.server): each for each in probes_of(command[-1], file)}.values()
+    probes_of = globals()[BY_COMMAND[" ".join(command)].probe]
+    probes = {(each.kind, each.server): each for each in probes_of(file)}.values()
     for each in probes:
         _tell(each, "not checked", "the check did not finish")
 
@@ -69,34 +71,30 @@ async def _run(probe: Probe) -> None:
         _tell(probe, "failed", problem_of(error))
 
 
-def probes_of(program: str, file: Path) -> Iterator[Probe]:
-    """`program`: the last word of its command."""
+def front_end(file: Path) -> Iterator[Probe]:
     options = json.loads(file.read_bytes())
-    if program in {"radius", "ldap", "web"}:
-        for table in (options, options.get("portal", {}), options.get("console", {})):
-            for each in table.get("ldap", ()):
-                yield from _password_checks(each, file.parent)
-        if "upstream" in options:
-            yield Probe("radius", "upstream", partial(_skip, "this needs a user's password"))
-    elif program == "directory":
-        from connectors.directory.configuration import load_configuration
+    for table in (options, options.get("portal", {}), options.get("console", {})):
+        for each in table.get("ldap", ()):
+            yield from _password_checks(each, file.parent)
+    if "upstream" in options:
+        yield Probe("radius", "upstream", partial(_skip, "this needs a user's password"))
 
-        access = load_configuration(file).access
-        account = _Account(access.bind_name, access.password, access.ca_file, access.allow_plain)
-        yield from account.probes(access.servers.in_order())
-    elif program == "mail":
-        yield _mail(file)
-    elif program == "texts":
-        yield from _texts(file)
-    elif program == "syslog":
-        yield _syslog(file)
-    elif program == "offsite":
-        yield Probe("sftp" if options["url"].startswith("sftp:") else "s3", options["url"], partial(_offsite, file))
-    elif program == "voice":
-        for trunk in options["trunk"]:
-            yield Probe("sip", trunk["server"], partial(_skip, "SIP trunks are not probed; make a test call"))
-    elif program == "push":
-        yield Probe("push", "push services", partial(_skip, "push services are not probed"))
+
+def directory(file: Path) -> Iterator[Probe]:
+    from connectors.directory.configuration import load_configuration
+
+    access = load_configuration(file).access
+    account = _Account(access.bind_name, access.password, access.ca_file, access.allow_plain)
+    yield from account.probes(access.servers.in_order())
+
+
+def calls(file: Path) -> Iterator[Probe]:
+    for trunk in json.loads(file.read_bytes())["trunk"]:
+        yield Probe("sip", trunk["server"], partial(_skip, "SIP trunks are not probed; make a test call"))
+
+
+def push(_: Path) -> Iterator[Probe]:
+    yield Probe("push", "push services", partial(_skip, "push services are not probed"))
 
 
 async def _skip(why: str) -> str:
@@ -140,7 +138,7 @@ def _password_checks(table: dict[str, Any], base: Path) -> list[Probe]:
     return _Account(options.bind_name, access.password, access.ca_file, options.allow_plain).probes([*options.servers])
 
 
-def _mail(file: Path) -> Probe:
+def mail(file: Path) -> Iterator[Probe]:
     from connectors.mail.configuration import load_configuration
     from connectors.mail.delivery import MailServer
 
@@ -152,10 +150,10 @@ def _mail(file: Path) -> Probe:
         await connection.close()
         return ""
 
-    return Probe("mail", f"{server.host}:{server.port}", log_in)
+    yield Probe("mail", f"{server.host}:{server.port}", log_in)
 
 
-def _texts(file: Path) -> Iterator[Probe]:
+def texts(file: Path) -> Iterator[Probe]:
     from connectors.sms.configuration import load_configuration
     from connectors.sms.http import Http
     from connectors.sms.smpp import Smpp
@@ -190,7 +188,12 @@ async def _reach(origin: str, access: HttpAccess) -> str:
     return "the host answers; only a message can test the account"
 
 
-async def _offsite(file: Path) -> str:
+def offsite(file: Path) -> Iterator[Probe]:
+    url = json.loads(file.read_bytes())["url"]
+    yield Probe("sftp" if url.startswith("sftp:") else "s3", url, partial(_try_storage, file))
+
+
+async def _try_storage(file: Path) -> str:
     from tools.offsite.copying import load_access
     from tools.offsite.store import Store, StoreFailed
 
@@ -202,7 +205,7 @@ async def _offsite(file: Path) -> str:
     return f"warning: {weakness}" if weakness else "the account can add files, and can't delete them"
 
 
-def _syslog(file: Path) -> Probe:
+def syslog(file: Path) -> Iterator[Probe]:
     from connectors.syslog.configuration import load_configuration
 
     where = load_configuration(file)
@@ -217,4 +220,4 @@ def _syslog(file: Path) -> Probe:
             writer.transport.abort()
         return ""
 
-    return Probe("syslog", where.options.server, connect)
+    yield Probe("syslog", where.options.server, connect)

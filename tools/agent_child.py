@@ -14,9 +14,10 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
+from cluster.state.site.declarations import BY_COMMAND
+
 _PR_SET_PDEATHSIG: Final = 1
 _UNIT_SOCKETS: Final = Path("/run/watchword-sockets")  # where the units mount them
-_PACKAGES: Final = {"texts": "sms"}
 
 
 def check(command: list[str], file: Path) -> int:
@@ -30,15 +31,11 @@ def check(command: list[str], file: Path) -> int:
     from frontends.errors import ConfigurationError
 
     try:
+        configuration = import_module(f"{BY_COMMAND[' '.join(command)].package}.configuration").load_configuration(file)
         if command == ["radius"]:
-            from frontends.radius.configuration import load_configuration
             from frontends.radius.running import first_factors_of
 
-            first_factors_of(load_configuration(file))
-        elif command == ["ldap"]:
-            import_module("frontends.ldap_proxy.configuration").load_configuration(file)
-        else:
-            import_module(f"connectors.{_PACKAGES.get(command[1], command[1])}.configuration").load_configuration(file)
+            first_factors_of(configuration)
     except ConfigurationError as error:
         return Output().wrong_use(error.problem, error.advice)
     except WatchwordError as error:

@@ -247,7 +247,8 @@ class _Work:
         yield from ()
 
     def _machine(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        yield MACHINES.name, key, _encode(replace(MACHINES.decode(packed), is_restored=True))
+        machine = MACHINES.decode(packed).upgraded(self._state.identity.command_version, VERSION)
+        yield MACHINES.name, key, _encode(replace(machine, is_restored=True))
 
     def _lease(self, key: bytes, packed: bytes) -> Iterator[Record]:
         lease = LEASES.decode(packed)

@@ -7,8 +7,8 @@ from ipaddress import ip_address
 from typing import Final, Literal
 from urllib.parse import urlsplit
 
+from cluster.state.site.declarations import ROUTES
 from cluster.state.site.records import ISSUED
-from frontends.site.haproxy import ROUTES
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import Reference, SiteError, Tables
 from frontends.site.schema import LETS_ENCRYPT

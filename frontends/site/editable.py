@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.state.core.records import Role
+from cluster.state.site.declarations import SERVICE_OF
 from cluster.state.site.peers import has_plain_peers
 from cluster.state.site.records import EDITABLE_KINDS, Application, ApplicationIndex, Editable, Need, Offer
 from frontends.addresses import parse_network
@@ -100,7 +101,7 @@ def _offer(kind: str, written: Tables, tables: Tables) -> tuple[Offer, dict[str,
     has_directory = kind == "radius" and _takes(written, kind, checks_passwords=True)
     directory = uses_with(password="ldap") if has_directory else None  # noqa: S106
     need = Need(tuple(map(Role, services.roles_of(service, tables))), tuple(sorted(shared)))
-    is_needed = any(services.SERVICE_OF[each["kind"]] == service for each in tables["applications"].values())
+    is_needed = any(SERVICE_OF[each["kind"]] == service for each in tables["applications"].values())
     offer = Offer(need, is_needed, None if directory is None else tuple(sorted(directory)))
     return offer, {name: tuple(each) for name, each in (directory or shared).items()}
 

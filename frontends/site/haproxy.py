@@ -8,17 +8,9 @@ from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
+from cluster.state.site.declarations import ROUTES
 from frontends.addresses import Address, parse_listen
 
-# The services with pages, and the path that leads to each. The first one that a machine runs also gets all other paths.
-ROUTES: Final = {
-    "portal": "",
-    "console": "/console",
-    "api": "/api",
-    "entra": "/entra",
-    "oidc": "/oidc",
-    "plugins": "/v",
-}
 CHALLENGES: Final = "/.well-known/acme-challenge/"
 
 Host = Annotated[str, Meta(pattern=r"^[a-z0-9.-]{1,253}\Z")]

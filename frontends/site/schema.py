@@ -7,19 +7,16 @@ states once for all programs (the organization, the directory).
 import atexit
 import gc
 from collections.abc import Collection
+from pkgutil import resolve_name
 from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import NODEFAULT, Meta, Struct, field
 
 from cluster.node.configuration.options import BackupOptions
+from cluster.state.site.declarations import CONNECTORS, LOOK, SERVICES, Service
 from connectors.directory import options as directory
-from connectors.mail import options as mail
 from connectors.outgoing import Proxy, TimeoutS
-from connectors.push import options as push
-from connectors.sms import options as texts
-from connectors.syslog import options as syslog
-from connectors.voice import options as calls
 from frontends.api.options import PRIVATE, ApiOptions
 from frontends.app.options import AppOptions
 from frontends.console.options import ConsoleOptions
@@ -52,8 +49,6 @@ ROUTES: Final = (
 )
 # Of a directory, the options that only the check of passwords has.
 OF_PASSWORDS: Final = ("domains", "bind_as", "login_attributes", "name_attribute", "binds_max")
-# The options of `[organization]`, besides its name, which the web programs and the email connector all get.
-LOOK: Final = ("contact", "logo", "accent_color", "help_url")
 
 Field = tuple[str, Any, Any]
 
@@ -93,6 +88,16 @@ def _table(name: str, *fields: Field) -> type[Struct]:
     return msgspec.defstruct(name, fields, frozen=True, forbid_unknown_fields=True, kw_only=True)
 
 
+def options_of(service: Service) -> type[Struct]:
+    """The type of the options of the service's program."""
+    options: type[Struct] = resolve_name(f"{service.package}.{service.options}")
+    return options
+
+
+def _service_table(name: str) -> type[Struct]:
+    return _table(name, *_of(options_of(SERVICES[name]), but=SERVICES[name].supplied))
+
+
 _ADDRESS: Final[Field] = ("address", *_of(WebOptions, only={"base"})[0][1:])
 _TLS: Final[list[Field]] = [*_of(WebOptions, only={"certificate_file", "key"}), ("acme", AcmeOptions | None, None)]
 _NETWORKS: Final[Field] = ("networks", Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)], PRIVATE)
@@ -116,15 +121,11 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "console": _table("console", *_of(ConsoleOptions, but={"ldap", "networks"}), _NETWORKS, _ASKS_PASSWORD),
     "api": _table("api", *_of(ApiOptions, optional={"networks"})),
     "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),
-    "radius": _table("radius", *_of(radius.Options, but={"listen", "state_key", "clients", "ldap"})),
-    "ldap": _table("ldap", *_of(ldap.Options, but={"listen", "state_key", "clients", "ldap"})),
+    "radius": _service_table("radius"),
+    "ldap": _service_table("ldap"),
     "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients"})),
     "plugins": _table("plugins", *_of(PluginsOptions, but={"clients"})),
-    "mail": _table("mail", *_of(mail.Options, but={"organisation", *LOOK})),
-    "texts": _table("texts", *_of(texts.Options)),
-    "calls": _table("calls", *_of(calls.Options, but={"address"})),
-    "push": _table("push", *_of(push.Options)),
-    "syslog": _table("syslog", *_of(syslog.Options, but={"checkpoint", "host_name"})),
+    **{name: _service_table(name) for name in CONNECTORS if name != "directory"},
     "backups": _table("backups", *_of(BackupOptions), ("offsite", OffsiteOptions | None, None)),
 }
 

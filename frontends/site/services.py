@@ -9,30 +9,23 @@ import msgspec
 from msgspec import Struct
 
 from cluster.state.core.records import Role
+from cluster.state.site.declarations import BY_COMMAND, CONNECTORS, LOOK, ROUTES, SERVICE_OF
 from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS
 from connectors.directory import options as directory
 from connectors.look import check_accent
-from connectors.mail import options as mail
-from connectors.push import options as push
-from connectors.sms import options as texts
-from connectors.syslog import options as syslog
-from connectors.voice import options as calls
 from frontends.addresses import parse_network
 from frontends.api.options import PRIVATE
 from frontends.errors import ConfigurationError
 from frontends.ldap_proxy import options as ldap
 from frontends.password.access import GLOBAL_CATALOG_PORTS
-from frontends.radius import options as radius
 from frontends.site import offsite, schema
 from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, entrances_of, haproxy_options
-from frontends.site.haproxy import ROUTES, HaproxyOptions, socket_of
+from frontends.site.haproxy import HaproxyOptions, socket_of
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import Reference, SiteError, Tables, check_as, plain, tables_in, uses_in
-from frontends.web_server.options import UNIX, WebOptions
+from frontends.web_server.options import UNIX
 
 PROFILE: Final = "client.toml"
-# By the kind of an application.
-SERVICE_OF: Final = {"radius": "radius", "ldap": "ldap", "oidc": "oidc", "plugin": "plugins", "entra": "entra"}
 PAGES: Final = tuple(sorted(ROUTES))  # they share the address of [web]
 HAPROXY: Final = "haproxy"  # a program's name and command; it is no client of the cluster
 NO_CLIENTS: Final = (HAPROXY, offsite.SERVICE)  # the commands that get no certificate
@@ -44,17 +37,8 @@ SIGNING_STATE: Final = f"{GENERATED}signing-state"
 
 # By the words of each program's command.
 OPTIONS: Final[dict[str, type[Struct]]] = {
-    "radius": radius.Options,
-    "ldap": ldap.Options,
-    "web": WebOptions,
     HAPROXY: HaproxyOptions,
-    offsite.SERVICE: offsite.OffsiteOptions,
-    "connector directory": directory.Options,
-    "connector mail": mail.Options,
-    "connector texts": texts.Options,
-    "connector voice": calls.Options,
-    "connector push": push.Options,
-    "connector syslog": syslog.Options,
+    **{command: schema.options_of(each) for command, each in BY_COMMAND.items()},
 }
 
 
@@ -225,18 +209,12 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
         programs.append(Program("radius", "radius", ("radius",), _radius(tables, machine)))
     if "ldap" in services:
         programs.append(Program("ldap", "ldap", ("ldap",), _ldap(tables, machine)))
-    if "directory" in services:
-        programs += _synchronizations(tables)
-    if "mail" in services:
-        has_portal = {"portal", "web"} <= tables.keys()
-        links = {"enrolment": {"url": f"{tables['web']['address'].rstrip('/')}/enrol"}} if has_portal else {}
-        programs.append(Program("mail", "connector mail", ("mail",), links | _organization(tables) | tables["mail"]))
-    own = {"calls": {"address": machine.calls_address}, "syslog": {"checkpoint": str(kept / "syslog.json")}}
-    for service, command in (("texts", "texts"), ("calls", "voice"), ("push", "push"), ("syslog", "syslog")):
-        if service in services:
-            programs.append(
-                Program(service, f"connector {command}", (service,), tables[service] | own.get(service, {}))
-            )
+    for name in filter(CONNECTORS.__contains__, services):
+        if name == "directory":
+            programs += _synchronizations(tables)
+        else:
+            options = _supplied(name, tables, machine, kept) | tables[name]
+            programs.append(Program(name, CONNECTORS[name].command, (name,), options))
     if (name := offsite.SERVICE) in services:
         programs.append(Program(name, name, (name,), tables["backups"][name]))
     programs += _web_programs(tables, services, machine)
@@ -244,6 +222,20 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
         each if each.command in NO_CLIENTS else replace(each, options=each.options | {"profile": PROFILE})
         for each in programs
     ]
+
+
+def _supplied(connector: str, tables: Tables, machine: MachineOptions, kept: PurePath) -> Tables:
+    """The options that a connector gets from the machine and from other tables. Its own table takes precedence."""
+    match connector:
+        case "mail":
+            has_portal = {"portal", "web"} <= tables.keys()
+            links = {"enrolment": {"url": f"{tables['web']['address'].rstrip('/')}/enrol"}} if has_portal else {}
+            return links | _organization(tables)
+        case "calls":
+            return {"address": machine.calls_address}
+        case "syslog":
+            return {"checkpoint": str(kept / "syslog.json")}
+    return {}
 
 
 def _applications(tables: Tables, kind: str) -> Iterator[tuple[str, Tables]]:
@@ -258,7 +250,7 @@ def _keys(name: str) -> Reference:
 
 def _organization(tables: Tables) -> Tables:
     table = tables.get("organization", {})
-    return {"organisation": table.get("name", ""), "contact": table.get("contact", "")} | _only(table, schema.LOOK)
+    return {"organisation": table.get("name", ""), "contact": table.get("contact", "")} | _only(table, LOOK)
 
 
 def _radius(tables: Tables, machine: MachineOptions) -> Tables:
@@ -396,4 +388,4 @@ def _synchronizations(tables: Tables) -> Iterator[Program]:
         if each.get("items"):
             options: dict[str, Any] = {"lease": name[:64], **_only(each, directory.Options.__struct_fields__)}
             options["directory"] = _only(each, directory.DirectoryOptions.__struct_fields__)
-            yield Program(name, "connector directory", ("directory",), options)
+            yield Program(name, CONNECTORS["directory"].command, ("directory",), options)

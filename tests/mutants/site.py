@@ -163,14 +163,14 @@ SITE = (
     _state(
         "believe_the_services_of_a_certificate",
         OWN,
-        editing(machines.roles_of, "set(machine.services)", "set(SERVICE_ROLES)"),
+        editing(machines.roles_of, "set(machine.services)", "set(services_at(7))"),
         _OWN,
         "roles of another service",
     ),
     _state(
         "issue_for_any_service",
         OWN,
-        editing(machines.issue_to_machine, "services_of(transaction, name)", "SERVICE_ROLES"),
+        editing(machines.issue_to_machine, "services_of(transaction, name)", "services_at(7)"),
         _OWN,
         r"IssueToMachine\(asked",
     ),
@@ -232,7 +232,7 @@ SITE = (
     _service(
         "deliver_all_secrets",
         OWN,
-        editing(machines.secrets_of, "services_of(reads, name)", "SERVICE_ROLES"),
+        editing(machines.secrets_of, "services_of(reads, name)", "services_at(7)"),
         "an_agent_gets_no_secret_of_another_service",
         "AssertionError: other secrets",
     ),

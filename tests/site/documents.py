@@ -15,6 +15,7 @@ from msgspec import inspect
 
 from agent.plans import plans_of
 from agent.program_files import OPTIONS_FILE
+from cluster.state.site.declarations import BY_COMMAND
 from cluster.state.site.records import SERVICE_ROLES
 from connectors.configuration import load_options
 from frontends.site import schema, services
@@ -127,13 +128,6 @@ client_id = "watchword"
 people_file = "secret:people"
 """)
 
-_PACKAGES = {
-    "ldap": "frontends.ldap_proxy",
-    "radius": "frontends.radius",
-    "web": "frontends.web_server",
-    "connector texts": "connectors.sms",
-}
-
 
 def changed(changes, tables=WHOLE):
     """A copy with the options at these dotted paths set, or removed for None."""
@@ -213,7 +207,7 @@ def loaded(plan, folder: Path):
         path.chmod(0o600)
     if plan.command == "offsite":
         return load_options(folder / plan.name / OPTIONS_FILE, services.OPTIONS["offsite"], "")
-    package = _PACKAGES.get(plan.command, plan.command.replace("connector ", "connectors."))
+    package = BY_COMMAND[plan.command].package
     return import_module(f"{package}.configuration").load_configuration(folder / plan.name / OPTIONS_FILE)
 
 

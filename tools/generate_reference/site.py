@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 from msgspec import NODEFAULT, Struct, inspect
 
+from cluster.state.site.declarations import SERVICE_OF, SERVICES
 from frontends.site import schema
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import choices_of, is_secret
@@ -37,11 +38,7 @@ byte-order mark, and may have any line endings.
 PAGES: Final = {
     "organization": "web.md#add-your-logo-and-colors",
     "proxy": "site.md#use-an-http-proxy",
-    "plugins": "plugins/README.md",
-    "plugin": "plugins/README.md",
-    "texts": "sms.md",
-    "calls": "calls.md",
-    "syslog": "siem.md",
+    **{name: each.manual for name, each in SERVICES.items() if each.manual},
 }
 DIRECTORY: Final = " Further directories are `[directories.NAME]`, with the same options."
 MEANINGS: Final[dict[str, dict[str, str]]] = tomllib.loads(
@@ -65,7 +62,7 @@ def site_reference() -> str:
 def _see(name: str) -> str:
     if name == "backups":
         return "See [backups.md](backups.md), and [offsite.md](offsite.md) for the table `[backups.offsite]`."
-    page = PAGES.get(name, f"{name}.md")
+    page = PAGES.get(SERVICE_OF.get(name, name), f"{name}.md")
     return f"See [{page.partition('#')[0]}]({page})."
 
 

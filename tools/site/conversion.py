@@ -14,6 +14,7 @@ import msgspec
 from cryptography import x509
 from msgspec import NODEFAULT, Struct, inspect
 
+from cluster.state.site.declarations import CONNECTORS, LOOK
 from cluster.state.site.records import SIGNING_KEYS
 from frontends.site import schema, services, texts
 from frontends.site.reading import PREFIX, SiteError, Tables, choices_of, is_secret, parsed
@@ -195,7 +196,8 @@ class _Site:
             case "connector directory":
                 self._synchronization(options)
             case _:
-                self._connector(source.command.removeprefix("connector ").replace("voice", "calls"), options)
+                name = next(name for name, each in CONNECTORS.items() if each.command == source.command)
+                self._connector(name, options)
 
     def _inherit_proxy(self, options: Tables) -> Tables:
         for table in [*_proxies(options)]:
@@ -241,7 +243,7 @@ class _Site:
         self.agent_lines.setdefault(self._file, []).append(f"{option} = {msgspec.json.encode(value).decode()}")
 
     def _organization(self, options: Tables) -> None:
-        table = {"name": options.pop("organisation", ""), **{each: options.pop(each, "") for each in schema.LOOK}}
+        table = {"name": options.pop("organisation", ""), **{each: options.pop(each, "") for each in LOOK}}
         if given := {option: value for option, value in table.items() if value}:
             self._put("organization", given, renamed={"name": "organisation"})
 

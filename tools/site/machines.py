@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from cluster.state.site.declarations import SERVICES
 from tools.nodes.commands import LocationOption
 from tools.output import ExitCode, shown_path
 from tools.session import Session, command, group
@@ -18,10 +19,7 @@ machine = group("machine", "The machines that run the site's services.")
 
 CLIENT: Final = "client"  # in an agent's directory, the folder with its profile
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="The machine's name.", show_default=False)]
-SERVICES_HELP: Final = (
-    "The services that it may run, separated by commas: radius, ldap, portal, console, oidc, plugins, entra, api, app,"
-    " directory, mail, texts, calls, push, syslog, backups. Or all, or none."
-)
+SERVICES_HELP: Final = f"The services that it may run, separated by commas: {', '.join(SERVICES)}. Or all, or none."
 
 
 def register(app: typer.Typer) -> None:
@@ -30,14 +28,12 @@ def register(app: typer.Typer) -> None:
 
 def services_in(text: str) -> list[str]:
     """Raises InvalidArgument."""
-    from cluster.state.site.records import SERVICE_ROLES
-
     words = text.replace(",", " ").split()
     if words in (["all"], ["none"]):
-        return list(SERVICE_ROLES) if words == ["all"] else []
-    if not words or (unknown := [each for each in words if each not in SERVICE_ROLES]):
+        return list(SERVICES) if words == ["all"] else []
+    if not words or (unknown := [each for each in words if each not in SERVICES]):
         what = f"there is no service {unknown[0]}" if words else "--services is empty"
-        raise InvalidArgument(what, advice=f"choose from {', '.join(SERVICE_ROLES)}, or write all or none")
+        raise InvalidArgument(what, advice=f"choose from {', '.join(SERVICES)}, or write all or none")
     return words
 
 
@@ -63,7 +59,6 @@ async def list_(session: Session) -> ExitCode:
     With --json: {"revision", "machines": [{"name", "allowed", "services", "online", "revision", "release",
     "problem", "location"}]}
     """
-    from cluster.state.site.records import SERVICE_ROLES
     from tools.cluster.services_view import is_silent
 
     async with session.client() as client:
@@ -83,7 +78,7 @@ async def list_(session: Session) -> ExitCode:
             "offline" if is_silent(each) else "failed" if each.report.problem else "online",
             str(each.report.revision),
             " ".join(each.services),
-            "all" if len(each.allowed) == len(SERVICE_ROLES) else " ".join(each.allowed) or "none",
+            "all" if len(each.allowed) == len(SERVICES) else " ".join(each.allowed) or "none",
             each.location,
             each.report.release,
         )

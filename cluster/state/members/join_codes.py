@@ -49,7 +49,7 @@ def create_join_code(transaction: Transaction, command: CreateJoinCode, context:
         raise Refused(Code.FAILED_PRECONDITION, "join_codes_max")
     for key in [key for key in transaction.keys(JOIN_CODES) if key not in kept]:
         transaction.delete(JOIN_CODES, key)
-    services = machines.checked_services(command.services)
+    services = machines.checked_services(command.services, context)
     code = JoinCode(context.now_ms + JOIN_CODE_MS, command.machines, command.with_node, services)
     transaction.write(JOIN_CODES, command.secret_digest, code)
     subject = " ".join((str(code.machines), "with_node" if code.with_node else "without_node", *services))

@@ -27,6 +27,7 @@ from cluster.state.members.records import (
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_SINCE
 from cluster.state.settings.records import SETTINGS
+from cluster.state.site import machines
 from cluster.state.users.commands import PutUser
 from cluster.state.users.fields import version_needed_by
 
@@ -81,6 +82,7 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
     if settings.version_rise_held:
         raise Refused(Code.FAILED_PRECONDITION, "version_rise_held")
     transaction.write(IDENTITY, SINGLE, replace(identity, command_version=wanted))
+    machines.allow_new_services(transaction, identity.command_version, wanted)
     return context.changed("cluster_version_raised", str(wanted))
 
 

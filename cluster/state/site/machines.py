@@ -30,6 +30,7 @@ from cluster.state.site.commands import (
     SetSecret,
     StoreCertificate,
 )
+from cluster.state.site.declarations import services_at
 from cluster.state.site.records import (
     BARRED,
     HEAD,
@@ -40,7 +41,6 @@ from cluster.state.site.records import (
     MACHINES_MAX,
     NEEDS,
     SECRETS,
-    SERVICE_ROLES,
     SINGLY,
     Machine,
 )
@@ -128,8 +128,8 @@ def is_taken(reads: Reads, name: str) -> bool:
 def enroll(transaction: Transaction, name: str, wanted: tuple[str, ...], context: Context) -> int:
     """Write a machine's record as AddMachine describes it, and return its `enrolled_ms`."""
     key = name.encode()
-    before = transaction.read(MACHINES, key) or Machine(tuple(sorted(SERVICE_ROLES)), 0)
-    services = checked_services(wanted) or before.services
+    before = transaction.read(MACHINES, key) or Machine(services_at(context.command_version), 0)
+    services = checked_services(wanted, context) or before.services
     head = revisions.head_of(transaction)
     enrolled_ms = max(context.now_ms, head.enrolled_ms + 1)
     transaction.write(HEAD, SINGLE, replace(head, enrolled_ms=enrolled_ms))
@@ -151,8 +151,16 @@ def _note_change(transaction: Transaction, context: Context, only_if: str) -> No
         revisions.note_change(transaction, context)
 
 
-def checked_services(services: tuple[str, ...]) -> tuple[str, ...]:
-    if not set(services) <= SERVICE_ROLES.keys():
+def allow_new_services(transaction: Transaction, before: int, after: int) -> None:
+    """Update the machines for a rise of the command version."""
+    for key in transaction.keys(MACHINES):
+        machine = _existing(transaction, key.decode())
+        if (upgraded := machine.upgraded(before, after)) != machine:
+            transaction.write(MACHINES, key, upgraded)
+
+
+def checked_services(services: tuple[str, ...], context: Context) -> tuple[str, ...]:
+    if not set(services) <= set(services_at(context.command_version)):
         raise Refused(Code.INVALID_ARGUMENT, "services")
     return tuple(sorted(set(services)))
 
@@ -166,7 +174,7 @@ def _existing(reads: Reads, name: str) -> Machine:
 
 @handles(SetMachine)
 def set_machine(transaction: Transaction, command: SetMachine, context: Context) -> Result:
-    machine = replace(_existing(transaction, command.name), services=checked_services(command.services))
+    machine = replace(_existing(transaction, command.name), services=checked_services(command.services, context))
     transaction.write(MACHINES, command.name.encode(), machine)
     revisions.note_change(transaction, context)
     return context.changed("machine_changed", " ".join((command.name, *machine.services)))

@@ -8,8 +8,11 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import Table
+from cluster.state.site.declarations import SERVICES, services_at
 
 PART_BYTES_MAX: Final = 48 * 1024  # a request holds 64 KiB
 CONTENT_BYTES_MAX: Final = 1 << 20  # of the site file, or of a secret
@@ -35,23 +38,7 @@ SINGLY: Final = "syslog"  # this service has no lease, so only the first of its 
 
 # The services, and the most that a certificate for each may do.
 SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
-    "radius": frozenset({Role.FRONTEND, Role.EXEMPTIONS}),
-    "ldap": frozenset({Role.FRONTEND}),
-    "portal": frozenset({Role.PORTAL}),
-    "console": frozenset({Role.CONSOLE}),
-    "oidc": frozenset({Role.FRONTEND}),
-    "plugins": frozenset({Role.FRONTEND}),
-    "entra": frozenset({Role.FRONTEND}),
-    "api": frozenset({Role.API}),
-    "app": frozenset({Role.RELAY}),
-    "directory": frozenset({Role.CONNECTOR}),
-    "mail": frozenset({Role.MAILER}),
-    "texts": frozenset({Role.CALLER}),
-    "calls": frozenset({Role.CALLER}),
-    "push": frozenset({Role.CALLER}),
-    "syslog": frozenset({Role.AUDITOR}),
-    "backups": frozenset(),
-    "offsite": frozenset(),
+    name: frozenset(map(Role, each.roles)) for name, each in SERVICES.items()
 }
 
 # The kinds of applications that the console may edit: the service of each, and the option that lists its peers.
@@ -167,6 +154,10 @@ class Machine(Record, frozen=True):
     services: tuple[str, ...]  # that it may run
     enrolled_ms: int
     is_restored: bool = False  # it has not enrolled since the cluster was restored
+
+    def upgraded(self, before: int, after: int) -> "Machine":
+        """When the command version rises, a machine that may run all services may also run the new ones."""
+        return replace(self, services=services_at(after)) if self.services == services_at(before) else self
 
 
 class ProgramReport(Record, frozen=True):

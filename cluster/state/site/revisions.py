@@ -17,6 +17,7 @@ from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.site import contents
 from cluster.state.site.commands import ActivateSite, RecordDrill, RecordKit, RemoveSecret, RequestCheck, SetSecret
+from cluster.state.site.declarations import services_at
 from cluster.state.site.records import (
     APPLICATION_INDEX,
     GENERATED,
@@ -94,7 +95,7 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
         wanted = _wanted.decode(contents.content_of(transaction, command.needs))
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
-    _write_needs(transaction, wanted)
+    _write_needs(transaction, wanted, context)
     bind_secrets(transaction, wanted.uses, context)
     add_revision(transaction, command.file, wanted.applications, context)
     contents.tidy(transaction, command.file + command.needs, context)
@@ -118,8 +119,8 @@ def record_drill(transaction: Transaction, command: RecordDrill, context: Contex
     return context.changed("drill_finished", command.failed_step or "ok")
 
 
-def _write_needs(transaction: Transaction, wanted: Wanted) -> None:
-    if not wanted.secrets.keys() <= wanted.roles.keys() <= SERVICE_ROLES.keys():
+def _write_needs(transaction: Transaction, wanted: Wanted, context: Context) -> None:
+    if not wanted.secrets.keys() <= wanted.roles.keys() <= set(services_at(context.command_version)):
         raise Refused(Code.INVALID_ARGUMENT, "needs")
     for service, most in SERVICE_ROLES.items():
         if service not in wanted.roles:

@@ -1,0 +1,81 @@
+"""Every service of a site, declared once. A service's name is also that of its table in the site file.
+
+The cluster's checks, the site file's schema, the agent's programs, `watchword site check`, the command line's help and
+docs/site-reference.md follow from these. Code is given by name, so that this module imports nothing and each process
+loads only what it runs.
+"""
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+
+class Service(NamedTuple):
+    """Everything that other packages need to know about one service."""
+
+    roles: tuple[str, ...]  # the most that a certificate for it may do
+    command: str = ""  # the words after `watchword` that start its program; empty if the node does the work
+    package: str = ""  # its module `configuration` has `load_configuration`, with which an agent checks a change
+    options: str = "options:Options"  # the type of its program's options, below the package
+    probe: str = ""  # the function in `agent.probes` that lists its program's outside connections
+    supplied: tuple[str, ...] = ()  # options that the machine or other tables supply, and its own table doesn't have
+    application_kind: str = ""  # if set, it runs when the site has an application of this kind
+    path: str | None = None  # of its pages below the URL of `[web]`
+    manual: str = ""  # its page in docs/, if that has another name than the service
+    since: int = 7  # the command version that introduced it
+
+
+def _web(role: str, path: str | None, application_kind: str = "", manual: str = "") -> Service:
+    program = Service((role,), "web", "frontends.web_server", "options:WebOptions", "front_end")
+    return program._replace(path=path, application_kind=application_kind, manual=manual)
+
+
+_OF_GATEWAYS: Final = ("listen", "state_key", "clients", "ldap")
+# The options of `[organization]`, besides its name, which the web programs and the email connector all get.
+LOOK: Final = ("contact", "logo", "accent_color", "help_url")
+
+# Of the services with a `path`, the first one that a machine runs also gets the requests for all other paths.
+SERVICES: Final[Mapping[str, Service]] = {
+    "radius": Service(
+        ("frontend", "exemptions"),
+        "radius",
+        "frontends.radius",
+        probe="front_end",
+        supplied=_OF_GATEWAYS,
+        application_kind="radius",
+    ),
+    "ldap": Service(
+        ("frontend",), "ldap", "frontends.ldap_proxy", probe="front_end", supplied=_OF_GATEWAYS, application_kind="ldap"
+    ),
+    "portal": _web("portal", ""),
+    "console": _web("console", "/console"),
+    "api": _web("api", "/api"),
+    "entra": _web("frontend", "/entra", "entra"),
+    "oidc": _web("frontend", "/oidc", "oidc"),
+    "plugins": _web("frontend", "/v", "plugin", "plugins/README.md"),
+    "app": _web("relay", None),
+    "directory": Service(("connector",), "connector directory", "connectors.directory", probe="directory"),
+    "mail": Service(("mailer",), "connector mail", "connectors.mail", probe="mail", supplied=("organisation", *LOOK)),
+    "texts": Service(("caller",), "connector texts", "connectors.sms", probe="texts", manual="sms.md"),
+    "calls": Service(("caller",), "connector voice", "connectors.voice", probe="calls", supplied=("address",)),
+    "push": Service(("caller",), "connector push", "connectors.push", probe="push"),
+    "syslog": Service(
+        ("auditor",),
+        "connector syslog",
+        "connectors.syslog",
+        probe="syslog",
+        supplied=("checkpoint", "host_name"),
+        manual="siem.md",
+    ),
+    "backups": Service(()),
+    "offsite": Service((), "offsite", "frontends.site", "offsite:OffsiteOptions", "offsite"),
+}
+
+BY_COMMAND: Final = {each.command: each for each in SERVICES.values() if each.command}
+CONNECTORS: Final = {name: each for name, each in SERVICES.items() if each.command.startswith("connector ")}
+ROUTES: Final = {name: each.path for name, each in SERVICES.items() if each.path is not None}
+SERVICE_OF: Final = {each.application_kind: name for name, each in SERVICES.items() if each.application_kind}
+
+
+def services_at(command_version: int) -> tuple[str, ...]:
+    """The names of the services that a cluster of this command version has, in alphabetical order."""
+    return tuple(sorted(name for name, each in SERVICES.items() if each.since <= command_version))

@@ -1,0 +1,33 @@
+"""The declarations of services name code that exists, and a new service waits for its command version."""
+
+from pkgutil import resolve_name
+
+from agent import probes
+from cluster.state.members.commands import RaiseVersion, ReportMember
+from cluster.state.site.commands import AddMachine
+from cluster.state.site.declarations import BY_COMMAND, SERVICES, Service
+from cluster.state.site.records import MACHINES
+from frontends.site import schema
+from tests.state.fixtures import new_state
+from tests.state.site import Site
+from tests.state.test_site import NODE
+
+
+def test_each_declaration_names_code_and_options_that_exist():
+    for command, service in BY_COMMAND.items():
+        assert callable(getattr(probes, service.probe))
+        assert set(service.supplied) <= set(schema.options_of(service).__struct_fields__)
+        assert command == "offsite" or callable(resolve_name(f"{service.package}.configuration:load_configuration"))
+
+
+def test_a_new_service_reaches_unrestricted_machines_when_the_version_rises(monkeypatch):
+    monkeypatch.setitem(SERVICES, "new", Service((), since=8))
+    site = Site(new_state(command_version=7))
+    site.add_machine("all")
+    site.add_machine("dmz", "radius")
+    assert site.run(AddMachine("early", ("new",))).field == "services"
+    assert "new" not in site.state.read(MACHINES, b"all").services
+    site.run(ReportMember(8, "0.4.0"), client=NODE)
+    site.run(RaiseVersion(8), client=NODE)
+    assert "new" in site.state.read(MACHINES, b"all").services
+    assert site.state.read(MACHINES, b"dmz").services == ("radius",)
