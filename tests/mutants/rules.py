@@ -142,7 +142,10 @@ RULES = (
         "enforcement:without_a_password",
     ),
     _row(
-        "allow_another_spelling", EXEMPTS, editing(_admitted, "*asks.other_names", ""), "enforcement:a_user_who_has_had"
+        "allow_another_spelling",
+        EXEMPTS,
+        editing(requirements._has_never_enrolled, "*asks.other_names", ""),
+        "enforcement:a_user_who_has_had",
     ),
     _row(
         "allow_after_a_token",
@@ -160,7 +163,7 @@ RULES = (
     _row(
         "unknown_address_escapes",
         EXEMPTS,
-        editing(deciding.RuleIndex.for_address, "_of_unknown_address", "_without_networks"),
+        editing(deciding.decide, "unknown_networks & index.denying", "0"),
         _ADDRESS,
     ),
     _row(

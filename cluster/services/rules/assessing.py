@@ -3,6 +3,7 @@
 from typing import Any
 
 from grpc import aio
+from msgspec.structs import asdict, replace
 
 from cluster.services import limits
 from cluster.services.core import fields
@@ -13,7 +14,7 @@ from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
 from cluster.state.apply import State, client_prefix
 from cluster.state.rules import enforcement, requirements
-from cluster.state.rules.commands import Assess
+from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
 from cluster.state.rules.records import OWN_APPLICATIONS
 from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
@@ -49,11 +50,16 @@ async def assessed(
     )
     if gateway.state.identity.command_version < Assess.SINCE:
         return requirement_message(gateway.state, ANY_FACTOR, NO_VERDICT, command.user_id)
+    directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+    if directory_id and gateway.state.identity.command_version >= AssessAccount.SINCE:
+        command = AssessAccount(**asdict(command), directory_id=directory_id)
     result = gateway.trial(command, access=access)
     check(result)
     if command.ANSWER.of(result) is not None:
         result = await gateway.change(command, request.request_id, context, access=access)
     state, client = gateway.state, current_caller().identity
+    who, named = requirements.identity_of(state, command), command.user_id
+    command = replace(command, user_id=who.user_id)
     place, now_ms = enforcement.place_of(command, access), state.position.stamp_ms
     verdict = enforcement.verdict_at(state, state.access_rules, place, command.user_id, now_ms)
     short = client.removeprefix(client_prefix(state.identity.cluster_id))
@@ -64,6 +70,8 @@ async def assessed(
     if required.outcome is not decided:  # a later entry has changed something, and the log's decision counts
         required = ANY_FACTOR if decided is Outcome.SECOND_FACTOR else Requirement(decided, token_id=token_id)
     message = requirement_message(state, required, verdict if access.password else NO_VERDICT, command.user_id)
+    message.user_id = "" if who.user_id == named else who.user_id
+    message.ambiguous = access.password and asks.only_by_rule and requirements.is_in_doubt(state, who, now_ms)
     if decided is Outcome.SECOND_FACTOR and required is not ANY_FACTOR:
         message.last_method = authentication.Proof.ValueType(_last_method(state, command, required.methods))
     return message

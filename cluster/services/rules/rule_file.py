@@ -13,9 +13,12 @@ from typing import Any, Final, TypeVar
 
 from cluster.services.core import fields
 from cluster.services.errors import CallError, ErrorKind
+from cluster.services.rules import time_zones
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.records import (
+    DELETED,
     ENTRIES_MAX,
+    GROUP_CHARACTERS_MAX,
     GROUPS_MAX,
     NAME_BYTES_MAX,
     REMEMBER_MS_MAX,
@@ -26,6 +29,7 @@ from cluster.state.rules.records import (
     Unenrolled,
 )
 from cluster.state.rules.revisions import groups_in
+from cluster.state.rules.schedules import DAY_MINUTES, PERIODS_MAX, Schedule
 from cluster.state.sessions.records import Proof
 from watchword.methods import NAMES, standard_name
 from watchword.names import is_visible
@@ -41,7 +45,11 @@ UNENROLLED: Final = {each.name.lower().replace("_", "-"): each for each in Unenr
 METHODS: Final = {name: Proof[method] for method, name in NAMES.items()}
 _CONDITIONS: Final = ("applications", "groups", "users", "networks")
 _RESULTS: Final = ("methods", "remember", "unenrolled")
-_OPTIONS: Final = ("name", *_CONDITIONS, "until", "action", *_RESULTS, "report_only")
+_SCHEDULE: Final = ("weekdays", "hours", "time_zone")
+_DAY_NAMES: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_WEEKDAYS: Final = {word: day for day, name in enumerate(_DAY_NAMES) for word in (name[:3], name)}
+_PERIOD: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9]) ?- ?([01]?[0-9]|2[0-3]|24(?=:00)):([0-5][0-9])")
+_OPTIONS: Final = ("name", *_CONDITIONS, "until", *_SCHEDULE, "action", *_RESULTS, "report_only")
 _DURATION: Final = re.compile(r"([0-9]{1,9}) ?(m|min|minutes?|h|hours?|d|days?|w|weeks?)")
 _UNIT_MS: Final = {"m": 60_000, "h": 3_600_000, "d": DAY_MS, "w": 7 * DAY_MS}
 _EPOCH: Final = date(1970, 1, 1)
@@ -87,6 +95,14 @@ def last_day(until_ms: int) -> date:
     return date.fromordinal(_EPOCH.toordinal() + until_ms // DAY_MS - 1)
 
 
+def schedule_text(schedule: Schedule) -> str:
+    """Describe a schedule, such as "sat sun 08:00-12:00 Europe/Berlin"."""
+    days = [_DAY_NAMES[day][:3] for day in schedule.weekdays] if len(schedule.weekdays) < 7 else ["daily"]
+    periods = ((start, (start + length - 1) % DAY_MINUTES + 1) for start, length in schedule.periods)
+    hours = ("-".join(f"{minute // 60:02}:{minute % 60:02}" for minute in period) for period in periods)
+    return " ".join((*days, *hours, schedule.time_zone))
+
+
 def _refused(where: str, problem: str, advice: str) -> CallError:
     return CallError(ErrorKind.INVALID_RULES, where, problem, advice=advice)
 
@@ -108,7 +124,7 @@ def _rule(name: str, table: Mapping[str, Any]) -> Rule:
     return Rule(
         name,
         _list(table, "applications", lambda each: folded(_name(each, "applications"))),
-        _list(table, "groups", lambda each: folded(_name(each, "groups"))),
+        _list(table, "groups", _group),
         _list(table, "users", _user),
         _list(table, "networks", _network),
         _until_ms(table["until"]) if "until" in table else 0,
@@ -117,6 +133,7 @@ def _rule(name: str, table: Mapping[str, Any]) -> Rule:
         _remember_ms(table["remember"]) if "remember" in table else 0,
         _word(table.get("unenrolled", "email-link"), "unenrolled", UNENROLLED),
         report_only,
+        _schedule(table) if table.keys() & _SCHEDULE else None,
     )
 
 
@@ -140,9 +157,16 @@ def _name(value: object, option: str) -> str:
     return value.strip()
 
 
+def _group(name: str) -> str:
+    if not name.strip() or len(name) > GROUP_CHARACTERS_MAX or not is_visible(name):
+        limit = f"{GROUP_CHARACTERS_MAX:,} characters"
+        raise _Wrong(f"groups: a name is empty, has invisible characters, or has more than {limit}", "change it")
+    return folded(name.strip())
+
+
 def _user(name: str) -> str:
     try:
-        return fields.user_id(name)
+        return DELETED * name.startswith(DELETED) + fields.user_id(name.removeprefix(DELETED))
     except CallError:
         raise _Wrong("users: a name is empty, too long, or has invisible characters", "correct it") from None
 
@@ -173,6 +197,37 @@ def _until_ms(value: object) -> int:
     if type(value) is not date or value < _EPOCH:
         raise _Wrong(f"until: {_shown(value)} is not a day", "write it like until = 2027-03-31, without quotes")
     return ((value - _EPOCH).days + 1) * DAY_MS
+
+
+def _schedule(table: Mapping[str, Any]) -> Schedule:
+    weekdays = sorted({day for days in _list(table, "weekdays", _weekdays) for day in days})
+    periods, zone = _list(table, "hours", _period), table.get("time_zone")
+    if not weekdays and not periods:
+        raise _Wrong("time_zone: this has no effect without weekdays or hours", "add one of them, or remove it")
+    if len(periods) > PERIODS_MAX:
+        raise _Wrong(f"hours: it lists {len(periods):,} periods, and the limit is {PERIODS_MAX}", "combine some")
+    if not isinstance(zone, str) or zone not in time_zones.names():
+        problem = "weekdays and hours need one" if zone is None else f"{_shown(zone)} is not a known time zone"
+        raise _Wrong(f"time_zone: {problem}", 'write it like time_zone = "America/New_York"')
+    return Schedule(zone, tuple(weekdays or range(7)), periods or ((0, DAY_MINUTES),), time_zones.offsets_of(zone))
+
+
+def _weekdays(text: str) -> tuple[int, ...]:
+    words = [each.strip() for each in text.lower().split("-", 1)]
+    if not all(each in _WEEKDAYS for each in words):
+        raise _Wrong(
+            f"weekdays: {_shown(text)} is not a weekday or a range of them", 'write it like "sat" or "mon-fri"'
+        )
+    first, last = _WEEKDAYS[words[0]], _WEEKDAYS[words[-1]]
+    return tuple((first + each) % 7 for each in range((last - first) % 7 + 1))
+
+
+def _period(text: str) -> tuple[int, int]:
+    if found := _PERIOD.fullmatch(text.strip()):
+        start, end = (int(found[each]) * 60 + int(found[each + 1]) for each in (1, 3))
+        if start != end:
+            return start, (end - start) % DAY_MINUTES or DAY_MINUTES
+    raise _Wrong(f"hours: {_shown(text)} is not a period of the day", 'write it like "08:00-18:00" or "22:00-06:00"')
 
 
 def _remember_ms(value: object) -> int:

@@ -5,7 +5,6 @@ from hashlib import sha256
 from itertools import islice
 from typing import Any, Final, TypeAlias
 
-import msgspec
 from grpc import aio
 
 from cluster.services import limits
@@ -15,17 +14,19 @@ from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import review, rule_file, traits
+from cluster.services.rules import review, rule_file, time_zones, traits
 from cluster.services.rules.assessing import requirement_message
+from cluster.services.rules.current_file import with_names
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.apply import State
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
-from cluster.state.rules import enforcement, memberships, requirements, revisions
+from cluster.state.rules import enforcement, memberships, named_users, requirements, revisions
 from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import RuleIndex, folded, packed_address
 from cluster.state.rules.records import (
     DIRECTORY_REPORTS,
+    EXTENDED_SINCE,
     FORWARDED,
     MEMBERSHIPS,
     OWN_APPLICATIONS,
@@ -38,7 +39,7 @@ from cluster.state.rules.records import (
 from cluster.state.site import revisions as site_revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, REVISIONS, Parts
-from cluster.state.users import blocks
+from cluster.state.users import blocks, resolver
 from cluster.state.users.records import USERS
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
@@ -75,7 +76,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         state = await self._gateway.fresh(context)
         latest, now_ms = revisions.latest(state), state.position.stamp_ms
         reports = revisions.directories(state, now_ms)
-        return messages.GetRulesResponse(
+        answer = messages.GetRulesResponse(
             revision=latest.revision,
             file=content_of(state, latest.file),
             at_ms=latest.at_ms,
@@ -84,6 +85,12 @@ class RulesService(rules_pb2_grpc.RulesServicer):
             groups=[_group(each, lease) for lease, report in reports.items() for each in report.groups],
             warnings=islice(review.problems(state, now_ms), review.WARNINGS_MAX),
         )
+        rules = state.access_rules.rules
+        if names := named_users.current_names(state, latest.revision):
+            answer.file = await self._pool.run(lambda: with_names(answer.file, names), 1)
+        if any(each.schedule for each in rules):
+            answer.warnings.extend(await self._pool.run(lambda: time_zones.outdated(rules), 1))
+        return answer
 
     async def PutRulesPart(
         self, request: messages.PutRulesPartRequest, context: Context
@@ -104,7 +111,9 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
         index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file)), 1)
-        packed = msgspec.msgpack.encode(index.rules)
+        if state.identity.command_version < EXTENDED_SINCE and not revisions.are_valid(index.rules, SINCE):
+            refuse_newer(state, EXTENDED_SINCE)
+        packed = revisions.packed(index.rules)
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
         state = self._gateway.state
@@ -118,7 +127,9 @@ class RulesService(rules_pb2_grpc.RulesServicer):
             now_ms = state.position.stamp_ms
             samples = await self._samples(await in_slices(traits.apart(self._gateway.state, index, now_ms)))
             work = review.reviewed(self._gateway.state, index, applications, samples, now_ms)
-            answer.warnings.extend(await in_slices(work))
+            found = await in_slices(work)
+            answer.warnings.extend(found.warnings)
+            answer.tightened.extend(found.tightened)
             return answer
         stored = (
             await self._stored(file, f"{request_id}/f", context),
@@ -217,6 +228,10 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
     required = requirements.requirement_of(state, verdict.rule, user_id, asks, now_ms)
     action = verdict.rule.action if verdict.rule else Action.REQUIRE
     user = state.read(USERS, key)
+    unknown = {
+        "groups": enforcement.facts_of(state, index, user_id, now_ms).unknown_groups,
+        "networks": 0 if place.user_address else index.with_networks,
+    }
     return messages.ExplainRulesResponse(
         revision=index.revision,
         rule=verdict.rule.name if verdict.rule else "",
@@ -225,11 +240,19 @@ def explained(state: State, user_id: str, place: AccessContext) -> messages.Expl
         ),
         requirement=requirement_message(state, required, verdict, user_id),
         matches=[
-            messages.RuleMatch(rule=rule.name, missed=verdict.missed(number), report_only=rule.report_only)
+            messages.RuleMatch(
+                rule=rule.name,
+                missed=verdict.missed(number),
+                report_only=rule.report_only,
+                unknown=[name for name, bits in unknown.items() if bits >> number & 1],
+                applies=bool(verdict.applied >> number & 1),
+                schedule=rule_file.schedule_text(rule.schedule) if rule.schedule else "",
+            )
             for number, rule in enumerate(index.rules)
         ],
         groups=sorted(set(memberships.groups_of(state, key))),
         user_exists=user is not None,
+        user_ambiguous=resolver.resolve(state, user_id).match is resolver.Match.AMBIGUOUS,
         user_barred=user is not None and (not user.enabled or blocks.is_blocked(state, key, now_ms)),
     )
 

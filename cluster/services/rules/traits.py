@@ -12,7 +12,7 @@ from typing import Final, TypeAlias
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.rules.deciding import RuleIndex
-from cluster.state.rules.records import MEMBERSHIPS
+from cluster.state.rules.records import DELETED, MEMBERSHIPS
 from cluster.state.sign_in import attempts
 from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
@@ -52,7 +52,7 @@ def is_held_up(state: State, key: bytes, now_ms: int) -> bool:
 
 def apart(state: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
     """Find the few users who differ by more than their traits: by name, role, bypass code, block or lockout."""
-    found = {each.encode() for each in index.users.named}
+    found = {name.encode() for each in index.users.named for name in (each, each.removeprefix(DELETED))}
     for table in (STAFF, BYPASSES, BLOCKS, FAILURES):
         for piece in filter(None, state.pieces(table)):
             found.update([key for key in piece if table is not FAILURES or is_held_up(state, key, now_ms)])

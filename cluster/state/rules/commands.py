@@ -56,6 +56,15 @@ class Assess(Command, frozen=True):
     only_by_rule: bool = False
 
 
+class AssessAccount(Assess, frozen=True):
+    """As Assess, for an account that the front end has looked up in the directory."""
+
+    KIND = 500
+    SINCE = 8
+    ACCESS = Assess.ACCESS
+    directory_id: str = ""
+
+
 class PutMemberships(UnderLease, frozen=True):
     """Replaces the groups that some accounts have in this connector's directory: pairs of a name and its groups."""
 

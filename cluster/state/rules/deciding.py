@@ -10,8 +10,9 @@ from ipaddress import IPv6Address, ip_address
 from typing import Final, NamedTuple
 
 from cluster.state.rules.records import OWN_APPLICATIONS, Action, Rule
+from cluster.state.rules.worst_case import strictest
 
-CONDITIONS: Final = ("applications", "groups", "users", "networks", "until")
+CONDITIONS: Final = ("applications", "groups", "users", "networks", "until", "hours")
 _LOWER: Final = {letter: letter | 0x20 for letter in range(ord("A"), ord("Z") + 1)}
 
 
@@ -47,6 +48,12 @@ class _Names:
             for name in names:
                 self.named[name] = self.named.get(name, 0) | 1 << place
 
+    def rules_with(self, names: Iterable[str]) -> int:
+        found = self.free
+        for name in names:
+            found |= self.named.get(name, 0)
+        return found
+
 
 class RuleIndex:
     """A revision of the rule list, prepared for `decide`. It never changes."""
@@ -55,14 +62,18 @@ class RuleIndex:
         "_ends",
         "_in_force",
         "_networks",
-        "_of_unknown_address",
+        "_schedules",
         "_without_networks",
+        "_without_schedule",
         "applications",
+        "denying",
         "groups",
         "reporting",
         "revision",
         "rules",
+        "skipping",
         "users",
+        "with_networks",
     )
 
     def __init__(self, rules: Sequence[Rule] = (), revision: int = 0) -> None:
@@ -73,7 +84,11 @@ class RuleIndex:
         self.users = _Names(rule.users for rule in rules)
         self.reporting = _bits(rule.report_only for rule in rules)
         self._without_networks = _bits(not rule.networks for rule in rules)
-        self._of_unknown_address = self._without_networks | _bits(rule.action is Action.DENY for rule in rules)
+        self.with_networks = _bits(bool(rule.networks) for rule in rules)
+        self.denying = _bits(rule.action is Action.DENY for rule in rules)
+        self.skipping = _bits(rule.action is Action.SKIP for rule in rules)
+        self._without_schedule = _bits(rule.schedule is None for rule in rules)
+        self._schedules = [(1 << place, rule.schedule) for place, rule in enumerate(rules) if rule.schedule]
         # By the length of an address, then by the number of bits after the prefix, then by the prefix.
         self._networks: dict[int, dict[int, dict[int, int]]] = {4: {}, 16: {}}
         for place, rule in enumerate(rules):
@@ -90,18 +105,16 @@ class RuleIndex:
         return named if application in OWN_APPLICATIONS else named | self.applications.free
 
     def for_groups(self, groups: Iterable[str]) -> int:
-        found, named = self.groups.free, self.groups.named
-        for group in groups:
-            found |= named.get(group, 0)
-        return found
+        return self.groups.rules_with(groups)
 
-    def for_user(self, user_id: str) -> int:
-        return self.users.free | self.users.named.get(user_id, 0)
+    def for_users(self, entries: Iterable[str]) -> int:
+        """`entries` are as the rules write them. For a user, call `named_users.rules_for`."""
+        return self.users.rules_with(entries)
 
     def for_address(self, address: bytes) -> int:
-        """An unknown address, which is empty, may be in any network that a rule denies, and is in no other."""
+        """The rules that are sure to cover the address, which is empty if it is unknown."""
         if not address:
-            return self._of_unknown_address
+            return self._without_networks
         found, number = self._without_networks, int.from_bytes(address, "big")
         for rest, prefixes in self._networks[len(address)].items():
             found |= prefixes.get(number >> rest, 0)
@@ -109,6 +122,12 @@ class RuleIndex:
 
     def for_time(self, now_ms: int) -> int:
         return self._in_force[bisect_right(self._ends, now_ms)]
+
+    def for_hours(self, at_ms: int) -> int:
+        found = self._without_schedule
+        for bit, schedule in self._schedules:
+            found |= bit * schedule.includes(at_ms)
+        return found
 
     def ends_after(self, now_ms: int) -> list[int]:
         """The later moments at which a rule ends, in order."""
@@ -125,16 +144,31 @@ class RuleIndex:
 NO_RULES: Final = RuleIndex()
 
 
+class UserFacts(NamedTuple):
+    """The rules whose `users` hold for a user, those whose `groups` hold, and those whose `groups` may hold."""
+
+    users: int
+    groups: int
+    unknown_groups: int = 0
+
+    @property
+    def possible(self) -> int:
+        """The rules that may apply to the user."""
+        return self.users & (self.groups | self.unknown_groups)
+
+
 class Verdict(NamedTuple):
     """The result of `decide`. `rule` is the one that decides, or None if none matches.
 
-    `reported` are the matching report-only rules before it. `holds` has the rules for which each of CONDITIONS holds.
+    If a fact is unknown, several rules may be `applied`, and `rule` combines their results. `reported` are the matching
+    report-only rules before it. `holds` has the rules for which each of CONDITIONS holds, or is assumed to.
     """
 
     rule: Rule | None = None
     revision: int = 0
     reported: tuple[Rule, ...] = ()
     holds: tuple[int, ...] = ()
+    applied: int = 0
 
     def missed(self, place: int) -> list[str]:
         """The conditions of the rule at this place that don't hold. The rule matches if there are none."""
@@ -145,19 +179,38 @@ NO_VERDICT: Final = Verdict()
 
 
 def decide(
-    index: RuleIndex, application: str, user_id: str, groups: Iterable[str], address: bytes, now_ms: int
+    index: RuleIndex,
+    application: str,
+    user: UserFacts,
+    address: bytes,
+    now_ms: int,
+    *,
+    lenient: bool = False,
+    hours: int | None = None,
 ) -> Verdict:
-    """Find the first rule whose conditions all hold. `application` and `groups` are folded; `address` is packed."""
+    """Find the first rule whose conditions all hold, and combine it with the earlier ones whose conditions may hold.
+
+    `application` is folded, and `address` is packed. `lenient`: an unknown address is in the networks of rules that
+    deny, and in no others. `hours` replaces `for_hours(now_ms)`, to examine another time of the week.
+    """
+    networks, unknown_networks = index.for_address(address), 0 if address else index.with_networks
+    if lenient:
+        networks, unknown_networks = networks | (unknown_networks & index.denying), 0
     holds = (
         index.for_application(application),
-        index.for_groups(groups),
-        index.for_user(user_id),
-        index.for_address(address),
+        user.groups | (user.unknown_groups & ~index.skipping),
+        user.users,
+        networks | (unknown_networks & ~index.skipping),
         index.for_time(now_ms),
+        index.for_hours(now_ms) if hours is None else hours,
     )
-    matching = holds[0] & holds[1] & holds[2] & holds[3] & holds[4]
+    matching = holds[0] & user.possible & (networks | unknown_networks) & holds[4] & holds[5]
     deciding = matching & ~index.reporting
-    first = deciding & -deciding
-    reported = matching & index.reporting & first - 1  # without a deciding rule, -1 has all bits
+    certain = deciding & user.groups & networks
+    first = certain & -certain
+    earlier = first - 1  # without a first rule, -1 has all bits
     rule = index.rules[first.bit_length() - 1] if first else None
-    return Verdict(rule, index.revision, tuple(index.rules_of(reported)) if reported else (), holds)
+    if possible := deciding & earlier:
+        rule = strictest(list(index.rules_of(possible)), rule)
+    reported = matching & holds[1] & holds[3] & index.reporting & earlier
+    return Verdict(rule, index.revision, tuple(index.rules_of(reported)) if reported else (), holds, possible | first)

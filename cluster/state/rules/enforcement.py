@@ -10,10 +10,12 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Code, Event, Reason, Refused, RuleEvent
-from cluster.state.rules import memberships
-from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, Verdict, decide, folded, packed_address
+from cluster.state.core.store import SINGLE
+from cluster.state.rules import memberships, named_users
+from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, folded, packed_address
 from cluster.state.rules.records import CONSOLE, OWN_APPLICATIONS, PORTAL, Action, Rule
 from cluster.state.sessions.records import Proof
+from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
 from cluster.state.tokens.records import Token
 
@@ -61,9 +63,24 @@ def verdict_for(reads: Reads, command: Command, user_id: str, context: Context, 
 
 def verdict_at(reads: Reads, index: RuleIndex, place: AccessContext, user_id: str, now_ms: int) -> Verdict:
     """Decide a sign-in at a place that `place_of` has returned."""
-    groups = memberships.groups_of(reads, user_id.encode()) if index.groups.named else ()
     address = packed_address(place.user_address) if place.user_address else b""
-    return decide(index, place.key, user_id, groups, address, now_ms)
+    lenient = bool(index.with_networks) and not address and is_lenient(reads)
+    return decide(index, place.key, facts_of(reads, index, user_id, now_ms), address, now_ms, lenient=lenient)
+
+
+def facts_of(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> UserFacts:
+    """What is known about a user that the rules ask about."""
+    users, key = named_users.rules_for(reads, index, user_id), user_id.encode()
+    if not index.groups.named:
+        return UserFacts(users, index.groups.free)
+    groups = index.for_groups(memberships.groups_of(reads, key))
+    return UserFacts(users, groups, memberships.unknown_for(reads, index, key, now_ms) & ~groups)
+
+
+def is_lenient(reads: Reads) -> bool:
+    settings = reads.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    return bool(settings.lenient_unknown_address)
 
 
 def refusal(rule: Rule | None, *methods: Proof) -> Reason:
@@ -88,8 +105,7 @@ def limits_to_passkeys(reads: Reads, user_id: str, context: Context) -> bool:
     index = context.access_rules
     if not index.rules:
         return False
-    groups = memberships.groups_of(reads, user_id.encode())
-    own = index.for_user(user_id) & index.for_groups(groups) & index.for_time(context.now_ms) & ~index.reporting
+    own = facts_of(reads, index, user_id, context.now_ms).possible & index.for_time(context.now_ms) & ~index.reporting
     return any(rule.is_passkeys_only for rule in index.rules_of(own))
 
 

@@ -3,22 +3,28 @@
 Memberships are stored apart from users. So they add no user, and change no RADIUS attribute.
 """
 
+from functools import lru_cache
+
 from cluster.state.clients.leases import check_lease
-from cluster.state.core.context import Context, Reads
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import is_user_id
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules.commands import PutMemberships
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import RuleIndex, folded
 from cluster.state.rules.records import (
     DIRECTORY_REPORTS,
+    EXTENDED_SINCE,
+    GROUP_CHARACTERS_MAX,
     GROUPS_MAX,
     MEMBERSHIPS,
     MEMBERSHIPS_MAX,
     MEMBERSHIPS_PUT_MAX,
     NAME_BYTES_MAX,
+    SILENT_MS,
 )
+from cluster.state.site.records import NEEDS
 from cluster.state.users import group_methods
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
@@ -35,9 +41,51 @@ def groups_of(reads: Reads, key: bytes) -> list[str]:
     return found
 
 
+def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
+    """The rules that name a group which the user's directory has not read yet. It may include rules without groups."""
+    if command_version_of(reads) < EXTENDED_SINCE:
+        return 0
+    packed = ((lease, reads.packed(DIRECTORY_REPORTS, lease)) for lease in reads.keys(DIRECTORY_REPORTS))
+    reports = {lease.decode(): _unread(index, each) for lease, each in packed if each}
+    in_use = [lease for lease, (at_ms, _) in reports.items() if now_ms < at_ms + SILENT_MS]
+    if not in_use and reads.packed(NEEDS, b"directory") is not None:
+        if not reports:
+            return index.for_groups(index.groups.named)
+        in_use = [max(reports, key=reports.__getitem__)]  # the site's connector is down, and its last report counts
+    found, source = 0, (reads.read(USER_DETAILS, key) or NOBODY).source
+    for lease in in_use:
+        if source == lease or source not in reports:
+            found |= reports[lease][1]
+    return found
+
+
+@lru_cache(maxsize=32)
+def _unread(index: RuleIndex, packed: bytes) -> tuple[int, int]:
+    """The time of a report, and the rules with a group that it lacks. It is too long to decode at each sign-in."""
+    report = DIRECTORY_REPORTS.decode(packed)
+    known = {group.name for group in report.groups if group.is_known}
+    return report.at_ms, index.for_groups(index.groups.named.keys() - known)
+
+
+def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
+    """Move a user's memberships. A connector can't do so for a group that it can't read."""
+    if (stored := transaction.packed(MEMBERSHIPS, former.encode())) is None:
+        transaction.delete(MEMBERSHIPS, user_id.encode())
+    else:
+        transaction.write_packed(MEMBERSHIPS, user_id.encode(), stored)
+        transaction.delete(MEMBERSHIPS, former.encode())
+
+
 def is_name(name: str) -> bool:
-    """Whether the text can be the folded name of an application or a group."""
+    """Whether the text can be the folded name of an application."""
     return 0 < len(name.encode()) <= NAME_BYTES_MAX and name == folded(name)
+
+
+def is_group(name: str, command_version: int) -> bool:
+    """Whether the text can be the folded name of a group."""
+    if command_version < EXTENDED_SINCE:
+        return is_name(name)
+    return 0 < len(name) <= GROUP_CHARACTERS_MAX and name == folded(name)
 
 
 @handles(PutMemberships)
@@ -48,7 +96,11 @@ def put_memberships(transaction: Transaction, command: PutMemberships, context: 
         raise Refused(Code.INVALID_ARGUMENT, "accounts")
     for name, groups in command.accounts:
         key = name.encode()
-        if not is_user_id(key) or len(groups) > 2 * GROUPS_MAX or not all(map(is_name, groups)):
+        if (
+            not is_user_id(key)
+            or len(groups) > 2 * GROUPS_MAX
+            or not all(is_group(each, context.command_version) for each in groups)
+        ):
             raise Refused(Code.INVALID_ARGUMENT, "accounts")
         others = [each for each in transaction.read(MEMBERSHIPS, key) or () if each[0] != command.lease]
         own = [(command.lease, tuple(sorted(set(groups))))] if groups else []

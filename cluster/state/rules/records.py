@@ -5,13 +5,17 @@ from typing import Final
 
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
+from cluster.state.rules.schedules import Schedule
 from cluster.state.sessions.records import Proof
 from cluster.state.site.records import Parts
 
 SINCE: Final = 7  # the command version
+EXTENDED_SINCE: Final = 8  # the command version that brought schedules, long group names and unknown groups
 RULES_MAX: Final = 500
 ENTRIES_MAX: Final = 1_000  # applications, groups, users and networks of one rule together
-NAME_BYTES_MAX: Final = 128  # of a rule, an application or a group
+NAME_BYTES_MAX: Final = 128  # of a rule or an application
+GROUP_CHARACTERS_MAX: Final = 1_024  # it may be a distinguished name
+DELETED: Final = "deleted:"  # in `users`, before the name of a user who was deleted
 GROUPS_MAX: Final = 1_000  # that one list names
 REMEMBER_MS_MAX: Final = 90 * 24 * 3600 * 1000
 MEMBERSHIPS_MAX: Final = 1_000_000  # directory accounts that are in a group which a rule names
@@ -51,7 +55,7 @@ class Unenrolled(IntEnum):
 class Rule(Record, frozen=True):
     """One access rule. An empty condition holds for every sign-in, and empty `methods` allow all.
 
-    Applications and groups are in the form that `deciding.folded` returns, and users are user ids.
+    Applications and groups are in the form that `deciding.folded` returns, and `named_users` says whom `users` means.
     """
 
     name: str
@@ -65,6 +69,7 @@ class Rule(Record, frozen=True):
     remember_ms: int = 0
     unenrolled: Unenrolled = Unenrolled.EMAIL_LINK
     report_only: bool = False
+    schedule: Schedule | None = None
 
     def allows(self, method: Proof) -> bool:
         return self.action is not Action.DENY and (not self.methods or method in self.methods)
@@ -86,6 +91,13 @@ class RuleList(Record, frozen=True):
     rules: Parts
     at_ms: int
     by: str  # an identity, stored as in Attempt
+
+
+class Entries(Record, frozen=True):
+    """The entries of a list's `users` that apply to a name. The key is the revision in 8 bytes, and the name."""
+
+    own: tuple[str, ...] = ()
+    inherited: tuple[str, ...] = ()  # those of deleted users
 
 
 class GroupReport(Record, frozen=True):
@@ -117,6 +129,7 @@ class Forwarded(Record, frozen=True):
 
 
 RULE_LISTS: Final = Table("rule_lists", RuleList, unpacked=True)
+RULE_ENTRIES: Final = Table("rule_entries", Entries)
 DIRECTORY_REPORTS: Final = Table("directory_reports", DirectoryReport)
 # These two are keyed by name, and also hold directory accounts that are no users of the cluster. A membership
 # is a pair of a connector's lease and the account's groups in that directory.

@@ -19,7 +19,7 @@ from cluster.state.core.results import RESULT_OK, Code, Event, Reason, Refused, 
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement
-from cluster.state.rules.commands import Assess
+from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import (
     FORWARDED,
@@ -38,9 +38,10 @@ from cluster.state.sign_in import attempts, working_factors
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, BYPASSES, RECOVERY_CODES, Attempt
 from cluster.state.site.records import NEEDS
 from cluster.state.staff import protection as staff_protection
-from cluster.state.users import blocks
+from cluster.state.users import blocks, resolver
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import FORMER_USERS, NOBODY, USER_DETAILS, USERS, Method
+from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS, Method
+from cluster.state.users.resolver import Identity, Match
 
 OTHER_NAMES_MAX: Final = 200
 # These values replace the token id if a rule admits a user without a second factor.
@@ -92,6 +93,7 @@ class FrontEnd(NamedTuple):
     other_names: Sequence[str] = ()
     without_passkeys: bool = False
     only_by_rule: bool = False
+    directory_id: str = ""
 
 
 def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
@@ -124,7 +126,16 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
         other_names=command.other_names,
         without_passkeys=command.without_passkeys or service in _WITHOUT_PAGES,
         only_by_rule=command.only_by_rule,
+        directory_id=_directory_id(command),
     )
+
+
+def identity_of(reads: Reads, command: Assess) -> Identity:
+    return resolver.resolve(reads, command.user_id, _directory_id(command), command.other_names)
+
+
+def _directory_id(command: Assess) -> str:
+    return command.directory_id if isinstance(command, AssessAccount) else ""
 
 
 def required_for(
@@ -141,41 +152,42 @@ def required_for(
 
 def requirement_of(reads: Reads, rule: Rule | None, user_id: str, asks: FrontEnd, now_ms: int) -> Requirement:
     """What the user must do under this rule, which is None if no rule matches."""
-    key = user_id.encode()
-    if rule is not None and _is_forwarded(reads, rule, user_id, asks, now_ms):
+    who = resolver.resolve(reads, user_id, asks.directory_id, asks.other_names)
+    key = who.user_id.encode()
+    if rule is not None and _is_forwarded(reads, rule, who, asks, now_ms):
         return Requirement(Outcome.FORWARD)
     if asks.password and rule is not None and rule.action is Action.DENY:
         return Requirement(Outcome.DENY)
     # A disabled or blocked user is rejected after the second factor, whatever it is.
     if not asks.password or _is_barred(reads, key, now_ms) or (rule is None and asks.only_by_rule):
         return ANY_FACTOR
-    if reads.packed(USERS, key) is None:
+    if who.match is not Match.USER:
         return Requirement(Outcome.NO_FACTOR)
     methods = usable_methods(reads, rule, key, now_ms) - ({Proof.PASSKEY} if asks.without_passkeys else set())
     locked_until_ms = attempts.lockout_of(reads, key).locked_until_ms
     if now_ms < locked_until_ms:  # a lockout does not apply to passkeys
         outcome = Outcome.SECOND_FACTOR if Proof.PASSKEY in methods else Outcome.LOCKED
         return Requirement(outcome, methods & {Proof.PASSKEY}, locked_until_ms=locked_until_ms)
-    return _of_admitted_user(reads, rule or Rule(""), user_id, methods, asks, now_ms)
+    return _of_admitted_user(reads, rule or Rule(""), who, methods, asks, now_ms)
 
 
 def _of_admitted_user(
-    reads: Reads, rule: Rule, user_id: str, methods: frozenset[Proof], asks: FrontEnd, now_ms: int
+    reads: Reads, rule: Rule, who: Identity, methods: frozenset[Proof], asks: FrontEnd, now_ms: int
 ) -> Requirement:
     """The requirement for a user who may sign in, and whose password was checked."""
     is_own = asks.application in OWN_APPLICATIONS
-    may_exempt = not is_own and not asks.needs_factor
+    may_exempt = not is_own and not asks.needs_factor and not who.is_disputed
     if rule.action is Action.SKIP and may_exempt:
         return Requirement(Outcome.ACCEPT, token_id=SKIPPED)
     if methods:
         # Entra ID may take a remembered sign-in for a fresh one, so only a rule that names it covers it.
         remembers = not is_own and (bool(rule.applications) or not asks.needs_factor)
         return Requirement(Outcome.SECOND_FACTOR, methods, rule.remember_ms if remembers else 0)
-    if rule.unenrolled is Unenrolled.DENY or not _are_unenrolled(reads, (user_id, *asks.other_names), now_ms):
+    if rule.unenrolled is Unenrolled.DENY or not _has_never_enrolled(reads, who, asks, now_ms):
         return Requirement(Outcome.NO_FACTOR)
     if rule.unenrolled is Unenrolled.ALLOW and may_exempt:
         return Requirement(Outcome.ACCEPT, token_id=ALLOWED)
-    return Requirement(Outcome.NO_FACTOR if is_own else _offer(reads, rule, user_id, asks))
+    return Requirement(Outcome.NO_FACTOR if is_own else _offer(reads, rule, who.user_id, asks))
 
 
 def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
@@ -190,15 +202,25 @@ def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
     return Outcome.EMAIL_LINK if (reads.read(USER_DETAILS, user_id.encode()) or NOBODY).mail else Outcome.NO_FACTOR
 
 
-def _is_forwarded(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd, now_ms: int) -> bool:
+def _is_forwarded(reads: Reads, rule: Rule, who: Identity, asks: FrontEnd, now_ms: int) -> bool:
     if rule.unenrolled is not Unenrolled.FORWARD or rule.action is Action.DENY or not asks.can_forward:
         return False
-    names = (user_id, *asks.other_names)
-    if reads.packed(USERS, user_id.encode()) is None:
-        is_deleted = any(reads.packed(FORMER_USERS, each.encode()) is not None for each in names)
+    if who.match is Match.NOBODY:
+        is_deleted = resolver.was_deleted(reads, who.user_id, asks.other_names)
         if is_deleted or not (asks.in_directory or asks.forward_unknown):
             return False
-    return _are_unenrolled(reads, names, now_ms)
+    return _has_never_enrolled(reads, who, asks, now_ms)
+
+
+def _has_never_enrolled(reads: Reads, who: Identity, asks: FrontEnd, now_ms: int) -> bool:
+    return _are_unenrolled(reads, (who.user_id, *asks.other_names), now_ms) and not is_in_doubt(reads, who, now_ms)
+
+
+def is_in_doubt(reads: Reads, who: Identity, now_ms: int) -> bool:
+    """Whether the name may stand for another user, so that it must not be admitted as unknown or unenrolled."""
+    if who.match is not Match.USER:
+        return who.match is Match.AMBIGUOUS
+    return who.is_disputed or not _are_unenrolled(reads, resolver.namesakes(reads, who.user_id), now_ms)
 
 
 def _are_unenrolled(reads: Reads, names: Sequence[str], now_ms: int) -> bool:
@@ -240,13 +262,14 @@ def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> 
     return frozenset(method for method, is_had in has.items() if is_had and (rule is None or rule.allows(method)))
 
 
-@handles(Assess)
+@handles(Assess, AssessAccount)
 def assess(transaction: Transaction, command: Assess, context: Context) -> Result:
     """Record the requirement, unless it is a second factor.
 
     The result's `token_id` is the outcome's number, a space, and the requirement's `token_id`.
     """
     _check_fields(command)
+    command = replace(command, user_id=identity_of(transaction, command).user_id)
     key, verdict = command.user_id.encode(), enforcement.verdict_for(transaction, command, command.user_id, context)
     place = enforcement.place_of(command, context.access)
     asks = front_end_of(transaction, command, place, context.client_short)
@@ -279,6 +302,8 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
 def _check_fields(command: Assess) -> None:
     if not is_user_id(command.user_id.encode()) or len(command.other_names) > OTHER_NAMES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "user_id")
+    if len(_directory_id(command)) > SOURCE_ID_CHARACTERS_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "directory_id")
     if len(command.application.encode()) > APPLICATION_BYTES_MAX or len(command.address.encode()) > ADDRESS_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "client")
 

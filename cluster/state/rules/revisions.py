@@ -11,20 +11,22 @@ import msgspec
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.clients.leases import check_lease
-from cluster.state.core.context import Context, Reads
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules import enforcement, memberships
+from cluster.state.rules import enforcement, memberships, named_users
 from cluster.state.rules.commands import PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import NO_RULES, RuleIndex, decide
 from cluster.state.rules.records import (
     ACTIVE,
     CONSOLE,
+    DELETED,
     DIRECTORY_REPORTS,
     ENTRIES_MAX,
+    EXTENDED_SINCE,
     GROUPS_MAX,
     METHODS,
     NAME_BYTES_MAX,
@@ -73,17 +75,30 @@ def index_of(reads: Reads, stored: RuleList | None) -> RuleIndex:
         rules = _rules.decode(contents.content_of(reads, stored.rules))
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "rules") from None
-    if len(rules) > RULES_MAX or not all(map(_is_valid, rules)) or len(groups_in(rules)) > GROUPS_MAX:
+    if not are_valid(rules, command_version_of(reads)):
         raise Refused(Code.INVALID_ARGUMENT, "rules")
     return RuleIndex(rules, stored.revision)
 
 
-def _is_valid(rule: Rule) -> bool:
+def packed(rules: Sequence[Rule]) -> bytes:
+    """Pack rules for `index_of`. A missing schedule is left out, so that nodes of release 0.3.0 can read them."""
+    return msgspec.msgpack.encode([rule if rule.schedule else msgspec.structs.astuple(rule)[:-1] for rule in rules])
+
+
+def are_valid(rules: Sequence[Rule], command_version: int) -> bool:
+    is_small = len(rules) <= RULES_MAX and len(groups_in(rules)) <= GROUPS_MAX
+    return is_small and all(_is_valid(rule, command_version) for rule in rules)
+
+
+def _is_valid(rule: Rule, command_version: int) -> bool:
+    is_extended = command_version >= EXTENDED_SINCE
     return (
         0 < len(rule.name.encode()) <= NAME_BYTES_MAX
         and len(rule.applications) + len(rule.groups) + len(rule.users) + len(rule.networks) <= ENTRIES_MAX
-        and all(map(memberships.is_name, (*rule.applications, *rule.groups)))
-        and all(is_user_id(each.encode()) for each in rule.users)
+        and all(map(memberships.is_name, rule.applications))
+        and all(memberships.is_group(each, command_version) for each in rule.groups)
+        and all(is_user_id(((is_extended and each.removeprefix(DELETED)) or each).encode()) for each in rule.users)
+        and (rule.schedule is None or (is_extended and rule.schedule.is_valid))
         and all(len(first) in (4, 16) and 0 <= length <= 8 * len(first) for first, length in rule.networks)
         and 0 <= rule.until_ms < 2**63
         and 0 <= rule.remember_ms <= REMEMBER_MS_MAX
@@ -123,6 +138,7 @@ def replace_rules(transaction: Transaction, command: ReplaceRules, context: Cont
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, WAITING if waits else ACTIVE, stored)
+    named_users.tidy(transaction)
     contents.tidy(transaction, command.file + command.rules, context)
     return context.changed(
         "rules_waiting" if waits else "rules_changed", str(stored.revision), command.ANSWER.encode(stored.revision)
@@ -134,7 +150,9 @@ def report_groups(transaction: Transaction, command: ReportGroups, context: Cont
     """A waiting list that would shut the operators out keeps waiting, and `status` says so."""
     check_lease(transaction, command.lease, command.epoch, context)
     if len(command.groups) > 2 * GROUPS_MAX or not all(
-        memberships.is_name(each.name) and len(each.problem.encode()) <= PROBLEM_BYTES_MAX and 0 <= each.members < 2**32
+        memberships.is_group(each.name, context.command_version)
+        and len(each.problem.encode()) <= PROBLEM_BYTES_MAX
+        and 0 <= each.members < 2**32
         for each in command.groups
     ):
         raise Refused(Code.INVALID_ARGUMENT, "groups")
@@ -147,22 +165,33 @@ def report_groups(transaction: Transaction, command: ReportGroups, context: Cont
         return Result(Code.OK)
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, ACTIVE, waiting)
+    named_users.tidy(transaction)
     contents.tidy(transaction, (), context)
     return context.changed("rules_changed", str(waiting.revision))
 
 
 def shuts_out_operators(reads: Reads, index: RuleIndex, now_ms: int) -> bool:
-    """Whether operators have devices for the console, but none could use one from anywhere, now or after an `until`."""
+    """Whether operators have devices for the console, but none could use one, now or after an `until`.
+
+    One network and one time of the week are enough.
+    """
     own = index.for_application(CONSOLE)
-    operators = list(_operators(reads)) if own else []
+    operators = [
+        (enforcement.facts_of(reads, index, name, now_ms), devices)
+        for name, devices in (_operators(reads) if own else ())
+    ]
     if not operators:
         return False
     addresses = {index.for_address(each) & own: each for each in edges_of(list(index.rules_of(own)))}.values()
+    schedules = {rule.schedule for rule in index.rules_of(own) if rule.schedule}
+    moments = {now_ms, *(edge for each in schedules for edge in each.edges_after(now_ms))}
+    times = {index.for_hours(each) & own for each in moments}
     return not all(
         any(
-            _opens(decide(index, CONSOLE, user_id, groups, address, at_ms).rule, devices)
-            for user_id, groups, devices in operators
+            _opens(decide(index, CONSOLE, user, address, at_ms, hours=hours).rule, devices)
+            for user, devices in operators
             for address in addresses
+            for hours in times
         )
         for at_ms in (now_ms, *index.ends_after(now_ms))
     )
@@ -177,8 +206,8 @@ def edges_of(rules: Sequence[Rule]) -> Iterator[bytes]:
             yield from (first, (after % (1 << 8 * len(first))).to_bytes(len(first), "big"))
 
 
-def _operators(reads: Reads) -> Iterator[tuple[str, list[str], list[Token]]]:
-    """Yield each enabled operator who has devices for the console, with the groups and these devices."""
+def _operators(reads: Reads) -> Iterator[tuple[str, list[Token]]]:
+    """Yield each enabled operator who has devices for the console, with these devices."""
     for key in reads.keys(STAFF):
         staff, user = reads.read(STAFF, key), reads.read(USERS, key)
         if staff is None or staff.role is not Role.OPERATOR or user is None or not user.enabled:
@@ -192,7 +221,7 @@ def _operators(reads: Reads) -> Iterator[tuple[str, list[str], list[Token]]]:
             and device_trust.opens_console(token, staff)
         ]
         if devices:
-            yield key.decode(), memberships.groups_of(reads, key), devices
+            yield key.decode(), devices
 
 
 def _opens(rule: Rule | None, devices: Sequence[Token]) -> bool:

@@ -13,6 +13,7 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import OF_A_USER, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
+from cluster.state.rules import named_users
 from cluster.state.rules.records import FORWARDED
 from cluster.state.sessions import sessions
 from cluster.state.sign_in import one_time_codes
@@ -90,6 +91,8 @@ def remove_user(transaction: Transaction, user_id: str, user: User, context: Con
     withheld = outbox.withhold(transaction, user_id, context)
     former_users.keep(transaction, user_id, context)
     identities.release(transaction, user_id)
+    if context.command_version >= resolver.SINCE:
+        named_users.follow_deletion(transaction, user_id)
     challenge_ends.drop(transaction, user_id.encode())
     sessions.drop(transaction, user_id)
     for token_id in user.token_ids:

@@ -21,6 +21,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.mail.records import UNWELCOMED, MailKind
+from cluster.state.rules import memberships, named_users
 from cluster.state.sessions import links
 from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
@@ -165,6 +166,8 @@ def _renamed(
     identities.prepare_rename(transaction, command.former_user_id, command.user_id, context)
     rename_user(transaction, command.former_user_id, command.user_id, former)
     if context.command_version >= resolver.SINCE:
+        named_users.follow_rename(transaction, command.former_user_id, command.user_id)
+        memberships.follow_rename(transaction, command.former_user_id, command.user_id)
         resolver.keep_former_name(transaction, command.former_user_id, command.user_id)
     before = transaction.read(USER_DETAILS, key) or NOBODY
     result = _changed(transaction, command, context, values, former, before)

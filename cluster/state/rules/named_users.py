@@ -1,0 +1,101 @@
+"""Binds each entry in a rule's `users` to a user, so that it follows a rename and ends with the user.
+
+An entry belongs to the user who has the name when the list is stored, or else to the first who gets it. Only later
+changes are recorded, so storing a list reads no users, and the lists of earlier releases need no conversion.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from cluster.state.core.context import Reads, command_version_of
+from cluster.state.core.store import Transaction
+from cluster.state.rules.deciding import RuleIndex
+from cluster.state.rules.records import DELETED, RULE_ENTRIES, RULE_LISTS, Entries
+from cluster.state.site.contents import content_of
+from cluster.state.users.resolver import SINCE
+
+_REVISION_BYTES: Final = 8
+
+
+def rules_for(reads: Reads, index: RuleIndex, user_id: str) -> int:
+    """The rules whose `users` include this user. The entry of a deleted user can only deny."""
+    if not index.users.named or command_version_of(reads) < SINCE:
+        return index.for_users((user_id,))
+    entries = _entries(reads, index.revision, user_id)
+    return index.for_users(entries.own) | (index.for_users(entries.inherited) & index.denying)
+
+
+def current_names(reads: Reads, revision: int) -> dict[str, str]:
+    """The entries of a list that would be written differently today, each with its present form."""
+    found: dict[str, str] = {}
+    for key in reads.keys(RULE_ENTRIES):
+        if key.startswith(_key(revision)) and (entries := reads.read(RULE_ENTRIES, key)):
+            name = key[_REVISION_BYTES:].decode()
+            found |= dict.fromkeys(entries.own, name) | dict.fromkeys(entries.inherited, DELETED + name)
+    return {written: name for written, name in found.items() if written != name}
+
+
+def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
+    for revision, packed in _lists(transaction):
+        if (moved := _listed(transaction, revision, packed, former)) != Entries():
+            there = _listed(transaction, revision, packed, user_id)
+            joined = Entries(there.own + moved.own, there.inherited + moved.inherited)
+            _write(transaction, revision, packed, former, Entries())
+            _write(transaction, revision, packed, user_id, joined)
+
+
+def follow_deletion(transaction: Transaction, user_id: str) -> None:
+    for revision, packed in _lists(transaction):
+        if (entries := _listed(transaction, revision, packed, user_id)).own:
+            _write(transaction, revision, packed, user_id, Entries((), entries.inherited + entries.own))
+
+
+def tidy(transaction: Transaction) -> None:
+    """Delete the records of lists that are no longer stored."""
+    stored = tuple(_key(revision) for revision, _ in _lists(transaction))
+    for key in transaction.keys(RULE_ENTRIES):
+        if not key.startswith(stored):
+            transaction.delete(RULE_ENTRIES, key)
+
+
+def _key(revision: int, name: str = "") -> bytes:
+    return revision.to_bytes(_REVISION_BYTES, "big") + name.encode()
+
+
+def _as_written(name: str) -> Entries:
+    """The entries of a name that has not changed hands. A user can't claim a deleted user's entry by its text."""
+    return Entries((), (name, DELETED + name)) if name.startswith(DELETED) else Entries((name,), (DELETED + name,))
+
+
+def _entries(reads: Reads, revision: int, name: str) -> Entries:
+    return reads.read(RULE_ENTRIES, _key(revision, name)) or _as_written(name)
+
+
+def _lists(reads: Reads) -> Iterator[tuple[int, bytes]]:
+    """Yield the revision and the packed rules of each stored list."""
+    for key in reads.keys(RULE_LISTS):
+        if stored := reads.read(RULE_LISTS, key):
+            yield stored.revision, content_of(reads, stored.rules)
+
+
+def _listed(reads: Reads, revision: int, packed: bytes, name: str) -> Entries:
+    return _within(packed, _entries(reads, revision, name))
+
+
+def _within(packed: bytes, entries: Entries) -> Entries:
+    """Drop the entries that a list doesn't have. Searching is faster than unpacking, and a false hit is harmless."""
+    own, inherited = (
+        tuple(each for each in names if msgspec.msgpack.encode(each) in packed)
+        for names in (entries.own, entries.inherited)
+    )
+    return Entries(own, inherited)
+
+
+def _write(transaction: Transaction, revision: int, packed: bytes, name: str, entries: Entries) -> None:
+    """Store only what differs from the list's text, so that repeated renames don't fill the table."""
+    if entries == _within(packed, _as_written(name)):
+        transaction.delete(RULE_ENTRIES, _key(revision, name))
+    else:
+        transaction.write(RULE_ENTRIES, _key(revision, name), entries)
