@@ -163,6 +163,7 @@ class DirectNode:
 
     def cluster_status(self) -> cluster_pb2.GetStatusResponse:
         return cluster_pb2.GetStatusResponse(
+            command_version=self.state.identity.command_version,
             cluster_id=CLUSTER_ID,
             incarnation=cluster_pb2.Incarnation(counter=1, id="ab" * 16),
             quorum=True,

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
+from msgspec.structs import asdict
 
 from cluster.services.audit.event_source import PagedEvents, Wanted
 from cluster.services.clients.clients import ROLES
@@ -16,11 +17,12 @@ from cluster.services.problems.listing import Listing
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.staff.console_reads import SIGN_INS, ConsoleReads
+from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import fold, wanted
 from cluster.services.staff.user_view import explained
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core.results import Decision, Reason
-from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetUserRole
+from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetScopedRole, SetUserRole
 from cluster.state.staff.records import STAFF
 from cluster.state.users.commands import ForgetUser, ReviewFraudReport
 from cluster.state.users.reads import get_details
@@ -77,6 +79,8 @@ class ConsoleService(ConsoleReads):
         if request.role != administration.ROLE_UNSPECIFIED and request.role not in ROLES:
             raise invalid("role", "must be ROLE_OPERATOR, ROLE_HELPDESK, ROLE_AUDITOR or unspecified")
         command = SetUserRole(fields.user_id(request.user_id), ROLES.get(request.role))
+        if request.scope:
+            command = SetScopedRole(**asdict(command), scope=scope_in(request.scope, [command.role]))
         await self._gateway.change(command, request.request_id, context)
         return messages.SetUserRoleResponse()
 
