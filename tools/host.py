@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from datastore.private_files import replace_file
+from tools.nodes.volumes import is_new_volume
 from watchword.errors import FailedPrecondition, NotAllowed
 
 NODE: Final = "watchword.service"
@@ -80,8 +81,8 @@ class Host:
         replace_file(self.etc / "unfinished", f"{command}\n".encode())
         if not self.is_member:
             set_aside(self.profile.parent)
-        if not self.node.parent.exists():
-            self.node.parent.mkdir(mode=0o700, parents=True)
+        if not self.node.parent.exists() or is_new_volume(self.node.parent):
+            self.node.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             os.chown(self.node.parent, *self.owner())
 
     def finish(self) -> None:
@@ -112,6 +113,9 @@ class Host:
 
     def check_free_for(self, command: str) -> None:
         """Raises FailedPrecondition if the machine has a cluster, unless `command` was interrupted while making it."""
+        if is_new_volume(self.node):
+            advice = f"mount the volume at {self.node.parent} instead"
+            raise FailedPrecondition(f"{self.node} is a volume, but it must be possible to rename it", advice=advice)
         if self.is_member and self.unfinished != command:
             advice = "`watchword status` shows it, and `watchword leave` takes the machine out of it"
             if self.unfinished:

@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -15,16 +16,21 @@ PLAIN, SEALED = "kek.key", "kek.cred"
 TPM_S: Final = 60.0
 NO_TPM: Final = (
     "the key-encryption key on this machine is not sealed by a TPM, so a stolen disk or VM image gives it away;"
-    " encrypt the disk, or add a TPM and run `watchword setup tpm`"
+    " encrypt the disk, or run `watchword setup tpm`, which seals it or says what is missing"
 )
 _DROP_IN: Final = "# Written by `watchword setup`.\n[Service]\nLoadCredential=\nLoadCredentialEncrypted={name}:{file}\n"
+
+
+class TpmFailed(Exception):
+    """The message is systemd's, which never contains the key."""
 
 
 def store(host: Host, text: bytes) -> bool:
     """Store a key that is new on this machine, and keep any other one beside it. Returns whether it is sealed."""
     for name in (PLAIN, SEALED):
         set_aside(host.etc / name)
-    if seal(host, text):
+    with suppress(TpmFailed):
+        seal(host, text)
         return True
     replace_file(host.etc / PLAIN, text)
     for unit in (NODE, DRILL):
@@ -33,22 +39,21 @@ def store(host: Host, text: bytes) -> bool:
     return False
 
 
-def seal(host: Host, text: bytes) -> bool:
-    """Seal the key and tell the units, if a TPM seals and opens it.
+def seal(host: Host, text: bytes) -> None:
+    """Seal the key and tell the units. Raises TpmFailed unless a TPM seals and opens it.
 
     It is bound to no measurement of the boot, since a firmware update would then stop every node. Debian 12's systemd
     can't open what is bound to no register at all, so it is bound to the debug register, which stays zero.
     """
     sealed = _creds(text, "encrypt", "--with-key=tpm2", "--tpm2-pcrs=16")
-    if sealed is None or _creds(sealed, "decrypt") != text:
-        return False
+    if _creds(sealed, "decrypt") != text:
+        raise TpmFailed("the TPM has returned another key")
     replace_file(host.etc / SEALED, sealed)
     for unit in (NODE, DRILL):
         _drop_in(host, unit).parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         replace_file(_drop_in(host, unit), _DROP_IN.format(name=NAME, file=host.etc / SEALED).encode())
         _drop_in(host, unit).chmod(0o644)
     host.systemctl("daemon-reload")
-    return True
 
 
 def seal_stored(host: Host) -> None:
@@ -57,9 +62,11 @@ def seal_stored(host: Host) -> None:
     if not plain.exists():
         raise FailedPrecondition(f"there is no {plain}", advice="the key is sealed already, or is kept elsewhere")
     text = plain.read_bytes()
-    if not seal(host, text):
+    try:
+        seal(host, text)
+    except TpmFailed as error:
         advice = "`systemd-creds has-tpm2` shows what is missing"
-        raise FailedPrecondition("no TPM has sealed the key", reason="NO_TPM", advice=advice)
+        raise FailedPrecondition(f"no TPM has sealed the key ({error})", reason="NO_TPM", advice=advice) from error
     with plain.open("r+b") as file:
         file.write(bytes(len(text)))
         file.flush()
@@ -76,20 +83,25 @@ def stored(host: Host) -> bytes:
     if not is_sealed(host):
         return (host.etc / PLAIN).read_bytes()
     file = host.etc / SEALED
-    text = _creds(file.read_bytes(), "decrypt")
-    if text is None:
+    try:
+        return _creds(file.read_bytes(), "decrypt")
+    except TpmFailed as error:
         advice = "if the TPM was replaced or cleared, run `watchword leave --force`, and let the machine join again"
-        raise FailedPrecondition(f"this machine's TPM does not open {file}", reason="NO_TPM", advice=advice)
-    return text
+        raise FailedPrecondition(
+            f"this machine's TPM does not open {file} ({error})", reason="NO_TPM", advice=advice
+        ) from error
 
 
 def _drop_in(host: Host, unit: str) -> Path:
     return host.root / "etc/systemd/system" / f"{unit}.d" / "tpm.conf"
 
 
-def _creds(data: bytes, *words: str) -> bytes | None:
+def _creds(data: bytes, *words: str) -> bytes:
     command = ["/usr/bin/systemd-creds", *words, f"--name={NAME}", "-", "-"]
     try:
         return subprocess.run(command, input=data, capture_output=True, check=True, timeout=TPM_S).stdout  # noqa: S603
+    except subprocess.CalledProcessError as error:
+        said = error.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise TpmFailed(f"systemd-creds: {said[:200]}") from None
     except (OSError, subprocess.SubprocessError):
-        return None
+        raise TpmFailed("systemd-creds is missing, or has not answered") from None

@@ -1,7 +1,7 @@
 """The options of the table `[backups.offsite]`. docs/offsite.md explains them."""
 
 from pathlib import PurePosixPath
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 from urllib.parse import urlsplit
 
 from msgspec import Meta, Struct
@@ -26,6 +26,7 @@ class OffsiteOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tr
     account: Account
     secret: Secret
     region: Annotated[str, Meta(pattern=r"^[A-Za-z0-9_-]{0,64}\Z")] = ""
+    acl: Literal["private", "bucket-owner-full-control"] = "private"
     host_keys: Annotated[tuple[HostKey, ...], Meta(max_length=8)] = ()
     ca_file: str = ""
     proxy: Proxy = ""

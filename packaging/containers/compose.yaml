@@ -7,7 +7,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
-  # Lets the web pages use ports 443 and 80 without root.
+  # Lets the web pages and the LDAP proxy use their standard ports without root.
   sysctls: {net.ipv4.ip_unprivileged_port_start: "0"}
   stop_grace_period: 90s
   environment:
@@ -30,17 +30,17 @@ services:
     <<: *node
     hostname: watchword-1
     volumes: ["data-1:/data", "backups:/backups"]
-    ports: ["1812:1812/udp", "443:443", "80:80"]
+    ports: ["1812:1812/udp", "636:636", "389:389", "443:443", "80:80"]
   watchword-2:
     <<: *node
     hostname: watchword-2
     volumes: ["data-2:/data", "backups:/backups"]
-    ports: ["2812:1812/udp"]
+    ports: ["2812:1812/udp", "2636:636"]
   watchword-3:
     <<: *node
     hostname: watchword-3
     volumes: ["data-3:/data", "backups:/backups"]
-    ports: ["3812:1812/udp"]
+    ports: ["3812:1812/udp", "3636:636"]
 
 volumes:
   data-1:

@@ -21,6 +21,8 @@ spec:
   ports:
     - {name: radius, port: 1812, protocol: UDP}
     - {name: accounting, port: 1813, protocol: UDP}
+    - {name: ldaps, port: 636}
+    - {name: ldap, port: 389}
     - {name: https, port: 443}
     - {name: http, port: 80} # for ACME
 ---
@@ -70,8 +72,9 @@ spec:
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch # otherwise each start makes the shared backups group-writable
         seccompProfile: {type: RuntimeDefault}
-        sysctls: # lets the web pages use ports 443 and 80 without root
+        sysctls: # lets the web pages and the LDAP proxy use their standard ports without root
           - {name: net.ipv4.ip_unprivileged_port_start, value: "0"}
       containers:
         - name: watchword

@@ -23,7 +23,10 @@ ROOT = Path(__file__).resolve().parents[2]
 SUITES = {12: "bookworm", 13: "trixie"}
 MINIMAL = "systemd,systemd-sysv,dbus,iproute2,procps,ca-certificates,openssl,python3"
 # What the package depends on, beyond the minimal system. Machines reach no mirror.
-DEPENDENCIES = "haproxy"
+DEPENDENCIES = {
+    12: "haproxy libtss2-esys-3.0.2-0 libtss2-rc0 libtss2-tcti-device0",
+    13: "haproxy libtss2-esys-3.0.2-0t64 libtss2-rc0t64 libtss2-tcti-device0t64",
+}
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
 BUILD_S = 1800
 
@@ -132,4 +135,4 @@ def layer(name: str, base: Base, script: str, files: Mapping[str, bytes] | None 
 
 def server(release: int = 12) -> Base:
     """A machine on which the package can be installed."""
-    return layer(f"server{release}", debian(release), f"packages {DEPENDENCIES}")
+    return layer(f"server{release}", debian(release), f"packages {DEPENDENCIES[release]}")

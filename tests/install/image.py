@@ -29,7 +29,7 @@ def import_base(buildah: Sequence[str]) -> str:
     """Makes a base image of the test machines' Debian 12, so that no registry is needed. Returns its name."""
     container = call(*buildah, "from", "scratch").strip()
     root = Path(call(*buildah, "mount", container).strip())
-    bases.run_in(bases.server(), "cp -ax /. /run/image", {"/run/image": root})
+    bases.run_in(bases.layer("image", bases.server(), "packages rclone"), "cp -ax /. /run/image", {"/run/image": root})
     call(*buildah, "commit", "--rm", container, "localhost/debian:12")
     return "localhost/debian:12"
 

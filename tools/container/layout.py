@@ -146,6 +146,20 @@ def prepare(layout: Layout, kek: bytes, next_kek: bytes | None) -> None:
     if layout.backups is not None:
         with contextlib.suppress(OSError):  # `watchword status` names a folder that the node cannot use
             (layout.backups / "watchword").mkdir(mode=0o700, exist_ok=True)
+        _remove_group_write(layout.backups)
+
+
+def _remove_group_write(volume: Path) -> None:
+    """Undo `fsGroup` on the shared volume, since a node refuses a backup folder that others can write to.
+
+    The volume's top keeps its mode, by which Kubernetes sees that it need not change the modes again.
+    """
+    for parent, folders, files in os.walk(volume):
+        for path in (Path(parent, name) for name in (*folders, *files)):
+            with contextlib.suppress(OSError):  # it belongs to another user, or another node has just removed it
+                mode = path.lstat().st_mode
+                if mode & stat.S_IWGRP and not stat.S_ISLNK(mode):
+                    path.chmod(stat.S_IMODE(mode) & ~stat.S_IWGRP)
 
 
 def _make_private(directory: Path) -> None:

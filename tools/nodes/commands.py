@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from tools.nodes.volumes import node_directory
 from tools.output import ExitCode
 from tools.prompt import STANDARD_INPUT, secret_argument
 from tools.session import Session, command, group
@@ -21,7 +22,13 @@ CORE = ("NODE", "ROLE", "VOTES", "ADDRESS", "PEER ADDRESS")
 
 DirectoryOption = Annotated[
     Path,
-    typer.Option("--dir", help="A new or empty directory for the node.", metavar="NODE_DIR", show_default=False),
+    typer.Option(
+        "--dir",
+        help="A new or empty directory for the node. On a new volume, the folder `node` is created in it.",
+        callback=node_directory,
+        metavar="NODE_DIR",
+        show_default=False,
+    ),
 ]
 AddressOption = Annotated[
     str,

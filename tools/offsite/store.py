@@ -42,6 +42,7 @@ _CAUSES: Final = (
     ("unable to authenticate|InvalidAccessKeyId|SignatureDoesNotMatch", "it refuses the account; check its secret"),
     ("RequestTimeTooSkewed", "its clock differs too much from this machine's"),
     ("AuthorizationHeaderMalformed|Redirect|BucketRegionError", "the bucket is in another region; check region"),
+    ("AccessControlListNotSupported", 'the bucket refuses private files; set acl = "bucket-owner-full-control"'),
     ("AccessDenied|Forbidden|permission denied", REFUSED),
     ("NoSuchBucket|directory not found", "the bucket or folder does not exist"),
     ("x509", "its certificate is not trusted; check ca_file"),
@@ -209,7 +210,7 @@ class Store:
             remote |= {"shell_type": "none", "disable_hashcheck": "true", "set_modtime": "false"}
         else:
             remote = {"type": "s3", "provider": "Other", "endpoint": f"{url.scheme}://{url.netloc}"}
-            remote |= {"access_key_id": options.account, "secret_access_key": self._access.secret}
+            remote |= {"access_key_id": options.account, "secret_access_key": self._access.secret, "acl": options.acl}
             remote |= {"region": options.region, "env_auth": "false", "no_check_bucket": "true", "no_head": "true"}
         inherited = {name: value for name, value in os.environ.items() if name.lower() in _INHERITED}
         if options.proxy:

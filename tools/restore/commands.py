@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from tools.nodes.commands import HostsOption, LocationOption, MetricsOption
+from tools.nodes.volumes import node_directory
 from tools.session import Session, command
 from tools.times import moment_ms
 
@@ -30,7 +31,11 @@ KekOption = Annotated[
 DirectoryOption = Annotated[
     Path | None,
     typer.Option(
-        "--dir", help="A new or empty directory for the node. Not with --kit.", metavar="NODE_DIR", show_default=False
+        "--dir",
+        help="A new or empty directory for the node. Not with --kit.",
+        callback=node_directory,
+        metavar="NODE_DIR",
+        show_default=False,
     ),
 ]
 KitOption = Annotated[
