@@ -94,6 +94,7 @@ MODULES: Final = {
     "agent": {"agent"},
     "container.commands": {"container"},
     "nodes.diagnose": {"config", "diagnose"},
+    "support.commands": {"support-bundle"},
 }
 WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 
@@ -106,7 +107,7 @@ SECTIONS: Final = {
     "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),
     "Backup and restore": ("backup", "archive", "restore", "drill", "kit", "failover", "rejoin"),
     "Services": ("connector", "radius", "ldap", "web"),
-    "Help": ("help", "version"),
+    "Help": ("help", "version", "support-bundle"),
 }
 
 

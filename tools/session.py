@@ -139,6 +139,10 @@ class Session:
         """A next command to paste into a shell, with the profile that this command was given."""
         return command_line(*words, profile=self._profile)
 
+    def arguments(self, *words: str) -> list[str]:
+        """The arguments for another process of this program, with the profile that this command was given."""
+        return [*words, *(("--profile", str(self._profile)) if self._profile else ())]
+
     def client(self, *, endpoint: str | None = None, timeout_s: float | None = None) -> "Client":
         from tools.retrying import Retrying
         from watchword.client import TIMEOUT_S, Client

@@ -1,0 +1,128 @@
+"""Collects the files of a support bundle. A part that can't be collected is named, and never stops the others."""
+
+import asyncio
+import io
+import os
+import platform
+import subprocess
+import sys
+import tarfile
+import time
+from collections.abc import Awaitable, Mapping, Sequence
+from contextlib import suppress
+from importlib.metadata import distributions
+from pathlib import Path
+from typing import Final
+
+from agent.directory import load_kept
+from frontends.site.reading import parsed
+from tools import sealing
+from tools.host import Host
+from tools.session import Session
+from tools.site.commands import shown_site
+from tools.support.redaction import redacted, site_text
+from watchword.errors import Unavailable, WatchwordError
+from watchword.v1.site_pb2 import Delivery
+from watchword.version import __version__
+
+COMMAND_S: Final = 180.0
+LOG_BYTES_MAX: Final = 8 << 20
+JOURNAL: Final = (
+    *("/usr/bin/journalctl", "--unit=watchword*", "--lines=20000"),
+    *("--output=short-iso", "--no-pager", "--quiet"),
+)
+
+
+async def collected(session: Session, host: Host, logs: Sequence[Path]) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the redacted files by name, and for each missing file the reason."""
+    kept = await asyncio.to_thread(_last_good, host)
+
+    def own(*words: str) -> Awaitable[str]:
+        return asyncio.to_thread(
+            _output, sys.executable, "-P", "-m", "tools.main", *session.arguments(*words, "--json")
+        )
+
+    parts: dict[str, Awaitable[str]] = {
+        "versions.txt": asyncio.to_thread(_versions),
+        "status.json": own("status"),
+        "machines.json": own("machine", "list"),
+        "site-check.json": own("site", "check"),
+        "diagnose.json": own("diagnose", "--config", str(host.config)),
+        "site.toml": _site(session, kept),
+        "journal.log": asyncio.to_thread(_output, *JOURNAL),
+        **{f"log-{number}.log": asyncio.to_thread(_end_of, path) for number, path in enumerate(logs, 1)},
+    }
+    secrets = await asyncio.to_thread(_secrets, host, kept)
+    files, missing = {}, {}
+    for name, result in zip(parts, await asyncio.gather(*parts.values(), return_exceptions=True), strict=True):
+        if isinstance(result, str):
+            files[name] = redacted(result, secrets)
+        elif isinstance(result, WatchwordError | OSError | subprocess.SubprocessError):
+            missing[name] = redacted(str(result), secrets)
+        else:
+            raise result
+    if missing:
+        files["missing.txt"] = "".join(f"{name}: {why}\n" for name, why in missing.items())
+    return files, missing
+
+
+def archive_of(files: Mapping[str, str]) -> bytes:
+    """Pack the files as .tar.gz."""
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w:gz") as archive:
+        for name, text in files.items():
+            entry, data = tarfile.TarInfo(f"watchword-support/{name}"), text.encode(errors="replace")
+            entry.size, entry.mode, entry.mtime = len(data), 0o600, int(time.time())
+            archive.addfile(entry, io.BytesIO(data))
+    return packed.getvalue()
+
+
+def _last_good(host: Host) -> Delivery:
+    with suppress(OSError):  # only root may read it
+        if kept := load_kept(host.agent):
+            return Delivery.FromString(kept.delivery)
+    return Delivery()
+
+
+def _secrets(host: Host, kept: Delivery) -> list[bytes]:
+    """The secrets that this machine has, which are those that its logs could contain."""
+    found = [value for each in kept.secrets for value in (each.value, each.previous)]
+    with suppress(OSError, WatchwordError):
+        found.append(sealing.stored(host))
+    return found
+
+
+async def _site(session: Session, kept: Delivery) -> str:
+    try:
+        async with session.client() as client:
+            revision, text = await shown_site(client)
+    except WatchwordError:
+        if not kept.revision:
+            raise
+        return f"# Revision {kept.revision}, from this machine's agent.\n{site_text(parsed(kept.file))}"
+    return f"# Revision {revision}\n{site_text(parsed(text.encode()))}"
+
+
+def _versions() -> str:
+    system = platform.platform()
+    with suppress(OSError):
+        system += f", {platform.freedesktop_os_release()['PRETTY_NAME']}"
+    libraries = sorted({f"{each.name} {each.version}" for each in distributions()}, key=str.lower)
+    return "\n".join([f"Watchword {__version__}", f"Python {platform.python_version()}", system, "", *libraries, ""])
+
+
+def _output(*command: str) -> str:
+    """Return what a command prints, whatever its exit code, since the bundle is made when checks fail."""
+    done = subprocess.run(  # noqa: S603 - fixed commands
+        command, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=COMMAND_S
+    )
+    if not done.stdout:
+        raise Unavailable(done.stderr.decode(errors="replace").strip() or "it is empty", advice="")
+    return done.stdout.decode(errors="replace")
+
+
+def _end_of(log: Path) -> str:
+    with log.open("rb") as file:
+        if file.seek(max(0, file.seek(0, os.SEEK_END) - LOG_BYTES_MAX)):
+            file.readline(LOG_BYTES_MAX)  # the rest of a secret would not be recognized
+        return file.read(LOG_BYTES_MAX).decode(errors="replace")
