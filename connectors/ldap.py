@@ -26,6 +26,7 @@ from connectors.outgoing import ServerFailed, open_socket
 Code = sansldap.LDAPResultCode
 
 PORTS: Final = {"ldap": 389, "ldaps": 636}
+GLOBAL_CATALOG_PORTS: Final = frozenset({3268, 3269})
 READ_BYTES: Final = 64 * 1024
 RESPONSE_BYTES_MAX: Final = 256 << 20  # of one page, or of a whole search if the server ignores paging
 PASSWORD_POLICY: Final = "1.3.6.1.4.1.42.2.27.8.5.1"  # noqa: S105  # the control of draft-behera-ldap-password-policy
@@ -86,10 +87,7 @@ class Session:
         self, base: str, scope: Scope, filter_text: str, attributes: Sequence[str], page_size: int = 0
     ) -> list[LdapEntry]:
         """Return all matching entries. With a `page_size`, the timeout applies to each page. Raises InvalidFilter."""
-        try:
-            condition = sansldap.LDAPFilter.from_string(standard_filter(filter_text))
-        except (ValueError, RecursionError) as error:
-            raise InvalidFilter(str(error)) from None
+        condition = parsed_filter(filter_text)
         found: list[LdapEntry] = []
         cookie = b""
         while True:
@@ -130,6 +128,14 @@ class Session:
                         values = {each.name.lower(): tuple(each.values) for each in message.attributes}
                         entries.append(LdapEntry(message.object_name, values))
         raise ServerFailed(f"its response is larger than {RESPONSE_BYTES_MAX >> 20} MiB")
+
+
+def parsed_filter(text: str) -> sansldap.LDAPFilter:
+    """Parse a search filter. Raises InvalidFilter."""
+    try:
+        return sansldap.LDAPFilter.from_string(standard_filter(text))
+    except (ValueError, RecursionError) as error:
+        raise InvalidFilter(str(error)) from None
 
 
 def endpoint_of(server: str) -> tuple[str, str, int]:

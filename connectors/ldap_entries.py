@@ -38,9 +38,10 @@ def escaped_in_name(value: str) -> str:
 
 
 def standard_filter(text: str) -> str:
-    r"""Rewrite what OpenLDAP's tools accept beyond RFC 4515: line breaks between conditions, and escapes like `\(`."""
+    r"""Rewrite what OpenLDAP and Windows accept beyond RFC 4515: line breaks, escapes like `\(`, and `(!cn=a)`."""
     text = re.sub(r"\\([\\*()])", lambda found: escaped(found[1]), text)
-    return re.sub(r"(?<=[()])\s+(?=[()&|!])|\s+(?=\()", "", text)
+    text = re.sub(r"(?<=[()])\s+(?=[()&|!])|\s+(?=\()", "", text)
+    return re.sub(r"\(!\s*+([^()]+)\)", r"(!(\1))", text)
 
 
 def canonical_name(name: str) -> str:

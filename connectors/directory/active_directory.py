@@ -6,7 +6,7 @@ Sources: [MS-ADTS] 3.1.1.3.4.4.3 (IN_CHAIN), 2.2.16 (userAccountControl), 3.1.1.
 """
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from connectors.directory.users import Entry
 from connectors.ldap_entries import LdapEntry, domain_of
@@ -15,6 +15,7 @@ ID = "objectGUID"
 SID = "objectSid"
 PRIMARY_GROUP = "primaryGroupID"
 GROUP_TYPE = "groupType"
+CHANGED = "uSNChanged"
 ATTRIBUTES = (ID, SID, PRIMARY_GROUP, "userAccountControl", "accountExpires")
 USERS = "(objectCategory=person)(objectClass=user)"
 GROUPS = "(objectClass=group)"
@@ -59,7 +60,7 @@ def _last_number(sid: bytes) -> int:
 
 
 def is_global(group: LdapEntry) -> bool:
-    return bool(_number(group.texts(), GROUP_TYPE.lower()) & GLOBAL_GROUP)
+    return bool((_number(group, GROUP_TYPE) or 0) & GLOBAL_GROUP)
 
 
 def stranger(member: str, domains: Collection[str]) -> str:
@@ -71,7 +72,7 @@ def stranger(member: str, domains: Collection[str]) -> str:
 
 def newer(number: int) -> str:
     """Build a filter for entries that changed after the given update sequence number."""
-    return f"(uSNChanged>={number + 1})"
+    return f"({CHANGED}>={number + 1})"
 
 
 def membership_changed(groups: Sequence[str], number: int) -> str:
@@ -87,19 +88,22 @@ def id_of(entry: LdapEntry) -> str:
     return entry.value(ID).hex()
 
 
-def entry_of(entry: LdapEntry, now_s: float) -> Entry:
+def entry_of(entry: LdapEntry, now_s: float, *, is_catalog: bool = False) -> Entry:
     """Convert a user's entry. It needs the current time, since an account expires without a change of its entry."""
-    texts = entry.texts()
-    return Entry(id_of(entry), texts, _is_enabled(texts, now_s), entry.name)
+    return Entry(id_of(entry), entry.texts(), _is_enabled(entry, now_s, is_catalog), entry.name)
 
 
-def _is_enabled(texts: Mapping[str, tuple[str, ...]], now_s: float) -> bool:
-    control, expires = (_number(texts, name) for name in ("useraccountcontrol", "accountexpires"))
-    expired = expires not in (0, NEVER) and expires / 10**7 - SECONDS_1601_TO_1970 <= now_s
-    return not control & ACCOUNT_DISABLE and not expired
+def _is_enabled(entry: LdapEntry, now_s: float, is_catalog: bool) -> bool | None:
+    """Every user has both attributes, so a missing one is hidden. Only a global catalog has no `accountExpires`."""
+    control, expires = _number(entry, "userAccountControl"), _number(entry, "accountExpires")
+    if control and control & ACCOUNT_DISABLE:
+        return False
+    if expires and expires != NEVER and expires / 10**7 - SECONDS_1601_TO_1970 <= now_s:
+        return False
+    return None if control is None or (expires is None and not is_catalog) else True
 
 
-def _number(texts: Mapping[str, tuple[str, ...]], name: str) -> int:
-    """The number; 0 if the attribute is missing, is not readable for this account, or has more than 64 bits."""
-    text = next(iter(texts.get(name, ())), "")
-    return int(text) if _NUMBER.fullmatch(text) else 0
+def _number(entry: LdapEntry, name: str) -> int | None:
+    """The number; None if the attribute is missing, is not readable for this account, or has more than 64 bits."""
+    text = entry.text(name)
+    return int(text) if _NUMBER.fullmatch(text) else None

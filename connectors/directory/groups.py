@@ -16,6 +16,7 @@ BY_NAME = ("member", "uniqueMember")
 BY_UID = "memberUid"  # RFC 2307
 BY_NUMBER = "gidNumber"  # a user's primary group, which doesn't have to list the user
 BY_SEARCH = "memberURL"  # a dynamic group; the server may list the search results as members
+_BY_CLASS = {"groupofnames": "member", "groupofuniquenames": "uniqueMember", "posixgroup": BY_UID}
 NESTED_MAX = 10_000
 _UNIQUE = re.compile(r"#'[01]*'B$")  # what may follow a name in uniqueMember (RFC 4517, section 3.3.21)
 
@@ -28,6 +29,7 @@ class Members:
     uids: frozenset[str]
     unlisted: tuple[str, ...] = ()
     numbers: frozenset[str] = frozenset()
+    hidden: tuple[str, ...] = ()  # the groups whose members the account may not read
 
     def has(self, entry: LdapEntry) -> bool:
         return (
@@ -51,7 +53,7 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
     names: set[str] = set()
     uids: set[str] = set()
     numbers: set[str] = set()
-    unlisted = []
+    unlisted, hidden = [], []
     waiting = list(groups)
     followed: set[str] = set()
     while waiting:
@@ -63,18 +65,28 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
             raise DirectoryRefused(
                 f"there are more than {NESTED_MAX} nested groups", advice="name smaller groups in the items"
             )
-        group = await connection.read(name, [*BY_NAME, BY_UID, BY_NUMBER, BY_SEARCH])
+        group = await connection.read(name, [*BY_NAME, BY_UID, BY_NUMBER, BY_SEARCH, "objectClass"])
         if group is None:
             continue  # deleted since the search, with its members
         texts = group.texts()
         uids.update(texts.get(BY_UID.lower(), ()))
         if canonical_name(name) in existing:  # an item may mistakenly name a user, who also has a gidNumber
             numbers.update(texts.get(BY_NUMBER.lower(), ()))
-        if group.value(BY_SEARCH) and not any(map(group.value, (*BY_NAME, BY_UID))):
-            unlisted.append(name)
+        if not any(map(group.value, (*BY_NAME, BY_UID))):
+            if group.value(BY_SEARCH):
+                unlisted.append(name)
+            elif not await _is_empty(connection, group):
+                hidden.append(name)
         for member in (_UNIQUE.sub("", each) for attribute in BY_NAME for each in texts.get(attribute.lower(), ())):
             form = canonical_name(member)
             names.add(form)
             if form in existing:
                 waiting.append(member)
-    return Members(frozenset(names), frozenset(uids), tuple(unlisted), frozenset(numbers))
+    return Members(frozenset(names), frozenset(uids), tuple(unlisted), frozenset(numbers), tuple(hidden))
+
+
+async def _is_empty(connection: Connection, group: LdapEntry) -> bool:
+    """Whether the server confirms that a group has no members. It confirms nothing about a hidden attribute."""
+    classes = {each.lower() for each in group.texts().get("objectclass", ())}
+    absent = "".join(f"(!({attribute}=*))" for kind, attribute in _BY_CLASS.items() if kind in classes)
+    return not absent or bool(await connection.search(group.name, Scope.BASE, f"(&{absent})", ["objectClass"]))

@@ -92,6 +92,8 @@ def plan(
     def arrivals_and_updates() -> Iterator[Change]:
         for each in wanted.values():
             there = before.get(each.id)
+            if there is not None and there.left_ms and each.active is None:
+                continue  # only an account whose state is known can return
             if there is not None:
                 former = there.user_id if there.user_id != each.user_id else ""
                 difference = each.person.differing(there.person, there.overrides)

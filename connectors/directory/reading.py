@@ -15,11 +15,12 @@ from connectors.directory import account_marks, active_directory
 from connectors.directory.account_marks import is_enabled, ldap_time, marks_of_others
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection
+from connectors.directory.domain_groups import Missed, filters_for, missed_members
 from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, members_of
 from connectors.directory.options import ItemOptions, Options
 from connectors.directory.users import Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused
-from connectors.ldap import Scope
+from connectors.ldap import GLOBAL_CATALOG_PORTS, InvalidFilter, Scope, endpoint_of, parsed_filter
 from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
 
 LDAP_ID = "entryUUID"
@@ -44,19 +45,42 @@ class ChangedEntries:
     examined: frozenset[str]
 
 
+@dataclass(frozen=True, slots=True)
+class GroupMembers:
+    """The users that were found in a group. `problems` say why there may be others."""
+
+    entries: list[Entry]
+    problems: tuple[Problem, ...] = ()
+
+    @property
+    def has_hidden(self) -> bool:
+        return any(each.trouble is Trouble.HIDDEN_MEMBERS for each in self.problems)
+
+
 class Reader(Protocol):
     """Reads one kind of directory over one connection.
 
-    `problems` has what `all_entries` found wrong apart from individual entries.
+    `problems` has what was found wrong apart from individual entries. `possible` has the ids of the entries that an
+    item may select through a group whose members are hidden.
     """
 
+    options: Options
     problems: list[Problem]
+    possible: set[str]
+
+    async def top(self) -> str:
+        """The base of all that the account can search."""
+        ...
+
+    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
+        """The entries that an item selects. `newer` is a filter for changed entries."""
+        ...
 
     async def find_groups(self, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         """The groups that match the filter; all if it is empty."""
         ...
 
-    async def members(self, group: str) -> list[Entry] | None:
+    async def members(self, group: str) -> GroupMembers | None:
         """The users in the group with this distinguished name, or in a nested one. None if there is no such group."""
         ...
 
@@ -76,8 +100,10 @@ class Reader(Protocol):
 def asked_attributes(options: Options) -> tuple[str, ...]:
     """The attributes to read: those in the configuration, and those that this kind of directory needs."""
     mapping = options.attributes
-    is_domain = options.directory.kind == "active-directory"
-    own = active_directory.ATTRIBUTES if is_domain else (LDAP_ID, "uid", BY_UID, BY_NUMBER, *account_marks.ATTRIBUTES)
+    if options.directory.kind == "active-directory":
+        own = [*active_directory.ATTRIBUTES, active_directory.CHANGED]
+    else:
+        own = [LDAP_ID, "uid", BY_UID, BY_NUMBER, *account_marks.ATTRIBUTES]
     names = [*own, *mapping.user_name, *mapping.phones, *mapping.mail, *mapping.language, *mapping.display_name]
     return tuple(dict.fromkeys(names))
 
@@ -85,6 +111,13 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
 def can_read_changes(options: Options) -> bool:
     """Whether reading only the directory's changes detects every change in which users are selected."""
     return not any(OF_GROUPS.search(item.filter) for item in options.items)
+
+
+def hides_changes(options: Options, found: Selection) -> bool:
+    """Whether the account can't see when some users change, or needs a right whose arrival it could not see."""
+    return options.directory.kind == "active-directory" and any(
+        each.enabled is None or not each.first([active_directory.CHANGED]) for _, entries in found for each in entries
+    )
 
 
 def reader_of(connection: Connection, options: Options) -> Reader:
@@ -97,9 +130,16 @@ async def reader_of_items(connection: Connection, configuration: Configuration) 
     """A reader for the configuration's items. Their groups may have short names.
 
     Raises:
-        DirectoryRefused: no group has a short name, or several have it.
+        DirectoryRefused: a filter is malformed, no group has a short name, or several have it.
     """
     options = configuration.options
+    for item in options.items:
+        try:
+            parsed_filter(f"(&{LDAP_USERS}{item.filter})")
+        except InvalidFilter as error:
+            raise DirectoryRefused(
+                f"items {item.name}: the filter is not valid ({error})", advice="write it like (department=Sales)"
+            ) from None
     reader = reader_of(connection, options)
     items = [
         replace(item, groups=tuple([await _distinguished_name(reader, item, group) for group in item.groups]))
@@ -137,15 +177,16 @@ class _Items:
 
     def __init__(self, connection: Connection, options: Options) -> None:
         self._connection = connection
-        self._options = options
+        self.options = options
         self._attributes = asked_attributes(options)
         self.problems: list[Problem] = []
+        self.possible: set[str] = set()
         self._all_groups = sorted({group for item in options.items for group in item.groups})
 
     async def base(self) -> str:
         """The base for searches that have none of their own."""
-        if self._options.directory.base:
-            return self._options.directory.base
+        if self.options.directory.base:
+            return self.options.directory.base
         names = ("defaultNamingContext", "namingContexts")
         root = await self._connection.read("", names)
         found = next((text for name in names if root and (text := root.text(name))), "")
@@ -157,7 +198,7 @@ class _Items:
         """The bases below which the directory has users, without those that lie below another."""
         bases = {
             canonical_name(base): base
-            for base in (await self.base(), *(item.base for item in self._options.items))
+            for base in (await self.base(), *(item.base for item in self.options.items))
             if base
         }
         return [base for form, base in bases.items() if not any(form.endswith(f",{other}") for other in bases)]
@@ -173,6 +214,12 @@ class _Items:
                     f"items {item.name}: there is no {name}", advice=f"{advice}{listed}, or let the account read it"
                 )
         return base
+
+    def _note(self, problems: Iterable[Problem]) -> None:
+        self.problems = [*dict.fromkeys((*self.problems, *problems))]
+
+    def _note_possible(self, entries: Iterable[Entry]) -> None:
+        self.possible |= {each.id for each in entries if each.enabled is not False}
 
     async def _search(self, item: ItemOptions, base: str, filter_text: str) -> Sequence[LdapEntry]:
         return await self._connection.search(base, SCOPES[item.scope], filter_text, self._attributes)
@@ -192,6 +239,7 @@ class ActiveDirectory(_Items):
     def __init__(self, connection: Connection, options: Options) -> None:
         super().__init__(connection, options)
         self._nested: dict[tuple[str, ...], list[LdapEntry]] = {}
+        self._missed: dict[tuple[str, ...], Missed] = {}
 
     async def mark(self) -> str:
         root = await self._connection.read("", ["dsServiceName", "highestCommittedUSN"])
@@ -201,14 +249,14 @@ class ActiveDirectory(_Items):
         groups = digest(each.value(active_directory.ID) for each in await self._groups(self._all_groups))
         return f"{service.values['invocationid'][0].hex()}:{groups}:{root.text('highestCommittedUSN')}"
 
-    async def _domain(self) -> str:
+    async def top(self) -> str:
         """Return the whole domain. `directory.base` may contain only users, while groups are elsewhere."""
         root = await self._connection.read("", ["defaultNamingContext"])
         return (root and root.text("defaultNamingContext")) or await self.base()
 
     async def find_groups(self, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         all_of = f"(&{active_directory.GROUPS}{filter_text})"
-        return await self._connection.search(await self._domain(), Scope.SUBTREE, all_of, attributes)
+        return await self._connection.search(await self.top(), Scope.SUBTREE, all_of, attributes)
 
     async def _groups(self, groups: Sequence[str]) -> list[LdapEntry]:
         """Return these groups and all groups nested in them. The result of the first call is cached."""
@@ -216,42 +264,28 @@ class ActiveDirectory(_Items):
         if groups and key not in self._nested:
             filter_text = active_directory.named_or_within([*map(escaped, groups)])
             attributes = [active_directory.ID, active_directory.SID, active_directory.GROUP_TYPE]
-            domain = await self._domain()
+            domain = await self.top()
             self._nested[key] = await self._connection.search(domain, Scope.SUBTREE, filter_text, attributes)
         return self._nested.get(key, [])
 
     async def all_entries(self) -> Selection:
-        found = [(item, await self._people(item, "")) for item in self._options.items]
-        self.problems = await self._members_of_other_domains()
-        return found
+        return [(item, await self.selected(item)) for item in self.options.items]
 
-    async def members(self, group: str) -> list[Entry] | None:
+    async def members(self, group: str) -> GroupMembers | None:
         if await self._connection.read(group, ["objectClass"]) is None:
             return None
-        found = [await self._people(ItemOptions(group, (group,), base), "") for base in await self._bases()]
-        return list({entry.id: entry for entries in found for entry in entries}.values())
+        found = [await self._users(ItemOptions(group, (group,), base), "") for base in await self._bases()]
+        entries = {entry.id: entry for entries in found for entry in entries}
+        return GroupMembers([*entries.values()], (await self._missed_in((group,))).problems)
 
-    async def _members_of_other_domains(self) -> list[Problem]:
-        """A problem for each member that no search of this domain finds."""
-        problems = []
-        domain = domain_of(await self._domain())
-        bases = {domain_of(item.base or self._options.directory.base) for item in self._options.items}
-        for group in await self._groups(self._all_groups):
-            if not active_directory.is_global(group):  # global groups have members of their own domain only
-                for member in await self._members(group.name):
-                    if who := active_directory.stranger(member, {domain, *bases}):
-                        problems.append(Problem(who, Trouble.OTHER_DOMAIN, group.name))
-        return problems
-
-    async def _members(self, group: str) -> list[str]:
-        """The direct members of a group. Active Directory returns a long list in ranges."""
-        members: list[str] = []
-        while entry := await self._connection.read(group, [f"member;range={len(members)}-*"]):
-            name, values = next(iter(entry.texts().items()), ("", ()))
-            members += values
-            if not values or not name[-1].isdecimal():
-                break
-        return members
+    async def _missed_in(self, groups: tuple[str, ...]) -> Missed:
+        """What a search for the members of these groups misses. The result of the first call is cached."""
+        if groups not in self._missed:
+            top = await self.top()
+            bases = (top, *(item.base or self.options.directory.base for item in self.options.items))
+            nested = await self._groups(groups)
+            self._missed[groups] = await missed_members(self._connection, top, nested, {*map(domain_of, bases)})
+        return self._missed[groups]
 
     async def changed(self, mark: str) -> ChangedEntries | None:
         before, _, since = mark.rpartition(":")
@@ -261,28 +295,38 @@ class ActiveDirectory(_Items):
         if number == since:
             return ChangedEntries([], frozenset())
         groups = [*map(escaped, self._all_groups)]
-        if await self._any(await self._domain(), active_directory.membership_changed(groups, int(since))):
+        if await self._any(await self.top(), active_directory.membership_changed(groups, int(since))):
             return None
         newer = active_directory.newer(int(since))
         users = f"(&{active_directory.USERS}{newer})"
-        ids = await self._connection.search(await self._domain(), Scope.SUBTREE, users, [active_directory.ID])
+        ids = await self._connection.search(await self.top(), Scope.SUBTREE, users, [active_directory.ID])
         if not ids:
             return ChangedEntries([], frozenset())
-        found = [(item, await self._people(item, newer)) for item in self._options.items]
+        found = [(item, await self.selected(item, newer)) for item in self.options.items]
         return ChangedEntries(found, frozenset(map(active_directory.id_of, ids)))
 
-    async def _people(self, item: ItemOptions, newer: str) -> list[Entry]:
+    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
+        found = GroupMembers(await self._users(item, newer), (await self._missed_in(item.groups)).problems)
+        self._note(found.problems)
+        if found.has_hidden:
+            self._note_possible(await self._users(replace(item, groups=()), newer))
+        return found.entries
+
+    async def _users(self, item: ItemOptions, newer: str) -> list[Entry]:
         members = active_directory.within([escaped(group) for group in item.groups])
         base = await self._checked_base(item)
         further = f"{item.filter}{newer}"
         found = await self._search(item, base, f"(&{active_directory.USERS}{members}{further})")
+        for named in filters_for("distinguishedName", (await self._missed_in(item.groups)).names):
+            found = [*found, *await self._search(item, base, f"(&{active_directory.USERS}{named}{further})")]
         sids = {sid for group in await self._groups(item.groups) if (sid := group.value(active_directory.SID))}
         if sids:
             others = f"(&{active_directory.USERS}{active_directory.with_primary(sids)}{further})"
             by_primary_group = await self._search(item, base, others)
             found = [*found, *(each for each in by_primary_group if active_directory.primary_group(each) in sids)]
-        now_s = time.time()
-        return [active_directory.entry_of(each, now_s) for each in {each.name: each for each in found}.values()]
+        now_s, is_catalog = time.time(), endpoint_of(self._connection.server)[2] in GLOBAL_CATALOG_PORTS
+        unique = {each.name: each for each in found}.values()
+        return [active_directory.entry_of(each, now_s, is_catalog=is_catalog) for each in unique]
 
 
 class Ldap(_Items):
@@ -307,35 +351,33 @@ class Ldap(_Items):
         return self._existing
 
     async def all_entries(self) -> Selection:
-        return [(item, await self._people(item, "")) for item in self._options.items]
+        return [(item, await self.selected(item)) for item in self.options.items]
 
     async def changed(self, mark: str) -> ChangedEntries | None:
         before, _, since = mark.rpartition(":")
         if before != (await self.mark()).rpartition(":")[0]:
             return None
         newer = f"(modifyTimestamp>={since})"
-        top = await self._top()
+        top = await self.top()
         if await self._any(top, f"(&{newer}(|(objectClass=organizationalUnit){GROUPS}))"):
             return None
         ids = await self._connection.search(top, Scope.SUBTREE, newer, [LDAP_ID])
         if not ids:
             return ChangedEntries([], frozenset())
-        found = [(item, await self._people(item, newer)) for item in self._options.items]
+        found = [(item, await self.selected(item, newer)) for item in self.options.items]
         return ChangedEntries(found, frozenset(each.text(LDAP_ID) for each in ids))
 
-    async def members(self, group: str) -> list[Entry] | None:
+    async def members(self, group: str) -> GroupMembers | None:
         if await self._connection.read(group, ["objectClass"]) is None:
             return None
         if self._everyone is None:
-            users = f"(|{LDAP_USERS}{''.join(item.filter for item in self._options.items)})"
+            users = f"(|{LDAP_USERS}{''.join(item.filter for item in self.options.items)})"
             found = [await self._search(ItemOptions(group), base, users) for base in await self._bases()]
             self._everyone = [entry for entries in found for entry in entries]
         members = await members_of(self._connection, await self._groups(), [group])
-        return [
-            Entry(each.text(LDAP_ID), each.texts(), True, each.name) for each in self._everyone if members.has(each)
-        ]
+        return GroupMembers(_ldap_entries(filter(members.has, self._everyone)), _problems_of(members))
 
-    async def _top(self) -> str:
+    async def top(self) -> str:
         """Return the root of the tree, if the account may read it: former users are often moved out of the base."""
         base = await self.base()
         root = await self._connection.read("", ["namingContexts"])
@@ -345,28 +387,37 @@ class Ldap(_Items):
                 return top
         return base
 
-    async def _people(self, item: ItemOptions, newer: str) -> list[Entry]:
+    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
         base = await self._checked_base(item)
         found = await self._search(item, base, f"(&{item.filter or LDAP_USERS}{newer})")
         if item.groups and found:
             members = await members_of(self._connection, await self._groups(), item.groups)
+            self._note(_problems_of(members))
+            if members.hidden:
+                self._note_possible(_ldap_entries(found))
             found = [each for each in found if members.has(each)]
-            if not newer:
-                await self._note_missing(item, base, members)
-        now_s = time.time()
-        return [
-            Entry(each.text(LDAP_ID), each.texts(), is_enabled(each, now_s), each.name, marks_of_others(each, now_s))
-            for each in found
-        ]
+            if not newer and not item.filter:
+                await self._note_others(item, base, members)
+        return _ldap_entries(found)
 
-    async def _note_missing(self, item: ItemOptions, base: str, members: Members) -> None:
-        """Add a problem for each dynamic group without members, and for each member entry that is not a person."""
-        found = [Problem(name, Trouble.NO_MEMBERS) for name in members.unlisted]
-        if not item.filter:
-            with suppress(DirectoryRefused):  # their number may exceed the account's size limit
-                others = await self._search(item, base, f"(&(uid=*)(!{LDAP_USERS}))")
-                found += [Problem(each.text("uid"), Trouble.NO_DETAILS) for each in others if members.has(each)]
-        self.problems = [*dict.fromkeys((*self.problems, *found))]
+    async def _note_others(self, item: ItemOptions, base: str, members: Members) -> None:
+        """Add a problem for each member entry that is not a person."""
+        with suppress(DirectoryRefused):  # their number may exceed the account's size limit
+            others = await self._search(item, base, f"(&(uid=*)(!{LDAP_USERS}))")
+            self._note(Problem(each.text("uid"), Trouble.NO_DETAILS) for each in others if members.has(each))
+
+
+def _ldap_entries(found: Iterable[LdapEntry]) -> list[Entry]:
+    now_s = time.time()
+    return [
+        Entry(each.text(LDAP_ID), each.texts(), is_enabled(each, now_s), each.name, marks_of_others(each, now_s))
+        for each in found
+    ]
+
+
+def _problems_of(members: Members) -> tuple[Problem, ...]:
+    hidden = (Problem(name, Trouble.HIDDEN_MEMBERS) for name in members.hidden)
+    return (*hidden, *(Problem(name, Trouble.NO_MEMBERS) for name in members.unlisted))
 
 
 def check_ids(found: Selection) -> None:

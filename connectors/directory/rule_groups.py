@@ -9,8 +9,8 @@ from typing import Final
 from connectors.directory.cluster import known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.reading import Reader, groups_named, reader_of
-from connectors.directory.users import NAME_BYTES_MAX, Entry
+from connectors.directory.reading import GroupMembers, Reader, groups_named, reader_of
+from connectors.directory.users import NAME_BYTES_MAX, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
@@ -20,8 +20,14 @@ from watchword.v1.rules_pb2 import GetWantedGroupsResponse, RuleGroup
 
 PROBLEM_CHARACTERS_MAX: Final = 200
 PROBLEMS_MAX: Final = 20  # that are reported in full, so that the report fits into one request
+# Why a group may have members that were not found.
+INCOMPLETE: Final = {
+    Trouble.HIDDEN_MEMBERS: "the directory hides members; let the account read all members and nested groups",
+    Trouble.OTHER_DOMAIN: "its members from other domains don't count; name one group from each domain",
+    Trouble.NO_MEMBERS: "the server lists no members of a dynamic group in it; name a group that lists its members",
+}
 
-Found = list[Entry] | str | None
+Found = GroupMembers | str | None
 """A group's members; or why it can't be read; or None if the directory has no such group."""
 
 
@@ -64,11 +70,11 @@ def memberships_of(
 
     An entry that only has the same name as a user gives that user no group.
     """
-    unread = {name for name, members in found.items() if isinstance(members, str)}
+    unread = {name for name, members in found.items() if _is_unread(members)}
     groups = {account: set(own & unread) for account, own in stored.items()}
     owners = {name: entry_id for entry_id, name in users.items()}
     for group, members in found.items():
-        for entry in members if isinstance(members, list) else ():
+        for entry in members.entries if isinstance(members, GroupMembers) else ():
             # A renamed user has the former name until the rename is applied.
             for name in {normalised_name(entry.first(attribute).strip()), users.get(entry.id, "")}:
                 if (
@@ -78,6 +84,11 @@ def memberships_of(
                 ):
                     groups.setdefault(name, set()).add(group)
     return {account: frozenset(own) for account, own in groups.items() if own}
+
+
+def _is_unread(members: Found) -> bool:
+    """Whether an account that was not found may be a member all the same."""
+    return members.has_hidden if isinstance(members, GroupMembers) else members is not None
 
 
 async def _read(configuration: Configuration, names: Sequence[str]) -> dict[str, Found]:
@@ -104,13 +115,16 @@ async def _members(reader: Reader, name: str) -> Found:
 def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list[RuleGroup]:
     report, problems = [], 0
     for name, members in found.items():
-        if isinstance(members, str):
-            last, problems = before.get(name, RuleGroup()), problems + 1
-            text = members.encode("ascii", "replace").decode()[:PROBLEM_CHARACTERS_MAX]
-            problem = text if problems <= PROBLEMS_MAX and text.isprintable() else "failed"
-            report.append(
-                RuleGroup(name=name, known=last.known, exists=last.exists, members=last.members, problem=problem)
-            )
-        else:
-            report.append(RuleGroup(name=name, known=True, exists=members is not None, members=len(members or ())))
+        group, problem = RuleGroup(name=name, known=True), members if isinstance(members, str) else ""
+        if isinstance(members, GroupMembers):
+            group.exists, group.members = True, len(members.entries)
+            problem = next((INCOMPLETE[each.trouble] for each in members.problems), "")
+        if _is_unread(members):
+            last = before.get(name, RuleGroup())
+            is_new = group.exists and not last.exists  # it has no last members to keep
+            group.known, group.exists, group.members = last.known and not is_new, last.exists, last.members
+        if problem:
+            text, problems = problem.encode("ascii", "replace").decode()[:PROBLEM_CHARACTERS_MAX], problems + 1
+            group.problem = text if problems <= PROBLEMS_MAX and text.isprintable() else "failed"
+        report.append(group)
     return report

@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 
 import msgspec
 
@@ -16,10 +17,11 @@ from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.plan import Change, plan, replaced_users, still_enabled
 from connectors.directory.reading import (
-    ChangedEntries,
+    Reader,
     Selection,
     can_read_changes,
     check_ids,
+    hides_changes,
     reader_of_items,
 )
 from connectors.directory.rule_groups import follow_groups
@@ -76,26 +78,13 @@ async def compare(
         DirectoryRefused: the configuration is wrong, or selects no users. That never means that all users have left.
     """
     options = configuration.options
-    problems: list[Problem] = []
-
-    async def read(connection: Connection) -> tuple[str, Selection, frozenset[str] | None]:
-        """The mark, the selected entries, and the ids of the changed entries (None: all entries were read)."""
-        reader = await reader_of_items(connection, configuration)
-        mark = await reader.mark()
-        changed: ChangedEntries | None = None
-        if not full and can_read_changes(options):
-            # If this is refused, for example because there are too many changes, all users are read instead.
-            with suppress(DirectoryRefused):
-                changed = await reader.changed(memory.mark)
-        if changed is not None:
-            return mark, changed.found, changed.examined
-        found = await reader.all_entries()
-        problems.extend(reader.problems)
-        return mark, found, None
-
     if full:
         configuration.access.servers.reset()
-    mark, found, examined = await read_from_any(configuration.access, read)
+    since = memory.mark if not full and can_read_changes(options) else None
+    reader, mark, found, examined = await read_from_any(configuration.access, partial(_read, configuration, since))
+    problems = [*reader.problems] if examined is None else []
+    if reader.possible or hides_changes(options, found):
+        mark = ""  # the next run compares all users
     if examined is not None and not examined and memory.waiting is None:
         return Comparison((), (), 0, 0, full=False, mark=mark)
     if examined is None:
@@ -107,9 +96,10 @@ async def compare(
         attributes = msgspec.structs.replace(attributes, display_name=())
     # This runs in a thread, so that the lease can be renewed meanwhile.
     desired = await asyncio.to_thread(desired_users, found, attributes, names)
-    known = [each for each in known if each.user_id not in desired.unidentified]
+    undecided = reader.possible - desired.people.keys()  # these users stay as they are
+    known = [each for each in known if each.user_id not in desired.unidentified and each.id not in undecided]
     desired = with_further_groups(desired, found)
-    if examined is None and not desired.people and any(not each.left_ms for each in known):
+    if examined is None and not desired.people and not undecided and any(not each.left_ms for each in known):
         raise DirectoryRefused(
             "the items select no users in the directory, so nothing is changed",
             advice="correct the items, or the account's permissions",
@@ -130,6 +120,20 @@ async def compare(
     problems += replaced_users(changes)
     problems += (*desired.problems, *(still_enabled(desired.people, known) if examined is None else ()))
     return Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark)
+
+
+async def _read(
+    configuration: Configuration, since: str | None, connection: Connection
+) -> tuple[Reader, str, Selection, frozenset[str] | None]:
+    """The reader, the new mark, the selected entries, and the ids of the changed entries (None: all were read)."""
+    reader = await reader_of_items(connection, configuration)
+    mark = await reader.mark()
+    if since is not None:
+        # If this is refused, for example because there are too many changes, all users are read instead.
+        with suppress(DirectoryRefused):
+            if (changed := await reader.changed(since)) is not None:
+                return reader, mark, changed.found, changed.examined
+    return reader, mark, await reader.all_entries(), None
 
 
 async def planned(client: Client, configuration: Configuration, *, by_names: bool = False) -> Comparison:

@@ -19,7 +19,7 @@ ERROR_MAX = 500
 SERVERS_MAX = 4
 BACKOFF_S_MAX = 3600
 CLOCKS_MS = 60_000  # allowed difference between the clocks of the connectors' machines
-_URGENT = frozenset({Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID})
+_URGENT = frozenset({Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID, Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS})
 
 
 class StoredProblem(Struct, frozen=True):
@@ -49,6 +49,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     problems: int = 0  # the number of all problems, of which `told` has the first
     told: tuple[StoredProblem, ...] = field(default=())
     failed_servers: tuple[tuple[str, str], ...] = ()  # each with its problem
+    troubles: tuple[str, ...] = ()  # the kinds of all problems, for `watchword status`
 
     def with_failed_servers(self, problems: Mapping[str, str]) -> "Memory":
         failed = tuple((_cut(server, 80), _cut(problem, 80)) for server, problem in problems.items())
@@ -66,7 +67,8 @@ class Memory(Struct, frozen=True, omit_defaults=True):
         ]
         before = () if anew else tuple(each for each in self.told if each not in told)
         count = len(told) + (0 if anew else self.problems - (len(self.told) - len(before)))
-        return replace(self, problems=count, told=(*told, *before)[:PROBLEMS_MAX])
+        troubles = sorted({each.trouble for each in told}.union(() if anew else self.troubles))
+        return replace(self, problems=count, told=(*told, *before)[:PROBLEMS_MAX], troubles=tuple(troubles))
 
 
 def _cut(text: str, bytes_max: int) -> str:

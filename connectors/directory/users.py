@@ -29,11 +29,12 @@ class Entry:
     """A user's directory entry. `id` never changes, and is "" if it is missing. `values` has lowercase keys.
 
     `name` is the distinguished name. `marks` are attributes by which other programs may consider the user disabled.
+    `enabled` is None if the directory hides the account's state.
     """
 
     id: str
     values: Mapping[str, tuple[str, ...]] = field(repr=False)
-    enabled: bool = True
+    enabled: bool | None = True
     name: str = field(default="", repr=False)
     marks: tuple[str, ...] = ()
 
@@ -79,6 +80,8 @@ class Trouble(StrEnum):
 
     NO_ID = "no_id"
     NEW_ID = "new_id"
+    HIDDEN_STATE = "hidden_state"
+    HIDDEN_MEMBERS = "hidden_members"  # of a group
     NO_NAME = "no_name"
     NAME_TAKEN = "name_taken"
     NO_NUMBER = "no_number"
@@ -110,7 +113,7 @@ class DirectoryUser:
     user_id: str
     person: UserDetails
     welcome: bool = False
-    active: bool = True  # enabled in the directory; disabled accounts are not added to the cluster
+    active: bool | None = True  # as `Entry.enabled`; only enabled accounts are added to the cluster
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +156,7 @@ def desired_users(
             who = name or entry.name
             if who not in unidentified:
                 problems.append(Problem(who, Trouble.NO_ID))
-            unidentified[who] = unidentified.get(who, False) or entry.enabled
+            unidentified[who] = unidentified.get(who, False) or entry.enabled is not False
             continue
         if entry.id in seen:
             continue
@@ -189,6 +192,9 @@ def with_further_groups(desired: DesiredUsers, found: Iterable[tuple[ItemOptions
 def _user(
     entry: Entry, name: str, item: ItemOptions, attributes: AttributeOptions, problems: list[Problem]
 ) -> UserDetails:
+    if entry.enabled is None:  # other attributes may be hidden too, so the user keeps all values
+        problems.append(Problem(name, Trouble.HIDDEN_STATE))
+        return UserDetails(group=item.group, enabled=None if item.enabled else False)
     phone, backup_phone = _phones(entry, name, item, attributes, problems)
     written = entry.first(attributes.language)
     language = _LANGUAGE.fullmatch(written if len(written) <= _CODE_LETTERS else tag_of(written))

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from connectors.directory.configuration import load_configuration
+from connectors.directory.reading import GroupMembers
 from connectors.directory.rule_groups import follow_groups, memberships_of
 from connectors.directory.users import Entry
 from tests.connectors.directory import openldap
@@ -52,7 +53,7 @@ async def test_groups_are_followed_and_keep_their_members_while_unreadable(org: 
 
 
 def test_an_entry_with_the_name_of_another_user_gives_that_user_no_group() -> None:
-    found = {"vpn": [Entry("namesake", {"uid": ("Anna",)}, True), Entry("renamed", {"uid": ("benjamin",)}, True)]}
+    found = {"vpn": GroupMembers([Entry("namesake", {"uid": ("Anna",)}), Entry("renamed", {"uid": ("benjamin",)})])}
     users = {"real": "anna", "renamed": "ben"}
     assert memberships_of(found, {}, ["uid"], users) == {"ben": {"vpn"}, "benjamin": {"vpn"}}
 

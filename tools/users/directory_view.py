@@ -17,9 +17,12 @@ if TYPE_CHECKING:
     from connectors.directory.run import Comparison
 
 SHOWN_MAX = 20
+_STATES = {True: "", False: "  (disabled)", None: "  (state unknown)"}
 TROUBLES = {
     "no_id": "is skipped, since it has no entryUUID (Active Directory: objectGUID)",
     "new_id": "has an entry with a new id, and is treated as a different user, without the tokens and the PIN",
+    "hidden_state": "is neither added nor enabled, since the account can't read userAccountControl and accountExpires",
+    "hidden_members": "keeps its last members, since the account can't read all members and nested groups",
     "no_name": "has no name",
     "name_taken": "has the same name as another entry",
     "no_number": "has no valid phone number in",
@@ -84,7 +87,7 @@ def checked_lines(checked: "Preview") -> list[str]:
         for each in item.sample:
             person = each.person
             known = [each.user_id, person.display_name, person.phone, person.backup_phone, person.mail, person.language]
-            lines.append("  " + "  ".join(text for text in known if text) + ("" if person.enabled else "  (disabled)"))
+            lines.append("  " + "  ".join(text for text in known if text) + _STATES[person.enabled])
     return [*lines, *problem_lines(problems_document(checked.problems), len(checked.problems))]
 
 
@@ -137,7 +140,7 @@ def _about_replaced(count: int) -> list[str]:
         return []
     return [
         f"{count} of them have entries with new ids, and would lose their tokens",
-        "if the directory was moved, don't approve, but see: watchword directory plan --same-people --config FILE",
+        "if the directory was moved, don't approve, but see: watchword directory plan --same-people",
     ]
 
 

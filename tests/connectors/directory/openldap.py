@@ -36,6 +36,7 @@ directory {directory}/data
 index entryUUID,modifyTimestamp eq
 access to attrs=userPassword by anonymous auth by * none
 access to filter=(employeeType=older) attrs=entryUUID by * none
+access to filter=(description=hidden) attrs=member,memberUid by * none
 access to * by users read
 """
 

@@ -7,10 +7,9 @@ from typing import Any
 import pytest
 import sansldap
 
+from connectors.directory import domain_groups
 from connectors.directory.configuration import Access
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.options import DirectoryOptions, ItemOptions, Options
-from connectors.directory.reading import ActiveDirectory
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap import Scope
 from connectors.ldap_entries import canonical_name, domain_of, escaped, standard_filter
@@ -71,12 +70,8 @@ async def test_a_large_group_is_read_in_ranges() -> None:
             )
         answering()(codec, request)
 
-    directory = DirectoryOptions("active-directory", (), "", "")
-    options = Options(profile="", directory=directory, items=(ItemOptions("all"),))
     async with scripted_server(script) as server:
-        members = await read_from_any(
-            access_to(server), lambda opened: ActiveDirectory(opened, options)._members("cn=g")
-        )
+        members = await read_from_any(access_to(server), lambda opened: domain_groups._members(opened, "cn=g"))
     assert members == ["a", "b", "c"]
 
 
@@ -99,6 +94,7 @@ def test_names_are_compared_without_their_style() -> None:
 
 
 def test_filters_may_be_written_as_for_ldapsearch() -> None:
+    assert standard_filter("(&(!a:1.2.3:=2)( ! cn=a!)(! (sn=*)))") == "(&(!(a:1.2.3:=2))(!(cn=a!))(!(sn=*)))"
     assert standard_filter("(&\n  (cn=a b \\(c\\))\t(!(sn=*))\n)") == r"(&(cn=a b \28c\29)(!(sn=*)))"
     value = "a\\ (*) & \\(b "
     assert sansldap.LDAPFilter.from_string(standard_filter(f"(cn={escaped(value)})")).value == value.encode()

@@ -130,12 +130,15 @@ def test_users_in_the_directory_never_depart_because_of_their_name(entries: list
         ("512", str(NEVER), True),
         ("512", "116444736000000000", False),  # 1970
         ("512", "134000000000000000", True),  # 2025, and it is 2024
-        ("", "", True),
+        ("", "", None),
+        ("", "0", None),
+        ("512", "", None),
+        ("", "116444736000000000", False),
         ("514", "--1", False),
-        ("512", "9" * 5_000, True),
+        ("512", "9" * 5_000, None),
     ],
 )
-def test_a_disabled_or_expired_account_is_disabled(control: str, expires: str, enabled: bool) -> None:
+def test_a_disabled_or_expired_account_is_disabled(control: str, expires: str, enabled: bool | None) -> None:
     numbers = {"useraccountcontrol": (control.encode(),), "accountexpires": (expires.encode(),)}
     found = entry_of(LdapEntry("CN=Anna", {"objectguid": (bytes(range(16)),), **numbers}), 1_720_000_000.0)
     assert (found.id, found.enabled) == (bytes(range(16)).hex(), enabled)

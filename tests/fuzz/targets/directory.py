@@ -19,8 +19,9 @@ NOW_S = 1_700_000_000.0
 
 
 def fuzz_one(data: bytes) -> None:
+    enabled = {"useraccountcontrol": (b"512",), "accountexpires": (b"0",)}  # otherwise no other value is converted
     try:
-        entry = active_directory.entry_of(LdapEntry("CN=Anna", _values(data)), NOW_S)
+        entry = active_directory.entry_of(LdapEntry("CN=Anna", enabled | _values(data)), NOW_S)
     except DirectoryRefused as refused:
         assert str(refused).isprintable(), "an error message must be one printable line"
         return

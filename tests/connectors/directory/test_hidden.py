@@ -1,0 +1,139 @@
+"""A directory that hides attributes from the account enables no user and empties no group, and `status` says so."""
+
+import asyncio
+import base64
+from contextlib import closing
+
+import pytest
+
+from connectors.directory.active_directory import entry_of
+from connectors.directory.configuration import load_configuration
+from connectors.directory.run import synchronise
+from connectors.errors import DirectoryRefused
+from connectors.ldap_entries import LdapEntry
+from frontends.password.access import LdapAccess
+from frontends.password.directory import Directory
+from frontends.password.options import LdapOptions
+from frontends.password.results import RefusedPassword
+from tests.connectors.directory import openldap, samba
+from tests.connectors.directory import test_directories as examples
+from tests.connectors.directory.servers import ldif, modification
+from tests.connectors.directory.test_directories import DISABLED, GROUPS, INNER, PEOPLE, STAFF, VPN, done
+from tests.radius.in_process import written
+from tests.rules.organization import organization
+from tests.rules.test_enforcement import rule
+from watchword.v1.administration_pb2 import USER_STATE_ENABLED
+
+pytestmark = pytest.mark.timeout(300)
+COMPATIBLE = f"CN=Pre-Windows 2000 Compatible Access,CN=Builtin,{samba.BASE}"
+NO_ACCESS = bytes.fromhex("01000490 00000000 00000000 00000000 14000000 0400080000000000")  # an empty, protected DACL
+
+
+def binary(name, attribute, value):
+    return f"dn: {name}\nchangetype: modify\nreplace: {attribute}\n{attribute}:: {base64.b64encode(value).decode()}\n"
+
+
+class Connector:
+    def __init__(self, org, folder, password, text):
+        self.org, self.file, self.text = org, folder / "directory.toml", text
+        written(folder / "password", password)
+
+    async def sync(self, *, full=True):
+        self.file.write_text(f'profile = "unused"\ndepartures_max = 100\n{self.text}')
+        return await synchronise(self.org.role("connector"), load_configuration(self.file), lambda *_: None, full=full)
+
+    async def enabled(self):
+        users = (await self.org.operator.list_users(state=USER_STATE_ENABLED)).users
+        return {each.user_id.partition("@")[0] for each in users}
+
+    async def members(self):
+        return {name.partition("@")[0] for name in await self.org.role("connector").list_memberships("directory")}
+
+    async def warnings(self):
+        return " ".join(each.text for each in (await self.org.operator.get_rules(only_warnings=True)).warnings)
+
+
+@pytest.fixture
+def domain(tmp_path):
+    with closing(samba.Domain(tmp_path / "dc", examples.domain_entries())) as domain:
+        yield domain
+
+
+async def test_a_hardened_domain_enables_no_user_and_empties_no_group(domain, tmp_path):
+    everyone = f'[[items]]\nname = "staff"\nbase = "{STAFF}"\nfilter = "(|(cn=Carl)(cn=user0))"'
+    async with organization(tmp_path) as org:
+        connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain) + everyone)
+        await org.apply(rule('groups = ["VPN"]'))
+        await connector.sync()
+        domain.change(modification(f"CN=user0,{STAFF}", "userAccountControl", DISABLED))
+        domain.change(modification(INNER, "member", f"CN=user1,{STAFF}", how="delete"))
+        await connector.sync()
+        enabled, members = await connector.enabled(), await connector.members()
+        assert ("anna" in enabled, enabled & {"carl", "user0", "user1"}) == (True, set())
+
+        domain.change(modification(COMPATIBLE, "member"))
+        domain.change(modification(INNER, "member", f"CN=user1,{STAFF}", f"CN=Dora,{STAFF}", how="add"))
+        hardened = await connector.sync()
+        assert await connector.enabled() <= enabled, "an account with a hidden state was enabled"
+        assert await connector.members() == members | {"user1", "dora"}, "a group lost its members"
+        assert done(hardened) == {}, "a user with a hidden state was changed"
+        options = LdapOptions((domain.url,), bind_name=samba.READER, base=samba.BASE, timeout_s=30)
+        passwords = Directory(options, LdapAccess(domain.ca_file, samba.READER_PASSWORD))
+        domain.change(binary(f"CN=Carl,{STAFF}", "unicodePwd", '"Password-1"'.encode("utf-16-le")))
+        assert await passwords.check("carl", "Password-1") == RefusedPassword("account_disabled")
+
+        domain.change(modification(COMPATIBLE, "member", f"CN=watchword,CN=Users,{samba.BASE}"))
+        await connector.sync(full=False)
+        assert await connector.enabled() == enabled | {"user1", "dora"}, "the new right was not noticed"
+
+
+async def test_hidden_and_foreign_members_are_reported(domain, tmp_path):
+    async with organization(tmp_path) as org:
+        text = examples.active_directory(domain) + 'filter = "(!cn=user7)"'  # as Windows scripts write it
+        connector = Connector(org, tmp_path, samba.READER_PASSWORD, text)
+        members = [VPN, "<SID=S-1-5-21-1111-2222-3333-1105>"]
+        domain.change(ldif(f"CN=Forest,{STAFF}", "group", groupType="-2147483644", member=members))
+        await org.apply(rule('groups = ["Forest"]'))
+        await connector.sync()
+        assert "members from other domains" in await connector.warnings(), "foreign members were not reported"
+        members = await connector.members()
+        assert members - await connector.enabled() == {"carl", "user7"}
+
+        domain.change(binary(INNER, "nTSecurityDescriptor", NO_ACCESS))
+        domain.change(modification(f"CN=user0,{STAFF}", "userAccountControl", DISABLED))
+        assert done(await connector.sync()) == {"disable": ["user0"]}, "exactly the disabled member leaves"
+        assert await connector.members() == members, "a group lost its members"
+        assert "hides members" in await connector.warnings()
+
+        connector.text = text.replace("(!cn=user7)", "(cn=a")
+        with pytest.raises(DirectoryRefused, match="items VPN: the filter is not valid"):
+            await connector.sync()
+
+
+async def test_an_ldap_group_with_hidden_members_is_not_empty(tmp_path):
+    staff, unix = f"cn=staff,{GROUPS}", f"cn=unix,{GROUPS}"
+    entries = [
+        *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
+        *map(examples.entry, ("anna", "carl")),
+        ldif(staff, "groupOfNames", member=f"uid=anna,{PEOPLE}"),
+        ldif(unix, "posixGroup", gidNumber="100", memberUid="carl"),
+    ]
+    with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
+        async with organization(tmp_path) as org:
+            connector = Connector(org, tmp_path, openldap.READER_PASSWORD, examples.ldap(slapd))
+            await org.apply(rule('groups = ["staff", "unix"]'))
+            await connector.sync()
+            slapd.change(modification(staff, "description", "hidden") + modification(unix, "memberUid"))
+            await connector.sync()
+            assert await connector.members() == {"anna"}, "a group lost its members"
+            assert "anna" in await connector.enabled(), "a hidden member has left"
+
+            await org.apply(rule(f'groups = ["{staff}"]'))
+            await connector.sync()
+            reported = (await org.role("connector").get_wanted_groups("directory")).reported
+            assert [each.known for each in reported if each.name == staff] == [False], "an unread group is known"
+
+
+def test_a_global_catalog_has_no_expiry_dates():
+    entry = LdapEntry("CN=Anna", {"useraccountcontrol": (b"512",)})
+    assert [entry_of(entry, 0, is_catalog=each).enabled for each in (True, False)] == [True, None]
