@@ -15,6 +15,7 @@ from typing import Final
 
 from datastore.private_files import replace_file
 from tools.volumes import is_new_volume
+from tools.prompt import interruptible
 from watchword.errors import FailedPrecondition, NotAllowed
 
 NODE: Final = "watchword.service"
@@ -167,6 +168,7 @@ class Host:
         self.systemctl("enable", "--now", unit)
 
 
+@interruptible()
 def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
     command = ["/usr/bin/systemctl", *words]
     return subprocess.run(command, capture_output=True, check=False, timeout=SYSTEMCTL_S)  # noqa: S603 - our units

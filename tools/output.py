@@ -239,3 +239,11 @@ def command_line(*words: str, profile: Path | None = None) -> str:
     """A command to paste into a shell, such as `watchword user add 'eve müller'`."""
     named = [] if profile is None else ["--profile", shown_path(profile)]
     return " ".join([program(), *named, *map(shlex.quote, words)])
+
+
+def continued(command: str) -> list[str]:
+    """An indented command. If the terminal would break it, its last word moves to a continuation line."""
+    if not is_terminal() or len(command) + 2 <= terminal_width(sys.stdout):
+        return [f"  {command}"]
+    start, _, last = command.rpartition(" ")
+    return [f"  {start} \\", f"    {last}"]

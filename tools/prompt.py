@@ -4,7 +4,11 @@ Arguments are visible in the process list. On a terminal, secrets are read witho
 """
 
 import getpass
+import signal
 import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile, text_of
@@ -19,6 +23,30 @@ def is_interactive() -> bool:
     return sys.stdin is not None and sys.stdin.isatty()
 
 
+@contextmanager
+def interruptible() -> Iterator[None]:
+    """Let Ctrl-C end a blocking call at once. Under `asyncio.run`, it would only take effect after the call."""
+    before = signal.getsignal(signal.SIGINT)
+    if threading.current_thread() is not threading.main_thread() or not callable(before):
+        yield
+        return
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, before)
+
+
+@interruptible()
+def typed_line(prompt: str) -> str:
+    """Ask on the terminal. Raises KeyboardInterrupt for Ctrl-C and Ctrl-D."""
+    print(prompt, end="", file=sys.stderr, flush=True)
+    if not (line := sys.stdin.readline(LINE_CHARACTERS_MAX)):
+        raise KeyboardInterrupt
+    return line.strip()
+
+
+@interruptible()
 def read_secret(what: str) -> str:
     """Prompt for a secret on a terminal, or else read the next line of standard input.
 
@@ -55,6 +83,7 @@ def read_lines(what: str) -> list[str]:
     return [line for line in map(str.strip, text.split("\n")) if line]
 
 
+@interruptible()
 def confirmed(question: str, yes: bool) -> bool:
     """Return True if `yes` is set, or if the user confirms on the terminal.
 

@@ -42,7 +42,7 @@ PORTS = {"starttls": 587, "first": 465, "none": 25}
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """The mail server. `tls` is None if it needs no encryption, because it is on this machine."""
+    """The mail server. `tls` is None for one on this machine, or for a relay with `allow_plain`."""
 
     host: str
     port: int
@@ -154,11 +154,14 @@ def _enrollment_url(options: EnrollmentOptions) -> str:
 
 
 def server_of(options: ServerOptions, base: Path) -> Server:
-    if options.tls == "none" and not is_this_machine(options.host):
+    is_exposed = options.tls == "none" and not is_this_machine(options.host)
+    if is_exposed and not options.allow_plain:
         raise ConfigurationError(
             'server.tls: "none" is only allowed for a server on this machine, since emails contain initial PINs',
-            advice='write "starttls" or "first"',
+            advice='write "starttls" or "first"; for an internal relay without TLS, add allow_plain = true',
         )
+    if is_exposed and options.user:
+        raise ConfigurationError("server.user: a login needs TLS", advice="let the relay accept email without a login")
     if options.host.count(":") == 1:  # an IPv6 address has more
         raise ConfigurationError("server.host has a port", advice="write the port as server.port")
     if options.port == PORTS["first"] and options.tls != "first":

@@ -26,7 +26,7 @@ from aiosmtplib import (
 )
 
 from connectors.mail.configuration import Server
-from connectors.mail.errors import MailServerUnavailable
+from connectors.mail.errors import MailServerUnavailable, NoTls
 from connectors.mail.refusals import (
     DAILY_LIMIT,
     NO_PASSWORDS,
@@ -220,9 +220,7 @@ def _server_error(error: Exception, server: str, *, with_token: bool = False) ->
         )
     if isinstance(error, OSError):
         return MailServerUnavailable(f"{server} does not answer: {_code_of(error)}")
-    return MailServerUnavailable(
-        f"{server} offers no TLS, or no supported mechanism for passwords", advice="correct server.tls"
-    )
+    return NoTls(f"{server} offers no TLS, or no supported mechanism for passwords", advice="correct server.tls")
 
 
 def _connection_advice(error: SMTPResponseException) -> str:

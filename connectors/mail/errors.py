@@ -10,3 +10,7 @@ class MailServerUnavailable(Unavailable):
     """
 
     reason = "MAIL_SERVER_UNAVAILABLE"
+
+
+class NoTls(MailServerUnavailable):
+    """The mail server answers, but does not offer STARTTLS."""

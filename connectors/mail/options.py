@@ -37,6 +37,7 @@ class ServerOptions(Struct, frozen=True, forbid_unknown_fields=True):
     host: Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{1,253}$")]
     port: Annotated[int, Meta(ge=1, le=65_535)] | None = None
     tls: Literal["starttls", "first", "none"] = "starttls"
+    allow_plain: bool = False
     ca_file: str = ""
     user: Line = ""
     password: Secret | None = None

@@ -20,6 +20,7 @@ from tests.install.machines import DOMAIN, Lab, Machine, wait_for
 from tests.install.terminal import from_manual, typed
 from tests.web.browsing import press
 from tools.install.dialog import QUESTIONS
+from tools.install.topics import CONFIRM
 from watchword.version import __version__
 
 COMMANDS_S = 300
@@ -34,6 +35,7 @@ ANSWERS = {
     "web.certificate": "/share/web.pem",
     "web.key": "/share/web.key",
     "web.load_balancer": "",
+    "web.machines": "",
     "directory.domain": DOMAIN,
     "directory.account": "watchword",
     "directory.password": domain.PASSWORD,
@@ -41,6 +43,7 @@ ANSWERS = {
     "mail.server": f"dc1.{DOMAIN}:25",
     "mail.user": "",
     "mail.sender": "",
+    "mail.alerts": "",
     "mail.welcome": "yes",
     "gateway.address": domain.ADDRESS,
     "backups.folder": "/mnt/backups",
@@ -133,7 +136,7 @@ def site(lab: Lab) -> Site:
     (lab.share / "backups").mkdir()
     site = Site(lab, domain.start(lab))
     site.install_new_machines(12)
-    answers = {QUESTIONS[key]: answer for key, answer in ANSWERS.items()}
+    answers = {QUESTIONS[key]: answer for key, answer in ANSWERS.items()} | {CONFIRM: ""}
     screen = site.follow(site.machines[0], from_manual("install.md", "setup"), answers)
     assert "warning" not in screen, screen
     site.join(screen)

@@ -13,7 +13,7 @@ from tests.services.certificates import Authority
 from tools.install import draft
 from tools.install.dialog import QUESTIONS
 
-WEB = ["mfa.example.org", "Example Ltd", "", "", ""]
+WEB = ["mfa.example.org", "Example Ltd", "", "", "", ""]
 ENTRIES = f"""dn: uid=anna,{BASE}
 objectClass: inetOrgPerson
 uid: anna
@@ -66,7 +66,9 @@ def test_wrong_answers_are_named_and_an_interrupted_setup_keeps_the_right_ones(n
     host, slapd = new_host(), Slapd(tmp_path / "ldap", ENTRIES)
     try:
         directory = [f"ldap://127.0.0.1:{closed}", slapd.url, slapd.ca_file, READER, "not-the-password"]
-        first = host.run("setup", typed=["192.0.2.1", *WEB, *directory, "", READER_PASSWORD, "VPN usrs", "VPN users"])
+        first = host.run(
+            "setup", typed=["192.0.2.1", *WEB, *directory, "", READER_PASSWORD, "VPN usrs", "VPN user", "VPN users"]
+        )
         mail = [
             f"127.0.0.1:{closed}",
             f"127.0.0.1:{mail_port}",
@@ -75,10 +77,11 @@ def test_wrong_answers_are_named_and_an_interrupted_setup_keeps_the_right_ones(n
             "",
             "mail-password",
             "",
+            "",
             "perhaps",
             "y",
         ]
-        second = host.run("setup", typed=[*mail, "vpn.example", "192.0.2.10", "/etc", "none", "nobody"])
+        second = host.run("setup", typed=["", *mail, "vpn.example", "192.0.2.10", "/etc", "none", "nobody"])
     finally:
         slapd.close()
 
@@ -87,7 +90,8 @@ def test_wrong_answers_are_named_and_an_interrupted_setup_keeps_the_right_ones(n
         "no server of the directory can be used",
         f"the directory refuses {READER} with this password",
         f"the directory has no group VPN usrs: similar ones are cn=VPN users,{BASE}",
-        "does not answer: connection refused",
+        "the directory has no group VPN user: similar ones are",
+        "does not answer: connection refused: check the name, the port",
         "535",
         "neither yes nor no",
         "vpn.example",
@@ -114,7 +118,7 @@ def test_a_certificate_must_fit_the_name_and_its_key(new_host, tmp_path):
         (tmp_path / f"{name}.key").write_bytes(leaf.key_pem)
     files = ["missing.pem", "other.pem", "other.key", "right.pem", "other.key", "right.pem", "right.key"]
 
-    done = host.run("setup", typed=[*WEB[:3], *(tmp_path / each for each in files), ""])
+    done = host.run("setup", typed=[*WEB[:3], *(tmp_path / each for each in files), "", ""])
 
     missing, other, mismatch = complaints(done)
     assert ("can't be read" in missing, "is for a.test" in other, "does not belong" in mismatch) == (True,) * 3

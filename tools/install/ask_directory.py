@@ -1,6 +1,7 @@
 """The questions about the directory and the administrator's account. Each answer is tested against the directory."""
 
 import asyncio
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -8,13 +9,16 @@ import dns.asyncresolver
 import dns.exception
 
 from connectors.directory import preview
-from connectors.directory.configuration import load_configuration
+from connectors.directory.configuration import Configuration, load_configuration
+from connectors.directory.users import Trouble
+from connectors.errors import DirectoryRefused
 from connectors.ldap import Code, LdapError, Scope, connected
 from connectors.ldap_entries import LdapEntry, domain_of, escaped
 from connectors.outgoing import ServerFailed, problem_of
 from datastore.private_files import replace_file
 from frontends.site.reading import PREFIX
 from tools.host import Host
+from tools.install.ask_mail import ask_welcome
 from tools.install.certificates import chain_in, is_untrusted
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
@@ -26,11 +30,12 @@ ACTIVE_DIRECTORY: Final = "1.2.840.113556.1.4.800"  # among a server's capabilit
 ROOT_ATTRIBUTES: Final = ("supportedCapabilities", "defaultNamingContext", "namingContexts")
 CA: Final = "directory-ca"
 ADMINISTRATORS: Final = "Administrator"  # the item that keeps the administrator's account, whatever its groups
+PROTECTED_USERS: Final = "Protected Users"
 
 
 async def ask_directory(dialog: Dialog, draft: Draft, host: Host) -> None:
     async def ask() -> None:
-        if not (answer := dialog.text("directory.domain")):
+        if not (answer := dialog.first("directory.domain")):
             return
         servers = answer.replace(",", " ").split() if "://" in answer else await servers_of(answer)
         table = await _reached(dialog, draft, host, servers)
@@ -38,6 +43,8 @@ async def ask_directory(dialog: Dialog, draft: Draft, host: Host) -> None:
         await dialog.until_right(lambda: _ask_group(dialog, draft, host, table))
         draft.check(directory=table)
         draft.tables["directory"] = table
+        if "mail" in draft.done and "mail" in draft.tables:  # the topic is changed at the summary
+            await ask_welcome(dialog, draft)
 
     await dialog.until_right(ask)
 
@@ -129,26 +136,49 @@ async def _ask_group(dialog: Dialog, draft: Draft, host: Host, table: dict[str, 
     item = {"name": group[:64], "groups": [group]}
     with draft.options_file(host, "directory", table | {"items": [item]}) as file:
         configuration = load_configuration(file)
-        if "=" not in group and not await preview.groups(configuration, group):
+        if "=" not in group and not await preview.has_group(configuration, group):
             like = [name for name, _ in await preview.groups(configuration, group[:3])][:3]
             advice = f"similar ones are {'; '.join(like)}" if like else "check its name"
             raise NotFound(f"the directory has no group {group}", advice=advice)
-        (found,) = (await preview.check(configuration)).items
+        found = await _previewed(configuration)
     names = ", ".join(each.user_id for each in found.sample)
     dialog.say(f"{group} has {found.people} user{'s' * (found.people != 1)}{f', such as {names}' * bool(names)}.")
     table["items"] = [item]
 
 
+async def _previewed(configuration: Configuration) -> preview.ItemPreview:
+    """The users of the only item. Raises InvalidArgument if none could be added because their state is hidden."""
+    checked = await preview.check(configuration)
+    (found,) = checked.items
+    if 0 < found.people == sum(each.trouble is Trouble.HIDDEN_STATE for each in checked.problems):
+        advice = 'give it the right "Read all properties" on user objects'
+        raise InvalidArgument("the account can't read whether users are disabled", advice=advice)
+    return found
+
+
 async def ask_administrator(dialog: Dialog, draft: Draft, host: Host) -> None:
     async def ask() -> None:
-        name, table = dialog.text("administrator.user"), draft.tables.get("directory")
+        name, table = dialog.first("administrator.user"), draft.tables.get("directory")
         # The password of a directory that is in the site already can't be read here.
         if name and table and table.get("password", "").removeprefix(PREFIX) in draft.secrets:
             name = await _find_user(draft, host, table, name)
             dialog.say(f"Found {name}.")
+            if table["kind"] == "active-directory" and await _is_protected(draft, host, table):
+                dialog.say(
+                    f"warning: {name} is in the group {PROTECTED_USERS}, so Active Directory refuses its password over "
+                    "LDAP, in the portal and at gateways. Use an account outside this group."
+                )
         draft.administrator = name
 
     await dialog.until_right(ask)
+
+
+async def _is_protected(draft: Draft, host: Host, table: dict[str, Any]) -> bool:
+    """Whether the administrator, whose item is the last one, is a member of Protected Users."""
+    item = table["items"][-1] | {"groups": [PROTECTED_USERS]}
+    with draft.options_file(host, "directory", table | {"items": [item]}) as file, suppress(DirectoryRefused):
+        return bool((await preview.check(load_configuration(file))).items[0].people)
+    return False  # older domains have no such group
 
 
 async def _find_user(draft: Draft, host: Host, table: dict[str, Any], name: str) -> str:
@@ -157,10 +187,10 @@ async def _find_user(draft: Draft, host: Host, table: dict[str, Any], name: str)
     wanted = f"(|(userPrincipalName={value})(sAMAccountName={value}))" if table["kind"] != "ldap" else f"(uid={value})"
     item = {"name": ADMINISTRATORS, "filter": wanted}
     with draft.options_file(host, "directory", table | {"items": [item]}) as file:
-        (found,) = (await preview.check(load_configuration(file))).items
+        found = await _previewed(load_configuration(file))
     if found.people != 1 or not found.sample[0].active:
         raise NotFound(
             f"the directory has no single, enabled user {name}", advice="enter the name that you sign in with"
         )
-    table["items"] = [*(each for each in table["items"] if each["name"] != ADMINISTRATORS), item]
+    table["items"] = [table["items"][0], item]
     return found.sample[0].user_id

@@ -1,4 +1,4 @@
-"""The questions about the web name, email, the gateway and backups. Each answer is tested at once."""
+"""The questions about the web name, the gateway and backups. Each answer is tested at once."""
 
 import asyncio
 import contextlib
@@ -12,8 +12,7 @@ from typing import Any, Final
 import httpx
 
 from agent import backups, directory
-from connectors.mail.configuration import is_this_machine, load_configuration
-from connectors.mail.delivery import MailServer
+from cluster.state.members.records import MEMBERS_MAX
 from connectors.outgoing import problem_of
 from datastore.backup_files import BackupFiles
 from frontends.addresses import parse_network
@@ -24,7 +23,7 @@ from tools.install.certificates import chain_in, check_for_browsers, is_untruste
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
 from tools.site import changes
-from watchword.errors import AlreadyExists, InvalidArgument, Unavailable, WatchwordError
+from watchword.errors import AlreadyExists, InvalidArgument, Unavailable
 
 LETS_ENCRYPT: Final = "https://acme-v02.api.letsencrypt.org/directory"
 LOCAL_BACKUPS: Final = "var/backups/watchword"
@@ -54,6 +53,8 @@ async def ask_web(dialog: Dialog, draft: Draft, host: Host) -> None:
         if name := dialog.text("web.organization", present.get("name", "")):
             draft.check(organization=present | {"name": name})
             draft.tables["organization"] = present | {"name": name}
+        else:
+            present.pop("name", None)
 
     async def ask_proxies() -> None:
         table.pop("proxies", None)
@@ -64,19 +65,28 @@ async def ask_web(dialog: Dialog, draft: Draft, host: Host) -> None:
     name = await dialog.until_right(ask_name)
     await dialog.until_right(ask_organization)
     if not host.is_member:
-        draft.host = await dialog.until_right(lambda: _ask_host(dialog, host))
+        draft.host = await dialog.until_right(lambda: _ask_host(dialog, draft, host))
     certificate = await dialog.until_right(lambda: _ask_certificate(dialog, draft, name))
     await dialog.until_right(ask_proxies)
+    if not host.is_member:
+        draft.machines = await dialog.until_right(lambda: _ask_machines(dialog, draft))
     others = {option: value for option, value in table.items() if option not in {"certificate_file", "key", "acme"}}
     draft.tables |= {"web": others | certificate} | {each: draft.tables.get(each, {}) for each in ("portal", "console")}
 
 
-async def _ask_host(dialog: Dialog, host: Host) -> str:
-    name = dialog.text("web.host", host.address(), required=True).lower()
+async def _ask_host(dialog: Dialog, draft: Draft, host: Host) -> str:
+    name = dialog.text("web.host", draft.host or host.address(), required=True).lower()
     if not await _resolves(name):
         raise InvalidArgument(f"{name} is not in DNS", advice="enter this machine's name or IP address")
     nodes.planned(host, host.name(), name)
     return name
+
+
+async def _ask_machines(dialog: Dialog, draft: Draft) -> int:
+    answer = dialog.text("web.machines", str(draft.machines), required=True)
+    if not answer.isdecimal() or not 1 <= int(answer) <= MEMBERS_MAX:
+        raise InvalidArgument(f"a cluster has 1 to {MEMBERS_MAX} machines", advice="enter a number, such as 1 or 3")
+    return int(answer)
 
 
 async def _resolves(name: str) -> bool:
@@ -140,60 +150,9 @@ async def _acme_problem(url: str, authority: bytes | None) -> Exception | None:
         return error
 
 
-async def ask_mail(dialog: Dialog, draft: Draft, host: Host) -> None:
-    async def ask() -> None:
-        if not (answer := dialog.text("mail.server")):
-            return
-        name, _, port = answer.rpartition(":") if answer.count(":") == 1 else (answer, "", "587")
-        if not port.isdecimal():
-            raise InvalidArgument(f"{port} is not a port", advice="enter it like mail.example.org:587")
-        tls = "first" if port == "465" else "none" if is_this_machine(name) else "starttls"
-        domain = draft.tables.get("web", {}).get("address", "").partition(".")[2].partition(":")[0]
-        server = {"host": name, "port": int(port), "tls": tls}
-        table: dict[str, Any] = {"sender": f"mfa@{domain or name}", "server": server}
-        try:
-            await _connect(draft, host, table)
-        except WatchwordError as error:
-            if not is_untrusted(error):
-                raise
-            dialog.say("This machine does not trust the mail server's certificate.")
-            table["server"]["ca_file"] = draft.secret("mail-ca", chain_in(dialog.text("mail.ca_file", required=True)))
-            await _connect(draft, host, table)
-        draft.tables["mail"] = await dialog.until_right(lambda: _ask_account(dialog, draft, host, table))
-        if draft.tables.get("directory", {}).get("items"):
-            await dialog.until_right(ask_welcome)
-
-    async def ask_welcome() -> None:
-        if dialog.flag("mail.welcome"):
-            for item in draft.tables["directory"]["items"]:
-                item["mail"] = True
-        else:
-            dialog.say("To send them later, add mail = true to the directory's item with `watchword site edit`.")
-
-    await dialog.until_right(ask)
-
-
-async def _ask_account(dialog: Dialog, draft: Draft, host: Host, reached: dict[str, Any]) -> dict[str, Any]:
-    table = reached | {"server": dict(reached["server"])}
-    if user := dialog.text("mail.user"):
-        table["server"] |= {"user": user, "password": draft.secret("mail", dialog.secret("mail.password").encode())}
-        await _connect(draft, host, table)
-    table["sender"] = dialog.text("mail.sender", user if "@" in user else table["sender"], required=True)
-    with draft.options_file(host, "mail", table) as file:
-        load_configuration(file)
-    return table
-
-
-async def _connect(draft: Draft, host: Host, table: dict[str, Any]) -> None:
-    with draft.options_file(host, "mail", table | {"server": table["server"] | {"timeout_s": TIMEOUT_S}}) as file:
-        server = MailServer(load_configuration(file).server)
-        await server.open()
-        await server.close()
-
-
 async def ask_gateway(dialog: Dialog, draft: Draft, _host: Host) -> None:
     async def ask() -> None:
-        if not (addresses := _networks(dialog.text("gateway.address"))):
+        if not (addresses := _networks(dialog.first("gateway.address"))):
             return
         table = {"kind": "radius", "addresses": addresses, "secret": draft.secret(GATEWAY, changes.new_value(GATEWAY))}
         applications = draft.tables.get("applications", {}) | {
@@ -208,7 +167,9 @@ async def ask_gateway(dialog: Dialog, draft: Draft, _host: Host) -> None:
 async def ask_backups(dialog: Dialog, draft: Draft, host: Host) -> None:
     async def ask() -> None:
         present = draft.tables.get("backups", {})
-        answer = dialog.text("backups.folder", present.get("directory", str(host.root / LOCAL_BACKUPS)))
+        answer = dialog.text(
+            "backups.folder", present.get("directory", str(host.root / LOCAL_BACKUPS)), required=dialog.is_asking
+        )
         if answer.lower() in {"", "none"}:
             return
         await prepare_folder(host, answer)

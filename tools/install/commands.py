@@ -55,6 +55,19 @@ def _changing() -> Iterator["Host"]:
         raise FailedPrecondition(what, reason="NODE_FILES", advice="fix this, and run the command again") from error
 
 
+@contextlib.contextmanager
+def _resumable(session: Session, words: str) -> Iterator[None]:
+    """After Ctrl-C or Ctrl-D, say how to go on."""
+    from asyncio import CancelledError
+
+    try:
+        yield
+    except (KeyboardInterrupt, EOFError, CancelledError):
+        session.output.note("")
+        session.output.note(f"Interrupted. To continue, run `watchword {words}` again.")
+        raise typer.Exit(ExitCode.INTERRUPTED) from None
+
+
 async def setup(
     session: Session,
     topic: Annotated[
@@ -74,14 +87,15 @@ async def setup(
     """Create a cluster on this machine, and start its services.
 
     It asks about the web name, the directory, email, the first gateway, backups and your own account, and tests each
-    answer. It then prints your enrollment link, what to enter at the gateway, the recovery kit's passphrase, and the
-    command for the other machines. If it is interrupted, run it again. It never changes an existing cluster, unless you
-    name a topic. The topic tpm seals this machine's key-encryption key with a TPM that was added later.
+    answer. After you confirm a summary, it prints your enrollment link, what to enter at the gateway, the recovery
+    kit's passphrase, and the command for any other machines. If it is interrupted, run it again, to continue or start
+    over. It never changes an existing cluster, unless you name a topic. The topic tpm seals this machine's
+    key-encryption key with a TPM that was added later.
 
     Exit codes: 1 if this machine belongs to a cluster; 2 if an answer in the file is wrong.
 
     With --json: {"administrator": {"user_id", "url", "console"}, "gateway": {"name", "servers", "secret"}, "kit",
-    "passphrase", "join"}
+    "passphrase", "join"}; "join" is null for a site of one machine
     """
     from tools import sealing
     from tools.install import setup as steps
@@ -90,7 +104,7 @@ async def setup(
 
     if topic is not None and location is not None:
         raise InvalidArgument("--location is for a new cluster", advice="use `watchword machine set NAME --location`")
-    with _changing() as host:
+    with _changing() as host, _resumable(session, f"setup {topic}" if topic else "setup"):
         if topic is None:
             host.check_free_for(steps.COMMAND)
             return await steps.set_up(host, Dialog(session.output, answers), checked_location(location))
@@ -135,7 +149,7 @@ async def join(
     """
     from tools.install import join as steps
 
-    with _changing() as here:
+    with _changing() as here, _resumable(session, "join"):
         name, host = name or here.name(), host or here.address()
         return await steps.join(here, server, code, name, host, session.output, location or "")
 

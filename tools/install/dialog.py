@@ -2,12 +2,13 @@
 
 import getpass
 import sys
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from tools.output import Output, wrapped
-from tools.prompt import is_interactive
+from tools.output import Output
+from tools.prompt import interruptible, is_interactive, typed_line
 from watchword.errors import InvalidArgument, WatchwordError
 from watchword.text_files import UnusableFile
 from watchword.toml_files import options_in
@@ -26,6 +27,7 @@ QUESTIONS: Final = {
     "web.acme_ca_file": "File with the ACME server's root CA",
     "web.acme_email": "Email address for the ACME account (optional)",
     "web.load_balancer": "IP addresses of a load balancer (optional)",
+    "web.machines": "Number of machines (3 tolerate a failure, 1 does not)",
     "directory.domain": "Domain or LDAP URLs (Enter skips)",
     "directory.ca_file": "File with the directory's root CA",
     "directory.account": "Account that reads the directory",
@@ -33,14 +35,20 @@ QUESTIONS: Final = {
     "directory.group": "Group whose members get accounts",
     "mail.server": "Mail server as HOST or HOST:PORT (Enter skips)",
     "mail.ca_file": "File with the mail server's root CA",
+    "mail.allow_plain": "Is it an internal relay that you want to use without TLS?",
+    "mail.tenant": "Directory (tenant) ID for OAuth (optional)",
+    "mail.client_id": "Application (client) ID",
+    "mail.client_secret": "Its client secret",
     "mail.user": "User name there (optional)",
     "mail.password": "Its password",
     "mail.sender": "Sender address",
+    "mail.alerts": "Email address for alerts (optional)",
     "mail.welcome": "Send welcome emails to the group now?",
     "gateway.address": "IP addresses of the VPN gateway (Enter skips)",
     "backups.folder": "Folder for backups, best a mounted share (or none)",
     "administrator.user": "Your own user name (Enter skips)",
 }
+SKIP: Final = "skip"
 _YES, _NO = {"y", "yes", "true"}, {"n", "no", "false"}
 
 
@@ -54,6 +62,7 @@ class Dialog:
         self._answers = None if file is None else _answers_in(file)
         self._typed: dict[str, str] = {}
         self._latest = ""
+        self._is_skippable = self._offers_skip = False
 
     @property
     def is_asking(self) -> bool:
@@ -70,7 +79,10 @@ class Dialog:
                 answer = self._answers.get(key, default).strip()
             else:
                 offered = self._typed.get(key, default)
-                answer = _typed(f"  {QUESTIONS[key]}{f' [{offered}]' * bool(offered)}: ") or offered
+                shown = f" [{offered}{', or - for none' * (not required)}]" if offered else ""
+                answer = typed_line(f"  {QUESTIONS[key]}{shown}: ") or offered
+                if self._offers_skip and answer.lower() == SKIP:
+                    raise _Skipped
                 answer = self._typed[key] = "" if answer == "-" else answer
             if len(answer) > ANSWER_MAX or not answer.isprintable():
                 self._typed.pop(key, None)
@@ -80,6 +92,12 @@ class Dialog:
             if self._answers is not None:
                 raise InvalidArgument("it is missing", advice="add it")
 
+    def first(self, key: str) -> str:
+        """The answer to a topic's first question. It offers no earlier answer, since Enter skips the topic."""
+        self._typed.pop(key, None)
+        return self.text(key)
+
+    @interruptible()
     def secret(self, key: str) -> str:
         self._latest = key
         if self._answers is None:
@@ -91,7 +109,7 @@ class Dialog:
         return answer
 
     def flag(self, key: str) -> bool:
-        answer = self.text(key, "no").lower()
+        answer = self.text(key, "no", required=True).lower()
         if answer not in _YES | _NO:
             raise InvalidArgument("this is neither yes nor no", advice="answer with one of them")
         return answer in _YES
@@ -101,7 +119,25 @@ class Dialog:
         return self._answers is not None and key in self._answers
 
     def confirms(self, question: str) -> bool:
-        return self._answers is not None or _typed(f"{question} [Y/n] ").lower() in {"", *_YES}
+        return self._answers is not None or typed_line(f"{question} [Y/n] ").lower() in {"", *_YES}
+
+    def choice(self, question: str, choices: Sequence[str]) -> str:
+        """One of the choices, or "" for Enter. With a file, nothing is asked."""
+        while self.is_asking and (answer := typed_line(f"{question}: ").lower()):
+            if answer in choices:
+                return answer
+        return ""
+
+    @contextmanager
+    def skippable(self, on_skip: Callable[[], object]) -> Iterator[None]:
+        """After a wrong answer within the block, the user may leave it."""
+        self._is_skippable = True
+        try:
+            yield
+        except _Skipped:
+            on_skip()
+        finally:
+            self._is_skippable = self._offers_skip = False
 
     async def until_right(self, ask: Callable[[], Awaitable[T]]) -> T:
         """Call `ask`, which asks and tests, until it raises nothing. A wrong answer in a file ends the command."""
@@ -114,18 +150,17 @@ class Dialog:
                 if self._answers is not None:
                     raise WrongAnswer(f"{self._file}: {self._latest}: {error.message}", advice=error.advice) from error
                 self.say(f"That did not work: {error}")
+                if self._is_skippable:
+                    self._offers_skip = True
+                    self.say(f"Try again, or type {SKIP} to leave this topic for later.")
 
 
 class WrongAnswer(InvalidArgument):
     reason = "WRONG_ANSWER"
 
 
-def _typed(prompt: str) -> str:
-    print(wrapped(prompt, sys.stderr), end="", file=sys.stderr, flush=True)
-    line = sys.stdin.readline(4 * ANSWER_MAX)
-    if not line:
-        raise KeyboardInterrupt  # Ctrl-D
-    return line.strip()
+class _Skipped(Exception):
+    """The user leaves the topic."""
 
 
 def _answers_in(file: Path) -> Mapping[str, str]:
@@ -139,7 +174,7 @@ def _answers_in(file: Path) -> Mapping[str, str]:
             key = f"{topic}.{name}".rstrip(".")
             if key not in QUESTIONS:
                 raise WrongAnswer(f"{file}: there is no question {key[:80]}", advice="docs/setup.md lists them")
-            if not isinstance(value, str | bool):
+            if not isinstance(value, str | (int if key == "web.machines" else bool)):
                 raise WrongAnswer(f"{file}: {key} must be a text", advice="put it in quotes")
             answers[key] = str(value)
     return answers

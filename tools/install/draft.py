@@ -25,6 +25,7 @@ class Draft(msgspec.Struct):
     done: list[str] = msgspec.field(default_factory=list)
     host: str = ""
     administrator: str = ""
+    machines: int = 3
 
     def secret(self, name: str, value: bytes) -> str:
         """Keep a secret, and return what names it in a table."""

@@ -1,6 +1,5 @@
 """`watchword join`: adds this machine to a cluster, and starts its node and services."""
 
-import sys
 from typing import Final
 
 from cluster.node.configuration.options import load_configuration
@@ -8,7 +7,7 @@ from tools.host import Host
 from tools.install import nodes, starting
 from tools.nodes.join_codes import Admission, ExpiredCode, MistypedCode, NameTaken, OtherCluster, UsedCode, redeem
 from tools.output import ExitCode, Output
-from tools.prompt import STANDARD_INPUT, is_interactive, read_secret
+from tools.prompt import STANDARD_INPUT, is_interactive, read_secret, typed_line
 from tools.site.machines import CLIENT
 from watchword.client import Client
 from watchword.errors import InvalidArgument, NoConnection, WatchwordError
@@ -84,8 +83,5 @@ async def _admitted(server: str, code: str | None, name: str, address: str, outp
 
 def _typed(question: str, default: str = "") -> str:
     while True:
-        print(f"{question}{f' [{default}]' * bool(default)}: ", end="", file=sys.stderr, flush=True)
-        if not (line := sys.stdin.readline(4096)):
-            raise KeyboardInterrupt  # Ctrl-D
-        if answer := line.strip() or default:
+        if answer := typed_line(f"{question}{f' [{default}]' * bool(default)}: ") or default:
             return answer

@@ -1,11 +1,10 @@
 """`watchword setup`: asks, founds the cluster, starts its services, and says what to do next.
 
-Nothing on the machine changes before the last answer, except for the folder for backups. Each later step looks at what
-exists, so that the command continues when it is run again.
+Nothing on the machine changes before the summary is confirmed, except for the folder for backups. Each later step looks
+at what exists, so that the command continues when it is run again.
 """
 
 import copy
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Any, Final
 
@@ -14,8 +13,8 @@ from frontends.site import reading, services, texts
 from tools.cluster.services_view import services_of
 from tools.cluster.settings import settings_document
 from tools.host import DRILL_TIMER, Host
-from tools.install import ask_directory, ask_services, kits, nodes, starting
 from tools.install import draft as drafts
+from tools.install import kits, nodes, starting, topics
 from tools.install.ask_services import GATEWAY
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
@@ -28,15 +27,10 @@ from watchword.v1.administration_pb2 import ROLE_OPERATOR
 
 COMMAND: Final = "setup"
 SYNC_S: Final = 60.0
-# Each with its heading and its questions.
-TOPICS: Final[dict[str, tuple[str, Callable[[Dialog, Draft, Host], Awaitable[None]]]]] = {
-    "web": ("The portal and the console", ask_services.ask_web),
-    "directory": ("Your directory", ask_directory.ask_directory),
-    "mail": ("Email", ask_services.ask_mail),
-    "gateway": ("The first gateway", ask_services.ask_gateway),
-    "backups": ("Backups", ask_services.ask_backups),
-    "administrator": ("The administrator", ask_directory.ask_administrator),
-}
+ALONE: Final = (
+    "With one machine, sign-ins stop while it is down. Keep its backups on a network share or off-site.",
+    "To add a machine later, run: watchword machine code",
+)
 
 
 async def set_up(host: Host, dialog: Dialog, location: str = "") -> ExitCode:
@@ -44,15 +38,8 @@ async def set_up(host: Host, dialog: Dialog, location: str = "") -> ExitCode:
     draft = drafts.load(host)
     if host.is_member:
         await _continue(host, draft)
-    if draft.done:
-        dialog.say("Continuing the interrupted setup.")
-    for number, (topic, (heading, ask)) in enumerate(TOPICS.items(), 1):
-        if topic not in draft.done:
-            dialog.say(f"{number} of {len(TOPICS)}: {heading}")
-            await ask(dialog, draft, host)
-            draft.done.append(topic)
-            if dialog.is_asking:  # a file may be corrected anywhere before the next run
-                drafts.save(host, draft)
+    draft = topics.resumed(dialog, draft, host)
+    await topics.ask_all(dialog, draft, host)
     drafts.save(host, draft)
     if not host.is_member:
         dialog.say("Creating the cluster and starting its services.")
@@ -72,7 +59,7 @@ async def _continue(host: Host, draft: Draft) -> None:
         present = await client.get_site()
     if present.revision:
         draft.tables = reading.parsed(present.file)
-        draft.done = [each for each in TOPICS if each != "administrator" or each in draft.done]
+        draft.done = [each for each in topics.TOPICS if each != "administrator" or each in draft.done]
 
 
 async def _start(host: Host, draft: Draft, output: Output) -> None:
@@ -87,9 +74,18 @@ async def _start(host: Host, draft: Draft, output: Output) -> None:
         if "backups" in draft.tables:
             host.start(DRILL_TIMER)
         document, lines = await _results(client, draft, output)
-        join = await starting.join_command(host, client)
+        join = await starting.join_command(host, client, draft.machines - 1) if draft.machines > 1 else None
     document |= {"kit": str(kit.file), "passphrase": kit.passphrase, "join": join}
-    output.answer(document, "", f"{name} is running.", "", *lines, *kit.lines(), "", *starting.join_lines(join))
+    output.answer(
+        document,
+        "",
+        f"{name} is running.",
+        "",
+        *lines,
+        *kit.lines(),
+        "",
+        *(starting.join_lines(join) if join else ALONE),
+    )
 
 
 async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool) -> None:
@@ -170,13 +166,15 @@ async def _enroll(client: Client, draft: Draft) -> str | None:
 
 async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) -> ExitCode:
     """Ask about one topic, and change the site of the existing cluster."""
+    if not host.is_member and drafts.load(host).done:
+        advice = "run `watchword setup`, which lets you change each answer or start over"
+        raise FailedPrecondition("the interrupted setup has not created the cluster yet", advice=advice)
     async with session.client(timeout_s=starting.CALL_S) as client:
         present = await client.get_site()
         before = reading.parsed(present.file)
         _check_open(topic, before)
         draft = Draft(tables=copy.deepcopy(before))
-        await TOPICS[topic][1](dialog, draft, host)
-        draft.done.append(topic)
+        await topics.ask_one(dialog, draft, host, topic)
         diff = texts.difference(present.file.decode(), texts.with_tables(present.file.decode(), draft.tables))
         for line in diff:
             dialog.say(f" {line}")

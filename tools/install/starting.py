@@ -15,7 +15,7 @@ from tools.cluster.services_view import services_of
 from tools.host import AGENT, NODE, Host
 from tools.nodes.join_codes import bootstrap_address, create_code
 from tools.nodes.node_operator import write_operator_profile
-from tools.output import Output
+from tools.output import Output, continued
 from watchword.client import Client
 from watchword.errors import InvalidArgument, NotAllowed, Unavailable
 from watchword.profile import load_profile
@@ -115,11 +115,11 @@ async def start_services(host: Host, name: str, address: str, output: Output) ->
         return await services_here(client, name, output)
 
 
-async def join_command(host: Host, client: Client) -> str:
+async def join_command(host: Host, client: Client, machines: int = JOINING_MACHINES) -> str:
     """The command that the next machines run."""
     server = bootstrap_address(str(load_configuration(host.config).client))
-    return f"watchword join {server} {await create_code(client, machines=JOINING_MACHINES)}"
+    return f"watchword join {server} {await create_code(client, machines=machines)}"
 
 
 def join_lines(command: str) -> list[str]:
-    return ["On each of the two other machines, within an hour:", f"  {command}"]
+    return ["On each other machine, within an hour:", *continued(command)]
