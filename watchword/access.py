@@ -37,6 +37,8 @@ class Requirement:
     - `locked_until_ms`: when the lockout ends. With "SECOND_FACTOR", the user can still use a passkey until then.
     - `rule`, `revision`: the rule that matched, after a checked password. Empty if there is none.
     - `token_id`, `group`, `further_groups`: after "ACCEPT", as in `Verification`.
+    - `user_id`: the name to use for the rest of the sign-in, if `directory_id` belongs to a user with another name.
+    - `ambiguous`: with `only_by_rule`, the name must not be admitted as unknown or unenrolled.
     """
 
     kind: str = "SECOND_FACTOR"
@@ -49,6 +51,8 @@ class Requirement:
     group: str = ""
     further_groups: str = ""
     last_method: str = ""
+    user_id: str = ""
+    ambiguous: bool = False
 
     @property
     def accepted(self) -> bool:

@@ -39,6 +39,7 @@ class RuleCalls(Calls):
         application: str = "",
         address: str = "",
         other_names: Iterable[str] = (),
+        directory_id: str = "",
         needs_factor: bool = False,
         can_forward: bool = False,
         in_directory: bool = False,
@@ -55,6 +56,7 @@ class RuleCalls(Calls):
             request_id=self._request_id(request_id),
             user_id=text("user_id", user_id),
             other_names=[each for each in other_names if _may_be_user(each)][:OTHER_NAMES_MAX],
+            directory_id=text("directory_id", directory_id),
             needs_factor=needs_factor,
             can_forward=can_forward,
             in_directory=in_directory,
@@ -181,4 +183,6 @@ def requirement_of(message: challenges.Requirement) -> Requirement:
         group=message.group,
         further_groups=message.further_groups,
         last_method=name_of(authentication.Proof, message.last_method, "PROOF_"),
+        user_id=message.user_id,
+        ambiguous=message.ambiguous,
     )

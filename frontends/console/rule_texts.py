@@ -17,7 +17,10 @@ from watchword.toml_files import settings_in, toml_of
 
 Rule = Mapping[str, Any]
 
-LISTS: Final = ("applications", "groups", "users", "networks")
+LISTS: Final = ("applications", "groups", "users", "networks", "weekdays", "hours")
+_SEPARATORS: Final = dict.fromkeys(("applications", "networks"), r"[\s,;]+") | dict.fromkeys(
+    ("weekdays", "hours"), r"[\r\n,;]+"
+)
 _START: Final = re.compile(r"^(?:[ \t]*#.*\n)*[ \t]*\[\[[ \t]*rules[ \t]*\]\]", re.MULTILINE)
 
 
@@ -75,8 +78,9 @@ def rule_of(form: Mapping[str, str], methods: Sequence[str]) -> Rule:
     """Read the form for one rule. Values that are wrong stay as they are, so that the cluster can name them."""
     rule: dict[str, Any] = {"name": form.get("name", "").strip()}
     for option in LISTS:
-        lines = re.split(r"[\s,;]+" if option in {"applications", "networks"} else r"[\r\n]+", form.get(option, ""))
+        lines = re.split(_SEPARATORS.get(option, r"[\r\n]+"), form.get(option, ""))
         rule[option] = [each.strip() for each in lines if each.strip()]
+    rule["time_zone"] = form.get("time_zone", "").strip()
     try:
         rule["until"] = date.fromisoformat(form.get("until", ""))
     except ValueError:

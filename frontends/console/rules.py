@@ -29,6 +29,9 @@ CONDITIONS: Final = {
     "groups": said("Groups"),
     "users": said("Users"),
     "networks": said("Networks"),
+    "weekdays": said("Days of the week"),
+    "hours": said("Time periods"),
+    "time_zone": said("Time zone"),
     "until": said("Last day"),
 }
 ACTIONS: Final = {

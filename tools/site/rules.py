@@ -27,6 +27,7 @@ POLL_S: Final = 0.3
 GROUPS_S: Final = 60.0  # how long `apply` waits for the directory connector
 _HEAD: Final = "# Keep this line: it protects changes that others make meanwhile.\nrevision = {}\n\n"
 _REVISION: Final = re.compile(r"^(?:# Keep this line.*\n)?revision *= *([0-9]{1,15})[ \t\r]*$\n{0,2}", re.MULTILINE)
+_UNKNOWN: Final = {"networks": "the IP address is unknown", "groups": "a group has not been read"}
 _OUTCOMES: Final = {
     "ACCEPT": "is accepted without a second factor",
     "DENY": "is denied",
@@ -137,7 +138,8 @@ async def _apply(
     for each in checked.warnings:
         output.note(f"warning: {each.text}")
     revision, in_effect = present.revision, present.active_revision == present.revision
-    changes = not dry_run and (bool(diff) or (at_once and not in_effect))
+    has_old_offsets = any(each.kind == "time_zone_changed" for each in present.warnings)
+    changes = not dry_run and (bool(diff) or has_old_offsets or (at_once and not in_effect))
     if changes:
         if not confirmed("Replace the access rules?", yes):
             output.answer({"revision": revision, "changed": False}, "Nothing was changed.")
@@ -176,6 +178,46 @@ def _warning(warning: "RuleWarning") -> dict[str, Any]:
     return {name: getattr(warning, name) or None for name in ("kind", "rule", "subject", "users", "from_ms", "text")}
 
 
+@command(rules, "tighten")
+async def tighten(
+    session: Session,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the affected applications.")] = False,
+    yes: YesOption = False,
+) -> ExitCode:
+    """Apply network rules to unknown IP addresses too.
+
+    After an upgrade from 0.3.0, an unknown address matches only rules that deny. This command shows the applications in
+    which stricter rules would apply, and then turns off the setting lenient_unknown_address.
+
+    Exit codes: 1 if you decline.
+
+    With --json: {"changed", "affected"}; "affected" has the form of the warnings in `rules show`
+
+    For example: watchword rules tighten --dry-run
+    """
+    from watchword.v1.settings_pb2 import Settings
+
+    output = session.output
+    async with session.client() as client:
+        settings, present = await client.get_settings(), await client.get_rules()
+        if not settings.HasField("lenient_unknown_address"):
+            advice = "upgrade all nodes first"
+            raise FailedPrecondition("a node runs an earlier release", reason="CLUSTER_VERSION", advice=advice)
+        if not settings.lenient_unknown_address:
+            output.answer({"changed": False, "affected": []}, "There is nothing to change.")
+            return ExitCode.OK
+        if present.active_revision != present.revision:
+            output.note(f"warning: this preview is for revision {present.revision}, which is not in effect yet")
+        affected = (await client.replace_rules(present.file, dry_run=True)).tightened
+        if not output.as_json:
+            output.answer({}, *([each.text for each in affected] or ["No application is affected."]))
+        if changes := not dry_run and confirmed("Apply network rules to unknown addresses?", yes):
+            await client.set_settings(Settings(lenient_unknown_address=False))
+    verdict = "Network rules now apply to unknown addresses." if changes else "Nothing was changed."
+    output.answer({"changed": changes, "affected": list(map(_warning, affected))}, verdict)
+    return ExitCode.OK if changes or dry_run else ExitCode.REJECTED
+
+
 @command(rules, "explain")
 async def explain(
     session: Session,
@@ -187,10 +229,10 @@ async def explain(
 ) -> ExitCode:
     """Show which rule decides a user's sign-in.
 
-    It assumes a correct password, and why the others don't.
+    It assumes a correct password, and also shows why the other rules don't decide, and which facts are unknown.
 
     With --json: {"action", "rule", "revision", "outcome", "methods", "remember_ms", "locked_until_ms", "groups",
-    "rules": [{"name", "hit", "missed", "report_only"}]}; "rule" is null if none matches
+    "rules": [{"name", "hit", "missed", "unknown", "schedule", "report_only"}]}; "rule" is null if none matches
 
     For example: watchword rules explain alice --application vpn --address 192.0.2.7
     """
@@ -211,7 +253,14 @@ async def explain(
         "locked_until_ms": required.locked_until_ms or None,
         "groups": list(found.groups),
         "rules": [
-            {"name": each.rule, "hit": not each.missed, "missed": list(each.missed), "report_only": each.report_only}
+            {
+                "name": each.rule,
+                "hit": not each.missed,
+                "missed": list(each.missed),
+                "unknown": list(each.unknown),
+                "schedule": each.schedule or None,
+                "report_only": each.report_only,
+            }
             for each in found.matches
         ],
     }
@@ -223,15 +272,22 @@ async def explain(
 
 def _matches(found: "ExplainRulesResponse") -> list[str]:
     lines, is_decided = [], False
+    is_combined = any(each.applies and each.unknown and not each.missed for each in found.matches)
     for each in found.matches:
-        why = "not reached" if is_decided else "report only" if each.report_only else "decides"
-        lines.append(f"miss  {each.rule} ({', '.join(each.missed)})" if each.missed else f"hit   {each.rule} ({why})")
-        is_decided = is_decided or each.rule == found.rule
+        why = "report only" if each.report_only and not is_decided else "not reached"
+        if each.applies or each.rule == found.rule:
+            why, is_decided = "must be satisfied" if is_combined else "decides", not each.unknown
+        notes = [", ".join(each.missed) or why, *(_UNKNOWN.get(name, name) for name in each.unknown)]
+        lines.append(f"{'miss' if each.missed else 'hit':6}{each.rule} ({'; '.join(notes)})")
+        if each.schedule:
+            lines.append(f"      {each.schedule}")
     return lines
 
 
 def _outcome(found: "ExplainRulesResponse", kind: str, methods: list[str]) -> str:
     required = found.requirement
+    if found.user_ambiguous:
+        return "does not exist, and is rejected because the name may stand for another user"
     if found.user_barred or not (found.user_exists or kind in {"DENY", "FORWARD"}):
         return "is disabled or blocked, and can't sign in" if found.user_barred else "does not exist"
     if required.locked_until_ms:
