@@ -88,7 +88,7 @@ class UserChange:
     @signed_in
     async def console_add_person(self, _: Request, staff: Staff) -> Response:
         entries = dict.fromkeys(("user", *FIELDS), Entry("", ""))
-        return self.console.page("change-person", staff, found=None, entries=entries, welcome=True)
+        return self.console.page("change-user", staff, found=None, entries=entries, welcome=True)
 
     @signed_in
     async def console_person_added(self, request: Request, staff: Staff) -> Response:
@@ -112,7 +112,7 @@ class UserChange:
                 notice = "user_exists"
             elif not isinstance(refusal, errors.InvalidArgument):
                 raise refusal
-        return self.console.page("change-person", staff.noting(notice), found=None, entries=entries, welcome=welcome)
+        return self.console.page("change-user", staff.noting(notice), found=None, entries=entries, welcome=welcome)
 
     @signed_in
     async def console_change_person(self, request: Request, staff: Staff) -> Response:
@@ -155,5 +155,5 @@ class UserChange:
         """Render the form. After an error it is rendered without a redirect, so that it keeps the input."""
         staff = staff.noting(notice or staff.visit.notice)
         return self.console.page(
-            "change-person", staff, user=found.user_id, found=found, entries=entries, methods=METHODS
+            "change-user", staff, user=found.user_id, found=found, entries=entries, methods=METHODS
         )

@@ -99,7 +99,7 @@ class UserListPages:
             return self.console.go(address(USER, user=wanted.text), staff.visit.but(next=""))
         following = address(USERS, **{**query, "page": found.next_page_token}) if found.next_page_token else ""
         return self.console.page(
-            "people",
+            "users",
             staff,
             found=found,
             text=wanted.text,

@@ -96,7 +96,7 @@ class UserPage:
                 )
                 shown.append(Shown(title, text, each.total, buttons, needs_operator))
         return self.console.page(
-            "person",
+            "user",
             staff,
             user=found.user.user_id or user,
             found=found,
