@@ -263,7 +263,7 @@ class _Work:
             client = replace(client, certificates=(*client.certificates, operator[1])[-CERTIFICATES_KEPT:])
         if client.belongs_to_node and not client.revoked_ms:  # that node is no longer a member
             client = replace(client, revoked_ms=self.now_ms, revoked_by=client.created_by)
-        yield ROLES.name, key, _encode(client)
+        yield ROLES.name, key, ROLES.encode(client)
 
     # Codes
 

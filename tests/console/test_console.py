@@ -14,6 +14,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from cluster.state.staff import scopes
 from frontends.console import sign_in_problems, words
 from frontends.console.notices import DONE, WRONG
 from frontends.console.pages import PROOF_GOOD_S
@@ -57,6 +58,19 @@ def test_a_helpdesk_learns_that_only_operators_help_colleagues(site: Web, cluste
     assert "Ask an operator to fix this." not in signed_in(site).get("/console/person?user=bert").text
     cluster.people["bert"].user.role = administration.ROLE_AUDITOR
     assert "Ask an operator to fix this." in signed_in(site).get("/console/person?user=bert").text
+
+
+def test_a_helpdesk_is_told_once_why_a_user_is_off_limits(site: Web, cluster: FakeConsoleCluster) -> None:
+    async def refuse(*_: object, **__: object) -> None:
+        raise errors.NotAllowed("refused", reason=cluster.people["anna"].refusal)
+
+    visitor, back = signed_in(site), "/console/person?user=anna"
+    vars(cluster)["unlock_user"] = refuse
+    for refusal in sorted(scopes.REFUSALS):
+        cluster.people["anna"].refusal = refusal.upper()
+        assert WRONG[refusal] in visitor.get(back).text
+        page = visitor.post("/console/person/do", do="unlock", user="anna", back=back)
+        assert (alert(page), page.text.count(WRONG[refusal])) == (WRONG[refusal], 1)
 
 
 def test_a_token_with_a_number_is_taken_back_and_not_deleted(site: Web, cluster: FakeConsoleCluster) -> None:

@@ -3,6 +3,7 @@
 import re
 
 from tests.mutants import (
+    access,
     api,
     audit_trail,
     authority,
@@ -40,6 +41,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *promises.PROMISES,
     *audit_trail.AUDIT_TRAIL,
     *credentials.CREDENTIALS,
+    *access.MUTANTS,
     *api.API,
     *ldap_proxy.LDAP_PROXY,
     *gateways.GATEWAYS,

@@ -7,8 +7,9 @@ from cluster.state.clients.records import IssuingKey
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION, Command
 from cluster.state.core.records import ClusterIdentity, Role
-from cluster.state.core.results import Code, Reason, Result
+from cluster.state.core.results import EVENT_KINDS, Code, Reason, Result
 from cluster.state.genesis import genesis
+from cluster.state.handlers import CURRENT
 from cluster.state.members.records import Member
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify
@@ -51,7 +52,12 @@ class Driver:
         return self.raw(*(pack_group(group) for group in groups))
 
     def raw(self, *payloads: bytes) -> list[list[Result]]:
-        return self.state.apply(self.state.position.index + 1, 1, self.now_ms, payloads)
+        results = self.state.apply(self.state.position.index + 1, 1, self.now_ms, payloads)
+        unlisted = [
+            event.kind for group in results for each in group for event in each.events if event.kind not in EVENT_KINDS
+        ]
+        assert not unlisted or self.state.vocabulary is not CURRENT, f"add {unlisted} to EVENT_KINDS"
+        return results
 
     def packed(
         self, command: Command, *, client: str = OPERATOR, request_id: str | None = None, generated: bytes = b""

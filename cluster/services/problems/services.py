@@ -15,8 +15,10 @@ from cluster.state.clients.reads import get_client, list_leases
 from cluster.state.clients.records import CONNECTORS
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.records import MAILS
+from cluster.state.rules.sourced_groups import is_directory
 from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
+from cluster.state.staff import scopes
 from cluster.state.staff.records import WAITING_CHANGES
 from watchword.problems import critical, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
@@ -48,6 +50,7 @@ def of_state(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from _of_connectors(state, now_ms)
     yield from _of_mail(state, now_ms)
     yield from _of_directories(state)
+    yield from islice(_of_helpdesk_groups(state, now_ms), review.WARNINGS_MAX)
     yield from _of_phones(state)
     yield from _of_sign_ins(state, now_ms)
     for each in islice(review.problems(state, now_ms), review.WARNINGS_MAX):
@@ -92,6 +95,25 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
         if memory.error:
             text = f"the directory {name} can't be synchronized: {memory.error}"
             yield warning("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
+
+
+def _of_helpdesk_groups(state: State, now_ms: int) -> Iterator[SiteProblem]:
+    protected = set(scopes.protected_groups(state))
+    for group in (*sorted(protected), *sorted(scopes.scope_groups(state, now_ms) - protected)):
+        if group.is_read(state):
+            continue
+        if not is_directory(state, group.source):
+            advice = f"check that a directory connector named {group.source} is running"
+        elif group.report(state) is None:
+            advice = "see `watchword directory status`"
+        else:
+            advice = "correct its name, which the directory does not have"
+        if group in protected:
+            text = f'helpdesks can\'t change users until the protected group "{group}" is read: {advice}'
+            yield warning("protected_group_unread", text, subject=str(group))
+        else:
+            text = f'the group "{group}" in a helpdesk\'s scope grants nothing until it is read: {advice}'
+            yield warning("scope_group_unread", text, subject=str(group))
 
 
 def _of_phones(state: State) -> Iterator[SiteProblem]:

@@ -1,0 +1,46 @@
+"""Mutants for the declarations of commands, protected groups, helpdesk scopes, and the limits of agents."""
+
+from cluster.services.site.agents import AgentCalls
+from cluster.state.clients import leases
+from cluster.state.core import vocabulary
+from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.staff import scopes
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+from tools.failover import revocations
+from watchword.scopes import ScopeCalls
+
+GUARDS = "each command is limited in who may use it against whom"
+_STATE, _CALLS = "tests/state/test_access.py::test_", "tests/rules/test_helpdesk_scopes.py::test_"
+
+# Each is a test, and its complaint.
+_EVERY = f"{_STATE}every_command_as_each_role_against_staff_protected_users_and_users_outside_the_scope", "off limits"
+_DECLARED = f"{_STATE}a_command_without_a_declaration_cannot_be_registered", "DID NOT RAISE"
+_UNREAD = f"{_STATE}a_group_that_was_not_read_protects_everyone_and_grants_nothing", "unknown was allowed"
+_SOURCE = f"{_STATE}a_group_counts_only_from_its_own_source", "another source counted"
+_SPELLING = f"{_STATE}protection_follows_other_spellings_and_renames", "was not protected"
+_STOCK = f"{_STATE}a_helpdesk_with_a_scope_deletes_no_token_from_the_stock", "the stock was changed"
+_LEASE = f"{_STATE}only_a_machine_that_orders_certificates_holds_their_lease", "another machine held the lease"
+_OLD_NODE = f"{_CALLS}no_scope_is_sent_to_a_cluster_that_would_ignore_it", "the scope was sent"
+_FAILOVER = f"{_CALLS}a_failover_lists_and_repeats_withdrawn_services_scopes_and_protection", "not listed"
+_REPORT = f"{_CALLS}an_agent_reports_no_program_of_another_service", "another service was reported"
+
+MUTANTS = tuple(
+    Mutant(f"access-{name}", GUARDS, editing(function, old, new), Test(test), complaint)
+    for name, function, old, new, (test, complaint) in (
+        ("undeclared", vocabulary.check_declaration, "if names_users or", "if", _DECLARED),
+        ("unprotected", scopes._check_unprotected, "Membership.YES in found", "False", _EVERY),
+        ("unscoped", scopes.check, "if scope and", "if False and", _EVERY),
+        ("unread-protection", scopes._check_unprotected, "Membership.UNKNOWN in found", "False", _UNREAD),
+        ("unread-scope", scopes._is_within, "is Membership.YES", "is not Membership.NO", _UNREAD),
+        ("missing-group", SourcedGroup.is_read, " and report.exists", "", _UNREAD),
+        ("unknown-source", SourcedGroup.membership, "not is_directory(reads, self.source)", "False", _UNREAD),
+        ("other-directory", SourcedGroup.membership, "details.source != self.source", "False", _SOURCE),
+        ("namesakes", scopes._check_unprotected, "*resolver.namesakes(reads, user_id)", "", _SPELLING),
+        ("stock", scopes.check, "(users and all", "(all", _STOCK),
+        ("renewal", leases._check_machine, "name == RENEWAL", "False", _LEASE),
+        ("report", AgentCalls.ReportMachine, "allowed >= set(each.services)", "True", _REPORT),
+        ("old-node", ScopeCalls._scope, "if groups:", "if False:", _OLD_NODE),
+        ("withdrawn", revocations._machines, "elif there and", "elif False and", _FAILOVER),
+    )
+)

@@ -1,0 +1,269 @@
+"""Who may use each command against whom: staff, protected groups, helpdesk scopes, and the services of machines."""
+
+import ast
+from pathlib import Path
+
+import msgspec
+import pytest
+from msgspec import inspect
+
+from cluster.services import roles
+from cluster.state import handlers
+from cluster.state.api_keys.commands import AddApiKey, AddScopedApiKey
+from cluster.state.api_keys.records import KEY_ROLES
+from cluster.state.clients.commands import AcquireLease, AddScopedClient, RenewLease, RevokeClient
+from cluster.state.core import vocabulary
+from cluster.state.core.commands import USER_FIELDS, Command, Effect, allow
+from cluster.state.core.records import Role
+from cluster.state.core.results import EVENT_KINDS, Code
+from cluster.state.handlers import CURRENT
+from cluster.state.rules.commands import PutMemberships, ReportGroups
+from cluster.state.rules.records import GroupReport
+from cluster.state.settings.commands import SetSettings
+from cluster.state.site.commands import SetMachine
+from cluster.state.site.records import ISSUED, RENEWAL
+from cluster.state.staff.commands import OpenConsoleByCode, SetScopedRole, SetUserRole
+from cluster.state.staff.records import SCOPE_GROUPS_MAX, STAFF_ROLES
+from cluster.state.tokens.commands import DeleteToken, PutToken
+from cluster.state.tokens.records import TokenType
+from cluster.state.users.commands import PutUser, UnlockUser
+from tests.state.accounts import CLIENTS, CONSOLE, HELPDESK, HOUR_MS, Accounts, person
+from tests.state.fixtures import reloaded
+from tests.state.site import PREFIX, Site, needs_of
+
+BERLIN = ("directory:Berlin", "local:Guests")
+SCOPED = f"{PREFIX}client/berlin"
+TARGETS = frozenset({"inside", "outside", "protected", "staff"})
+
+
+def scoped_client(name="berlin", scope=BERLIN, roles=(Role.HELPDESK,)):
+    return AddScopedClient(name, roles, bytes(32), 24 * HOUR_MS, 2**60, scope)
+
+
+class Company(Accounts):
+    """Domain Admins are protected. All TARGETS have a hardware token, and all but `outside` are in Berlin."""
+
+    def __init__(self):
+        super().__init__(console_code_alone=1, protected_groups="local:Board; directory:Domain Admins")
+        self.tokens = {}
+        for name in sorted(TARGETS):
+            self.from_directory(name)
+            self.tokens[name] = self.hardware_token(name, name)
+        self.ok(SetUserRole("staff", Role.AUDITOR))
+        self.ok(scoped_client())
+        self.members(
+            inside=("berlin", "paris"), outside=("paris",), protected=("berlin", "domain admins"), staff=("berlin",)
+        )
+        self.report(*(GroupReport(name, exists=True) for name in ("berlin", "domain admins")))
+
+    def hardware_token(self, serial, user_id):
+        return self.add(PutToken(user_id, TokenType.HOTP, period_s=0, secret=self.draw(20), serial=serial))
+
+    def members(self, lease="directory", **groups):
+        self.ok(
+            PutMemberships(lease, self.network.epochs[lease], tuple(groups.items())), client=CLIENTS[Role.CONNECTOR]
+        )
+
+    def report(self, *groups, lease="directory"):
+        self.ok(ReportGroups(lease, self.network.epochs[lease], groups), client=CLIENTS[Role.CONNECTOR])
+
+    def signed_in(self, grant):
+        self.user(grant.user_id)
+        self.ok(grant)
+        assert self.ok(OpenConsoleByCode(grant.user_id, self.code(grant.user_id)), client=CONSOLE).value
+        return person(grant.user_id)
+
+    def callers(self):
+        """Yield the kind, the role, whether it has a scope, and the identity of every kind of caller."""
+        yield from (("certificate", role, False, CLIENTS[role]) for role in Role)
+        for role in sorted(STAFF_ROLES):
+            yield "console", role, False, self.signed_in(SetUserRole(f"an-{role}", role))
+        for role in sorted(KEY_ROLES):
+            self.ok(AddApiKey(role.value, bytes(32), (role,), (), HOUR_MS))
+            yield "key", role, False, f"{PREFIX}key/{role}"
+        self.ok(AddScopedApiKey("berlin", bytes(32), (Role.HELPDESK,), (), HOUR_MS, BERLIN))
+        yield "key", Role.HELPDESK, True, f"{PREFIX}key/berlin"
+        yield "certificate", Role.HELPDESK, True, SCOPED
+        yield "console", Role.HELPDESK, True, self.signed_in(SetScopedRole("bob", Role.HELPDESK, BERLIN))
+
+    def unlocks(self, user_id, client=HELPDESK):
+        result = self.run(UnlockUser(user_id), client=client)
+        return result.field or result.code.name
+
+
+def sample(kind):
+    """Any value of a type that msgspec describes."""
+    match kind:
+        case inspect.StructType():
+            return kind.cls(**{each.name: sample(each.type) for each in kind.fields if each.required})
+        case inspect.EnumType():
+            return next(iter(kind.cls))
+        case inspect.UnionType():
+            return sample(kind.types[0])
+        case inspect.TupleType():
+            return tuple(map(sample, kind.item_types))
+    plain = {inspect.StrType: "", inspect.BytesType: b"", inspect.IntType: 0, inspect.BoolType: False}
+    return plain.get(type(kind), ())
+
+
+# The expectations don't use the declared effects, so a wrong declaration fails. What is not listed must be refused.
+CONSOLE_AGAINST_STAFF = {"AddUser", "PutUser", "EnableUser", "DisableUser", "UnlockUser", "BlockUser", "UnblockUser"}
+CONSOLE_AGAINST_STAFF |= {"ForgetBrowser", "VerifyCaller", "ReviewFraudReport"}
+CONNECTOR_AGAINST_STAFF = {"AddUser", "PutUser", "MoveUser", "DisableUser", "DeleteUser"}
+
+
+def off_limits(name, kind, role, is_scoped):
+    if role is Role.HELPDESK:
+        return {"staff", "protected", *["outside"] * is_scoped}
+    if role is Role.CONNECTOR and name != "TellFormerPhone":
+        return {"protected"} if name in CONNECTOR_AGAINST_STAFF else {"protected", "staff"}
+    if role is Role.OPERATOR and (kind == "key" or (kind == "console" and name not in CONSOLE_AGAINST_STAFF)):
+        return {"staff"}
+    return set()
+
+
+def test_every_command_as_each_role_against_staff_protected_users_and_users_outside_the_scope():
+    company, reached = Company(), []
+    callers = list(company.callers())
+
+    def watch(handler):
+        return lambda *arguments: reached.append(handler) or handler(*arguments)
+
+    def passes(command, client):
+        reached.clear()
+        result = company.state.trial(company.packed(command, client=client))
+        assert reached or result.code is Code.PERMISSION_DENIED or result.field == "passkey_needed", type(command)
+        return bool(reached) or result.field == "passkey_needed"
+
+    company.state.vocabulary = CURRENT.watched(watch)
+    for command, _ in CURRENT.rows.values():
+        blank, access, name = sample(inspect.type_info(command)), command.ACCESS, command.__name__
+        fields = USER_FIELDS.intersection(command.__struct_fields__)
+        for kind, role, is_scoped, client in callers:
+            may = role in access.roles and {"certificate": True, "console": access.console, "key": access.key}[kind]
+            assert fields or passes(blank, client) is may, (name, client)
+            for field in fields:
+                values = company.tokens if field == "token_id" else {each: each for each in TARGETS}
+                aimed = {each: msgspec.structs.replace(blank, **{field: value}) for each, value in values.items()}
+                refused = {each for each in TARGETS if not passes(aimed[each], client)}
+                expected = off_limits(name, kind, role, is_scoped) if may else TARGETS
+                assert refused == expected, f"other users are off limits: {name}.{field} by {client}"
+
+
+def test_a_command_without_a_declaration_cannot_be_registered():
+    for field, declared in (
+        ("user_id", {}),
+        ("serial", {"ACCESS": allow(Role.OPERATOR)}),
+        ("whom", {"ACCESS": allow(Role.HELPDESK)}),
+        ("whom", {"ACCESS": allow(Role.OPERATOR, console=True)}),
+        ("whom", {"ACCESS": allow(Role.OPERATOR, key=True)}),
+        ("whom", {"ACCESS": allow(Role.HELPDESK, effect=Effect.FACTORS)}),
+    ):
+        command = msgspec.defstruct("New", [(field, str)], bases=(Command,), namespace={"KIND": 9999, **declared})
+        with pytest.raises(TypeError, match="New must"):
+            vocabulary.handles(command)(print)
+
+
+def test_the_methods_for_api_keys_agree_with_the_declarations():
+    of_commands = {id(row.command.ACCESS) for row in CURRENT.rows.values()}
+    changes = {method: access for method, access in roles._METHODS.items() if id(access) in of_commands}
+    without_route = {f"/watchword.v1.Authentication/{name}" for name in ("VerifyStream", "VerifyMsChap")}
+    assert {method for method, access in changes.items() if access.key} - without_route == roles.FOR_KEYS & set(changes)
+
+
+def test_the_kinds_of_events_in_the_source_are_listed():
+    """`Driver` checks the events that tests cause, including those whose kind is computed."""
+    kinds = set()
+    for path in Path(handlers.__file__).parent.rglob("*.py"):
+        for node in ast.walk(ast.parse(path.read_text())):
+            match node:
+                case ast.Call(ast.Attribute(ast.Name("context"), "event" | "done" | "change" | "changed"), [kind, *_]):
+                    choices = (kind.body, kind.orelse) if isinstance(kind, ast.IfExp) else (kind,)
+                    kinds |= {each.value for each in choices if isinstance(each, ast.Constant)}
+    assert "role_set" in kinds
+    assert kinds - set(EVENT_KINDS) == set()
+
+
+def test_a_group_that_was_not_read_protects_everyone_and_grants_nothing():
+    company = Company()
+    company.user("manual")
+    for reports in ((), [GroupReport("domain admins", is_known=False)], [GroupReport("domain admins", exists=False)]):
+        company.report(*reports)
+        assert {company.unlocks("inside"), company.unlocks("manual")} == {"protection_pending"}, "unknown was allowed"
+    company.report(GroupReport("domain admins", exists=True, problem="the server is down"))
+    assert (company.unlocks("inside"), company.unlocks("protected")) == ("OK", "protected_user")
+    assert company.unlocks("inside", SCOPED) == "outside_scope", "unknown was allowed"
+    company.ok(SetSettings((("protected_groups", "directroy:Domain Admins"),)))
+    assert company.unlocks("protected") == "protection_pending", "unknown was allowed"
+
+
+def test_a_group_counts_only_from_its_own_source():
+    company = Company()
+    company.user("labeled", group="Berlin")
+    company.user("guest", group="Domain Admins", further_groups="GUESTS")
+    company.user("chair", group="Guests; Board")
+    company.leases["other"] = Role.CONNECTOR
+    company.take_leases()
+    company.ok(PutUser("foreign", lease="other", epoch=1, source_id="1"), client=CLIENTS[Role.CONNECTOR])
+    company.report(GroupReport("berlin", exists=True), lease="other")
+    company.members("other", labeled=("berlin",), foreign=("berlin",))
+    company.members(foreign=("berlin",), outside=("guests",))
+    for name in ("labeled", "foreign", "outside"):
+        assert company.unlocks(name, SCOPED) == "outside_scope", "a group of another source counted"
+    assert (company.unlocks("guest", SCOPED), company.unlocks("chair", SCOPED)) == ("OK", "protected_user")
+    company.report()
+    assert company.unlocks("foreign") == "OK"
+
+
+def test_protection_follows_other_spellings_and_renames():
+    company = Company()
+    company.user("corp\\protected")
+    assert company.unlocks("corp\\protected") == "protected_user", "another spelling was not protected"
+    company.from_directory("renamed", former="protected")
+    company.state = reloaded(company.state)
+    assert (company.unlocks("renamed"), company.unlocks("outside", SCOPED)) == ("protected_user", "outside_scope")
+
+
+def test_a_helpdesk_with_a_scope_deletes_no_token_from_the_stock():
+    company = Company()
+    delete = DeleteToken(company.hardware_token("spare", ""))
+    assert company.run(delete, client=SCOPED).field == "outside_scope", "the stock was changed"
+    company.ok(delete, client=HELPDESK)
+
+
+def test_only_a_certificate_changes_protection_and_a_new_scope_ends_the_sessions():
+    company = Company()
+    olga = company.signed_in(SetUserRole("olga", Role.OPERATOR))
+    assert company.run(SetSettings((("protected_groups", ""),)), client=olga).field == "certificate_needed"
+    bob = company.signed_in(SetUserRole("bob", Role.HELPDESK))
+    limited = company.ok(SetScopedRole("bob", Role.HELPDESK, BERLIN))
+    assert limited.events[0].subject == "helpdesk scope=directory:Berlin;local:Guests"
+    assert company.unlocks("inside", bob) == "PERMISSION_DENIED"
+    assert not company.ok(SetScopedRole("bob", Role.HELPDESK, BERLIN)).events
+    assert company.ok(SetUserRole("bob", Role.HELPDESK)).events[0].subject == "helpdesk"
+
+
+def test_scopes_have_limits():
+    cluster = Accounts()
+    for scope in ((), ("Berlin",), ("local: ",), ("local:a;local:b",), (f"local:{'x' * 1000}",) * 3):
+        assert cluster.run(scoped_client(scope=scope)).field == "scope"
+    for held in ((Role.AUDITOR,), (Role.HELPDESK, Role.OPERATOR), (Role.HELPDESK, Role.CONNECTOR)):
+        assert cluster.run(scoped_client(roles=held)).field == "scope", "a scope would have had no effect"
+    assert cluster.run(SetSettings((("protected_groups", "Domain Admins"),))).field == "protected_groups"
+    for first in range(0, SCOPE_GROUPS_MAX, 100):
+        cluster.ok(scoped_client(f"desk-{first}", tuple(f"local:{first + each}" for each in range(100))))
+    assert cluster.run(scoped_client()).field == "scope_groups_max"
+    cluster.ok(RevokeClient("desk-0"))
+    cluster.ok(scoped_client())
+
+
+def test_only_a_machine_that_orders_certificates_holds_their_lease():
+    site, (_, account) = Site(), ISSUED["web"]
+    site.set_secret(account, b"key")
+    assert site.activate(needs=needs_of(radius=[], portal=[account])).code is Code.OK
+    branch, web = site.add_machine("branch", "radius"), site.add_machine("web", "portal")
+    acquire, renew = AcquireLease(RENEWAL, 60_000), RenewLease(RENEWAL, 1, 60_000)
+    assert site.run(acquire, client=branch).field == "machine", "another machine held the lease"
+    assert [site.run(each, client=web).code for each in (acquire, renew)] == [Code.OK, Code.OK]
+    site.run(SetMachine("web", ("radius",)))
+    assert site.run(renew, client=web).field == "machine", "another machine held the lease"
