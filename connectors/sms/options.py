@@ -1,5 +1,6 @@
 """The options of the SMS connector, each with its range. docs/site-reference.md explains them."""
 
+import re
 from typing import Annotated, Any, Literal
 
 from msgspec import Meta, Struct, field
@@ -11,7 +12,8 @@ from connectors.outgoing import Proxy
 Line = Annotated[str, Meta(pattern=r"^[^\x00-\x1f\x7f]*$", max_length=256)]
 # A number, or a name of up to 11 characters, as networks allow it.
 Sender = Annotated[str, Meta(pattern=r"^(\+?[0-9]{3,15}|[A-Za-z0-9 ._-]{1,11})$")]
-Host = Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:\[\]-]{1,260}$")]
+_HOST = r"^[A-Za-z0-9._:\[\]-]{1,260}$"
+Host = Annotated[str, Meta(pattern=_HOST)]
 # SMPP limits its strings to 5 to 15 characters, but providers issue longer ones.
 SmppString = Annotated[str, Meta(pattern=r"^[ -~]*$", max_length=64)]
 Byte = Annotated[int, Meta(ge=0, le=255)]
@@ -23,7 +25,7 @@ Pattern = Annotated[str, Meta(max_length=256)]
 class SmppOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """[smpp] A message center that speaks SMPP 3.4. `host` is one host or a list, each as HOST or HOST:PORT."""
 
-    host: Host | Annotated[list[Host], Meta(min_length=1, max_length=8)]
+    host: str | Annotated[list[Host], Meta(min_length=1, max_length=8)]
     system_id: Annotated[str, Meta(pattern=r"^[ -~]+$", max_length=64)]
     password: Secret
     port: Annotated[int, Meta(ge=1, le=65_535)] = 2775
@@ -36,6 +38,11 @@ class SmppOptions(Struct, frozen=True, forbid_unknown_fields=True):
     long_texts: Literal["parts", "payload"] = "parts"
     sender_ton: Byte | None = None
     sender_npi: Byte | None = None
+
+    def __post_init__(self) -> None:
+        # msgspec corrupts memory if a string with a pattern is in a union with a list.
+        if isinstance(self.host, str) and not re.match(_HOST, self.host):
+            raise ValueError("host is neither HOST nor HOST:PORT")
 
 
 class HttpOptions(Struct, frozen=True, forbid_unknown_fields=True):

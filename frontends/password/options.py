@@ -1,5 +1,6 @@
 """The options of a table `[ldap]`, each with its range. docs/site-reference.md explains them."""
 
+import re
 from typing import Annotated
 
 from msgspec import Meta, Struct
@@ -7,7 +8,8 @@ from msgspec import Meta, Struct
 from connectors.configuration import Secret
 from frontends.options import Seconds
 
-Attribute = Annotated[str, Meta(pattern=r"^([A-Za-z][A-Za-z0-9-]*)?\Z", max_length=64)]
+_ATTRIBUTE = r"^([A-Za-z][A-Za-z0-9-]*)?\Z"
+Attribute = Annotated[str, Meta(pattern=_ATTRIBUTE, max_length=64)]
 Domain = Annotated[str, Meta(pattern=r"^[^\s@\\/]+\Z", max_length=253)]
 # The attributes that a sign-in name is matched against, in order of precedence, and the attributes from which the
 # directory connector takes user names by default.
@@ -25,11 +27,16 @@ class LdapOptions(Struct, frozen=True, forbid_unknown_fields=True):
     password: Secret | None = None
     base: Annotated[str, Meta(max_length=512)] = ""
     login_attributes: Annotated[tuple[Attribute, ...], Meta(min_length=1, max_length=16)] = LOGIN_ATTRIBUTES
-    name_attribute: Attribute | Annotated[tuple[Attribute, ...], Meta(max_length=16)] = ""
+    name_attribute: Annotated[str, Meta(max_length=64)] | Annotated[tuple[Attribute, ...], Meta(max_length=16)] = ""
     ca_file: str = ""
     allow_plain: bool = False
     timeout_s: Seconds = 3.0
     binds_max: Annotated[int, Meta(ge=1, le=1000)] = 50
+
+    def __post_init__(self) -> None:
+        # msgspec corrupts memory if a string with a pattern is in a union with a list.
+        if isinstance(self.name_attribute, str) and not re.match(_ATTRIBUTE, self.name_attribute):
+            raise ValueError("name_attribute is not the name of an attribute")
 
     @property
     def name_attributes(self) -> tuple[str, ...]:

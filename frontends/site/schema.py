@@ -4,8 +4,6 @@ Left out is what belongs to a machine (listen addresses, the profile), what is g
 states once for all programs (the organization, the directory).
 """
 
-import atexit
-import gc
 from collections.abc import Collection
 from pkgutil import resolve_name
 from typing import Annotated, Any, Final
@@ -51,10 +49,6 @@ ROUTES: Final = (
 OF_PASSWORDS: Final = ("domains", "bind_as", "login_attributes", "name_attribute", "binds_max")
 
 Field = tuple[str, Any, Any]
-
-# With these types loaded, msgspec sometimes crashes in the interpreter's last garbage collection, which changes the
-# exit code. That collection skips frozen objects.
-atexit.register(gc.freeze)
 
 
 class AcmeOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -40,6 +40,7 @@ PLAIN_TEXTS = (
     # Sent to the configured server.
     "directory.bind_name",
     "directory.base",
+    "directory.name_attribute",
     "applications.ldap.service_accounts",
     "directory.items.base",
     "directory.items.groups",
@@ -59,6 +60,7 @@ PLAIN_TEXTS = (
     "applications.plugin.networks",
     "calls.trunk.public_address",
     "calls.rtp_ports",
+    "texts.*smpp.host",
     "texts.*http.success",
     "texts.*http.failure",
     "radius.upstream.attributes",
