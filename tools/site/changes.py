@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from cluster.services.site.secret_values import generated_value
+from cluster.state.site import directories
 from cluster.state.site.records import GENERATED
 from frontends.site import editable, services
 from frontends.site.reading import SiteError, Tables
@@ -60,6 +61,9 @@ async def activate(client: Client, text: str, replaces: int) -> int:
             if error.reason != "SECRET_CHANGED":  # another operator has generated it
                 raise
     needs = {**services.needs_of(tables), "applications": editable.index_of(text.encode(), tables)}
+    if (await client.get_status()).command_version >= directories.SINCE:
+        connectors = services.all_options_of("directory", tables)
+        needs["directories"] = [each["lease"] for each in connectors]
     return await client.activate_site(text.encode(), msgspec.json.encode(needs), replaces)
 
 

@@ -18,6 +18,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.site import contents
 from cluster.state.site.commands import ActivateSite, RecordDrill, RecordKit, RemoveSecret, RequestCheck, SetSecret
 from cluster.state.site.declarations import services_at
+from cluster.state.site.directories import retire_others
 from cluster.state.site.records import (
     APPLICATION_INDEX,
     GENERATED,
@@ -49,6 +50,7 @@ class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     uses: dict[str, tuple[str, ...]]
     applications: ApplicationIndex = ApplicationIndex()
     application_keys: dict[str, tuple[str, ...]] = {}  # by service
+    directories: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET  # the leases of their connectors
 
 
 _wanted: Final = msgspec.json.Decoder(Wanted)
@@ -96,6 +98,8 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
     _write_needs(transaction, wanted, context)
+    if wanted.directories is not msgspec.UNSET:
+        retire_others(transaction, wanted.directories, context)
     bind_secrets(transaction, wanted.uses, context)
     add_revision(transaction, command.file, wanted.applications, context)
     contents.tidy(transaction, command.file + command.needs, context)
