@@ -83,19 +83,29 @@ def save_kept(directory: Path, kept: Kept) -> None:
     replace_file(directory / "last-good", nonce + sealed)
 
 
+def memory_folder(directory: Path, options: MachineOptions) -> Path:
+    """Where files with secrets may be written. Raises InvalidArgument."""
+    parent = Path(options.runtime_directory or os.environ.get("RUNTIME_DIRECTORY") or "/dev/shm")  # noqa: S108
+    if file_system_of(parent) not in IN_MEMORY:
+        raise InvalidArgument(
+            f"{parent} is not in memory, and secrets must not reach a disk", advice=_advice(directory)
+        )
+    return parent
+
+
+def _advice(directory: Path) -> str:
+    return f"name a directory on a tmpfs as runtime_directory in {directory / OPTIONS_FILE}"
+
+
 def make_runtime(directory: Path, options: MachineOptions) -> Path:
     """A new private directory in memory. What a killed agent has left is removed. Raises InvalidArgument."""
-    parent = Path(options.runtime_directory or os.environ.get("RUNTIME_DIRECTORY") or "/dev/shm")  # noqa: S108
-    advice = f"name a directory on a tmpfs as runtime_directory in {directory / OPTIONS_FILE}"
-    if file_system_of(parent) not in IN_MEMORY:
-        raise InvalidArgument(f"{parent} is not in memory, and secrets must not reach a disk", advice=advice)
-    path = parent / f"watchword-{sha256(os.fsencode(directory.resolve())).hexdigest()[:16]}"
+    path = memory_folder(directory, options) / f"watchword-{sha256(os.fsencode(directory.resolve())).hexdigest()[:16]}"
     try:
         if os.path.lexists(path) and stat.S_ISDIR((found := path.lstat()).st_mode) and found.st_uid == os.geteuid():
             shutil.rmtree(path)
         path.mkdir(mode=0o700)  # fails if another user has put something there
     except OSError as error:
-        raise InvalidArgument(f"{path} can't be made ({error.strerror})", advice=advice) from error
+        raise InvalidArgument(f"{path} can't be made ({error.strerror})", advice=_advice(directory)) from error
     return path
 
 

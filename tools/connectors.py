@@ -28,6 +28,16 @@ ConfigOption = Annotated[
         callback=lend_credentials,
     ),
 ]
+InsteadOfSiteOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--config",
+        help="A hand-written configuration. Default: the site file, for root on a machine that runs the service.",
+        metavar="FILE",
+        show_default=False,
+        callback=lend_credentials,
+    ),
+]
 
 
 def register(app: typer.Typer) -> None:

@@ -130,10 +130,13 @@ class Session:
         self.output = Output(common.as_json, common.verbose, wide)
         self._profile = common.profile
 
-    def profile(self) -> Profile:
+    def named_profile(self) -> Path | None:
+        """The profile that --profile or the environment names."""
         named = os.environ.get(PROFILE_VARIABLE)
-        chosen = self._profile or (Path(named) if named else None)
-        return load_profile(chosen or _checked_owner(_default_profile()))
+        return self._profile or (Path(named) if named else None)
+
+    def profile(self) -> Profile:
+        return load_profile(self.named_profile() or _checked_owner(_default_profile()))
 
     def command_line(self, *words: str) -> str:
         """A next command to paste into a shell, with the profile that this command was given."""

@@ -15,7 +15,7 @@ from connectors.directory.attributes import check_losses, missing_attributes
 from connectors.directory.cluster import apply, known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.plan import Change, plan, replaced_users, still_enabled
+from connectors.directory.plan import Action, Change, plan, replaced_users, still_enabled
 from connectors.directory.reading import (
     Reader,
     Selection,
@@ -189,6 +189,8 @@ class Run:
                     await self._remember(msgspec.structs.replace(memory, waiting=waiting, error="", refusals=0))
                     return compared
             refused = await self._apply(compared.changes, memory)
+            if any(each.former_user_id or each.former_id or each.action is Action.REMOVE for each in compared.changes):
+                await follow_groups(self._client, self._configuration, self._lease)  # a name may have a new holder
         except WatchwordError as error:
             refusals = memory.refusals + 1 if isinstance(error, DirectoryRefused) else 0
             await self._remember(msgspec.structs.replace(memory, error=str(error)[:ERROR_MAX], refusals=refusals))

@@ -1,10 +1,13 @@
 """`watchword directory …`: users from Active Directory or LDAP."""
 
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from tools.connectors import ConfigOption
+from tools.connectors import InsteadOfSiteOption
 from tools.output import ExitCode
 from tools.session import Session, command, group
 
@@ -16,6 +19,9 @@ directory = group("directory", "Check and synchronize users from Active Director
 
 LeaseOption = Annotated[
     str, typer.Option("--lease", metavar="NAME", help="The lease name in the connector's configuration.")
+]
+NameOption = Annotated[
+    str, typer.Option("--directory", metavar="NAME", help="Use the site's [directories.NAME].", show_default=False)
 ]
 SameUsersOption = Annotated[
     bool,
@@ -33,7 +39,7 @@ def register(app: typer.Typer) -> None:
 
 
 @command(directory, "check")
-async def check(session: Session, config: ConfigOption) -> ExitCode:
+async def check(session: Session, config: InsteadOfSiteOption = None, name: NameOption = "") -> ExitCode:
     """Test the connection and show sample users.
 
     Nothing is changed.
@@ -41,11 +47,11 @@ async def check(session: Session, config: ConfigOption) -> ExitCode:
     With --json: {"server", "items": [{"name", "entries", "people", "sample": [{"user_id", "person"}]}], "problems":
     [{"who", "trouble", "where"}], "failed_servers": [{"server", "problem"}]}
     """
-    from connectors.directory.configuration import load_configuration
     from connectors.directory.preview import check as look
     from tools.users.directory_view import checked_document, checked_lines
 
-    found = await look(load_configuration(config))
+    async with configured(session, config, name) as configuration:
+        found = await look(configuration)
     session.output.answer(checked_document(found), *checked_lines(found))
     return ExitCode.OK
 
@@ -53,17 +59,18 @@ async def check(session: Session, config: ConfigOption) -> ExitCode:
 @command(directory, "groups")
 async def groups(
     session: Session,
-    config: ConfigOption,
+    config: InsteadOfSiteOption = None,
+    name: NameOption = "",
     part: Annotated[str, typer.Argument(metavar="[PART]", help="Part of the group's name.", show_default=False)] = "",
 ) -> ExitCode:
     """List group names for use in the configuration.
 
     With --json: {"groups": [{"name", "description"}]}
     """
-    from connectors.directory.configuration import load_configuration
     from connectors.directory.preview import groups as look
 
-    found = await look(load_configuration(config), part)
+    async with configured(session, config, name) as configuration:
+        found = await look(configuration, part)
     if session.output.as_json:
         session.output.answer({"groups": [{"name": name, "description": about} for name, about in found]})
     else:
@@ -72,7 +79,9 @@ async def groups(
 
 
 @command(directory, "plan")
-async def plan(session: Session, config: ConfigOption, same_people: SameUsersOption = False) -> ExitCode:
+async def plan(
+    session: Session, config: InsteadOfSiteOption = None, name: NameOption = "", same_people: SameUsersOption = False
+) -> ExitCode:
     """Show what a synchronization would change.
 
     All users are compared, and nothing is changed.
@@ -82,12 +91,10 @@ async def plan(session: Session, config: ConfigOption, same_people: SameUsersOpt
     With --json: {"full", "people", "changes": [{"action", "user_id", "fields"}], "departures", "run", "problems"};
     "run" is null if no approval is needed; "action" is add, change, disable or remove
     """
-    from connectors.directory.configuration import load_configuration
     from connectors.directory.run import planned
     from tools.users.directory_view import print_comparison
 
-    configuration = load_configuration(config)
-    async with client_of(configuration) as client:
+    async with configured(session, config, name) as configuration, client_of(configuration) as client:
         compared = await planned(client, configuration, by_names=same_people)
     return print_comparison(session, compared, done=False)
 
@@ -95,7 +102,8 @@ async def plan(session: Session, config: ConfigOption, same_people: SameUsersOpt
 @command(directory, "sync")
 async def sync(
     session: Session,
-    config: ConfigOption,
+    config: InsteadOfSiteOption = None,
+    name: NameOption = "",
     full: Annotated[bool, typer.Option("--full", help="Compare all users, not only recent changes.")] = False,
     same_people: SameUsersOption = False,
 ) -> ExitCode:
@@ -105,16 +113,38 @@ async def sync(
 
     With --json: as for `watchword directory plan`
     """
-    from connectors.directory.configuration import load_configuration
     from connectors.directory.run import synchronise
     from tools.progress import Progress
     from tools.users.directory_view import print_comparison
 
-    configuration = load_configuration(config)
-    async with client_of(configuration) as client:
+    async with configured(session, config, name) as configuration, client_of(configuration) as client:
         with Progress("changes") as progress:
             compared = await synchronise(client, configuration, progress.part, full=full, by_names=same_people)
     return print_comparison(session, compared, done=True)
+
+
+@command(directory, "why")
+async def why(
+    session: Session,
+    user: Annotated[str, typer.Argument(metavar="NAME", help="A logon name or email address.", show_default=False)],
+    config: InsteadOfSiteOption = None,
+    name: NameOption = "",
+) -> ExitCode:
+    """Explain why a user is or isn't synchronized.
+
+    Nothing is changed.
+
+    Exit codes: 1 if the user is not synchronized, or is disabled in Watchword.
+
+    With --json: {"accounts": [{"entry", "user_id", "enabled", "items": [{"name", "result"}], "in_cluster", "overrides",
+    "next", "problems"}], "needs_approval", "error"}; "result" is selected, selected_disabled, outside_base, filter,
+    groups or hidden; "in_cluster" is enabled, disabled, departed or missing; "next" is an action of `directory plan`
+    """
+    from connectors.directory.explaining import explain
+    from tools.users.directory_view import print_explanation
+
+    async with configured(session, config, name) as configuration, client_of(configuration) as client:
+        return print_explanation(session, await explain(client, configuration, user))
 
 
 @command(directory, "status")
@@ -135,7 +165,7 @@ async def status(session: Session, lease: LeaseOption = "directory") -> ExitCode
         running = any(each.name == lease and each.held for each in await client.list_leases())
     if connector is None:
         raise NotFound(
-            f"the connector {lease} has never run", advice="start it: watchword connector directory --config FILE"
+            f"the connector {lease} has never run", advice="add a directory with `watchword setup directory`"
         )
     document = status_document(unpacked(connector.memory), connector.approved, running=running)
     session.output.answer(document, *status_lines(document))
@@ -181,6 +211,19 @@ async def approve(
         f"run {waiting.run} may disable or remove {waiting.departures} users",
     )
     return ExitCode.OK
+
+
+@asynccontextmanager
+async def configured(session: Session, config: Path | None, name: str) -> AsyncIterator["Configuration"]:
+    """The configuration in a file, or else that of one of the site's directories."""
+    from connectors.directory.configuration import load_configuration
+    from tools.site.local import options_file
+    from watchword.errors import InvalidArgument
+
+    if config and name:
+        raise InvalidArgument("--config and --directory exclude each other", advice="leave out one of them")
+    async with options_file(session, config, "directory", name and f"directory-{name}") as file:
+        yield load_configuration(file)
 
 
 def client_of(configuration: "Configuration") -> "Client":

@@ -12,6 +12,7 @@ from tools.session import Session
 from tools.times import moment
 
 if TYPE_CHECKING:
+    from connectors.directory.explaining import Account, Explanation
     from connectors.directory.plan import Change
     from connectors.directory.preview import Preview
     from connectors.directory.run import Comparison
@@ -35,6 +36,15 @@ TROUBLES = {
     "nowhere": "is in no entry; correct it, or let the account read it:",
     "refused": "is refused by the cluster:",
     "stays": "has left the directory, and is still enabled in the cluster",
+}
+_IN_DIRECTORY = {True: "enabled", False: "disabled or expired", None: "its state can't be read"}
+_RESULTS = {
+    "selected": "selects this user",
+    "selected_disabled": "selects this user, but has enabled = false",
+    "outside_base": "the entry is outside its base or scope",
+    "filter": "the entry does not match its filter",
+    "groups": "the user is in none of its groups",
+    "hidden": "unknown, since the members of a group can't be read",
 }
 
 
@@ -197,3 +207,39 @@ def status_lines(document: dict[str, Any]) -> list[str]:
         lines += _about_replaced(document["replaced"])
         lines.append(f"to approve: watchword directory approve {document['run']}")
     return [*lines, *problem_lines(document["problems"], document["problem_count"])]
+
+
+def print_explanation(session: Session, explained: "Explanation") -> ExitCode:
+    accounts = [*map(_account_document, explained.accounts)]
+    lines = [] if accounts else ["The directory has no user with this name, or Watchword's account can't read it."]
+    for each in accounts:
+        lines += [f"{each['user_id']} ({each['entry']})", f"  in the directory: {_IN_DIRECTORY[each['enabled']]}"]
+        lines += [f"  item {item['name']}: {_RESULTS[item['result']]}" for item in each["items"]]
+        lines.append(f"  in Watchword: {each['in_cluster'].replace('missing', 'not synchronized')}")
+        if each["overrides"]:
+            lines.append(f"  set by an operator, and not synchronized: {', '.join(each['overrides'])}")
+        lines.append(f"  next run: {each['next'] or 'no change'}")
+        lines += problem_lines(each["problems"], len(each["problems"]))
+    if explained.needs_approval:
+        lines.append("The next run needs an approval; see `watchword directory status`.")
+    if explained.error:
+        lines.append(f"The next run would fail: {explained.error}")
+    document = {"accounts": accounts, "needs_approval": explained.needs_approval, "error": explained.error}
+    session.output.answer(document, *lines)
+    return ExitCode.OK if any(each["in_cluster"] == "enabled" for each in accounts) else ExitCode.REJECTED
+
+
+def _account_document(account: "Account") -> dict[str, Any]:
+    known, state = account.known, "missing"
+    if known is not None:
+        state = "enabled" if known.person.enabled else "departed" if known.left_ms else "disabled"
+    return {
+        "entry": account.entry.name,
+        "user_id": account.user_id,
+        "enabled": account.entry.enabled,
+        "items": [{"name": name, "result": result} for name, result in account.results],
+        "in_cluster": state,
+        "overrides": sorted(known.overrides) if known else [],
+        "next": _verb(account.change) if account.change else None,
+        "problems": problems_document(account.problems),
+    }

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from tools.connectors import ConfigOption, connectors, missing_library, until_stopped
+from tools.connectors import ConfigOption, InsteadOfSiteOption, connectors, missing_library, until_stopped
 from tools.output import ExitCode
 from tools.session import Session, command, group
+from tools.site.local import options_file
 from tools.times import moment
 
 if TYPE_CHECKING:
@@ -81,9 +82,9 @@ async def connector(session: Session, config: ConfigOption) -> ExitCode:
 
 
 @command(mail, "preview")
-def preview(
+async def preview(
     session: Session,
-    config: ConfigOption,
+    config: InsteadOfSiteOption = None,
     template: TemplateOption = Template.NEW_USER,
     language: LanguageOption = "",
     html: Annotated[bool, typer.Option("--html", help="Print the HTML.")] = False,
@@ -92,11 +93,12 @@ def preview(
 
     With --json: {"subject", "text", "html", "notices"}
     """
-    configuration = load(session, config)
-    if isinstance(configuration, ExitCode):
-        return configuration
-    show_notices(session, configuration)
-    text = configuration.sample(template.value, language)
+    async with options_file(session, config, "mail") as file:
+        configuration = load(session, file)
+        if isinstance(configuration, ExitCode):
+            return configuration
+        show_notices(session, configuration)
+        text = configuration.sample(template.value, language)
     lines = text.html.splitlines() if html else [f"Subject: {text.subject}", "", *text.plain.splitlines()]
     document = {"subject": text.subject, "text": text.plain, "html": text.html, "notices": [*configuration.notices]}
     session.output.answer(document, *lines)
@@ -109,7 +111,7 @@ async def send_test(
     address: Annotated[
         str, typer.Argument(metavar="ADDRESS", help="The recipient's email address.", show_default=False)
     ],
-    config: ConfigOption,
+    config: InsteadOfSiteOption = None,
     template: TemplateOption = Template.NEW_USER,
     language: LanguageOption = "",
 ) -> ExitCode:
@@ -119,14 +121,15 @@ async def send_test(
 
     With --json: {"result", "error"}; "result" is accepted, later, never or unknown
     """
-    configuration = load(session, config)
-    if isinstance(configuration, ExitCode):
-        return configuration
-    from connectors.mail.refusals import SEE_TEST, explained
-    from connectors.mail.trial import send_sample
+    async with options_file(session, config, "mail") as file:
+        configuration = load(session, file)
+        if isinstance(configuration, ExitCode):
+            return configuration
+        from connectors.mail.refusals import SEE_TEST, explained
+        from connectors.mail.trial import send_sample
 
-    show_notices(session, configuration)
-    delivery = await send_sample(configuration, address, template.value, language, session.output.note)
+        show_notices(session, configuration)
+        delivery = await send_sample(configuration, address, template.value, language, session.output.note)
     accepted = delivery.fate.value == "accepted"
     why = explained(delivery.why).removesuffix(f": {SEE_TEST}")
     line = "the email server accepted it" if accepted else f"the email server did not accept it: {why}"

@@ -8,10 +8,21 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from tools.connectors import InsteadOfSiteOption
 from tools.output import ExitCode, Output
 from tools.prompt import read_secret
-from tools.session import Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command, paragraphs
-from tools.unit_credentials import lend_credentials
+from tools.session import (
+    Common,
+    Group,
+    JsonOption,
+    ProfileOption,
+    Session,
+    VerboseOption,
+    begin_group,
+    command,
+    paragraphs,
+)
+from tools.site.local import options_file
 from watchword.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
@@ -23,12 +34,12 @@ if TYPE_CHECKING:
 
 HELP = """Show and check the settings for Microsoft Entra ID.
 
-`watchword web entra --config FILE` also fetches Watchword's public URLs and Microsoft's keys. docs/entra.md has
+`watchword web entra` also fetches Watchword's public URLs and Microsoft's keys. docs/entra.md has
 all steps.
 
 Exit codes: 1 if a check fails; 2 if the configuration is wrong.
 
-For example: watchword web entra --config /var/lib/watchword-web/web.toml
+For example: watchword web entra
 
 With --json: {"values", "checks": [{"what", "is_fine", "advice"}]}
 """
@@ -36,33 +47,13 @@ COLUMNS = ("USER", "ACCOUNT", "STATE")
 NO_ACCOUNT, NOT_REGISTERED, REGISTERED, REFUSED = "no account", "not registered", "registered", "refused"
 UNKNOWN = "unknown"
 
-ConfigOption = Annotated[
-    Path,
-    typer.Option(
-        "--config",
-        help="The configuration of the web program.",
-        metavar="FILE",
-        show_default=False,
-        callback=lend_credentials,
-    ),
-]
-
 entra = typer.Typer(name="entra", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=Group)
 
 
 @entra.callback(invoke_without_command=True)
 def show(
     context: typer.Context,
-    config: Annotated[
-        Path | None,
-        typer.Option(
-            "--config",
-            help="The configuration of the web program.",
-            metavar="FILE",
-            show_default=False,
-            callback=lend_credentials,
-        ),
-    ] = None,
+    config: InsteadOfSiteOption = None,
     profile: ProfileOption = None,
     as_json: JsonOption = False,
     verbose: VerboseOption = False,
@@ -70,19 +61,17 @@ def show(
     if context.invoked_subcommand is not None:
         begin_group(context, profile, as_json, verbose)
         return
-    output = Output(as_json, verbose)
-    if config is None:
-        raise typer.Exit(int(output.wrong_use("--config is missing", "add --config FILE, or a command from --help")))
-    raise typer.Exit(int(print_values(config, output)))
-
-
-def print_values(config: Path, output: Output) -> ExitCode:
     import asyncio
 
+    before = context.obj if isinstance(context.obj, Common) else Common()
+    raise typer.Exit(int(asyncio.run(print_values(Session(before.then(profile, as_json, verbose)), config))))
+
+
+async def print_values(session: Session, config: Path | None) -> ExitCode:
     from frontends.entra.checks import check_all
     from frontends.entra.service import AUTHORIZE, DISCOVERY
 
-    web, options, access = loaded(config)
+    web, options, access = await loaded(session, config)
     base = web.base.removesuffix(":443")
     values = {
         "Name": f"{web.organisation or 'Watchword'} (shown to users; can't be changed later)",
@@ -93,8 +82,8 @@ def print_values(config: Path, output: Output) -> ExitCode:
         "Its permissions of Microsoft Graph": "openid, profile (delegated), with admin consent",
         "Its optional claim for ID tokens": "upn",
     }
-    checks = asyncio.run(check_all(options, base, access))
-    output.answer(
+    checks = await check_all(options, base, access)
+    session.output.answer(
         {
             "values": values,
             "checks": [{"what": each.what, "is_fine": each.is_fine, "advice": each.advice} for each in checks],
@@ -108,10 +97,10 @@ def print_values(config: Path, output: Output) -> ExitCode:
     return ExitCode.OK if all(each.is_fine for each in checks) else ExitCode.REJECTED
 
 
-def loaded(config: Path) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
+async def loaded(session: Session, config: Path | None) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
     """Load the options, the `[entra]` table, and the HTTP settings for reaching Microsoft.
 
-    No secret is read, so a copy of the file is enough. Raises InvalidArgument.
+    No secret of `config` is read, so a copy of the file is enough. Raises InvalidArgument.
     """
     from connectors.configuration import load_options
     from connectors.outgoing import http_access
@@ -120,10 +109,11 @@ def loaded(config: Path) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
     from frontends.web_server.options import WebOptions
 
     try:
-        options = load_options(config, WebOptions, MANUAL)
-        if options.entra is None:
-            raise InvalidArgument(f"{config} has no table [entra]", advice="see docs/examples/entra.toml")
-        return options, options.entra, http_access(options.entra, config.absolute().parent, "entra.")
+        async with options_file(session, config, "entra") as file:
+            options = load_options(file, WebOptions, MANUAL)
+            if options.entra is None:
+                raise InvalidArgument(f"{file} has no table [entra]", advice="see docs/examples/entra.toml")
+            return options, options.entra, http_access(options.entra, file.absolute().parent, "entra.")
     except ConfigurationError as error:
         raise InvalidArgument(error.problem, advice=error.advice) from error
 
@@ -131,7 +121,6 @@ def loaded(config: Path) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
 @command(entra, "people", has_table=True)
 async def people(
     session: Session,
-    config: ConfigOption,
     application: Annotated[
         str,
         typer.Option(
@@ -140,6 +129,7 @@ async def people(
             show_default=False,
         ),
     ],
+    config: InsteadOfSiteOption = None,
     register: Annotated[bool, typer.Option("--register", help="Register users who are not yet registered.")] = False,
     bind: Annotated[
         bool, typer.Option("--bind", help="Write the accounts that were found into `people_file`.")
@@ -159,7 +149,9 @@ async def people(
     from frontends.entra.graph import BUSY, accounts_of, connected
     from frontends.entra.service import DISCOVERY
 
-    web, options, access = loaded(config)
+    web, options, access = await loaded(session, config)
+    if bind and config is None:
+        raise InvalidArgument("--bind writes a file beside the configuration", advice="add --config FILE")
     if bind and not options.people_file:
         raise InvalidArgument("the table [entra] has no people_file", advice='add people_file = "people.csv"')
     secret = read_secret("client secret")
@@ -184,7 +176,7 @@ async def people(
                 states[account] = (
                     REGISTERED if status < 300 else UNKNOWN if status in BUSY or status >= 500 else REFUSED
                 )
-    if bind:
+    if bind and config:
         write_users(config.absolute().parent / options.people_file, options.tenant_id, found)
     print_users(session.output, found, states, method)
     return ExitCode.REJECTED if {REFUSED, UNKNOWN}.intersection(states.values()) else ExitCode.OK

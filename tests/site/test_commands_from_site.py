@@ -1,0 +1,134 @@
+"""Everyday checks take their options and secrets from the site file, through this machine's agent."""
+
+import asyncio
+import json
+from contextlib import closing
+
+import pytest
+
+from cluster.state.rules import revisions
+from frontends.entra import checks
+from tests.connectors.directory import openldap
+from tests.connectors.directory.servers import ldif
+from tests.connectors.directory.test_directories import GROUPS, PEOPLE, entry
+from tests.rules.organization import organization
+from tests.services.certificates import Authority
+from tests.setup.hosts import FolderHost
+from tests.setup.test_mistakes import relay  # noqa: F401 - a fixture
+from tests.web.entra import CLIENT, TENANT
+from tools import host as hosts
+from tools.main import run
+from tools.site import changes
+from tools.site.machines import enroll
+
+ENTRIES = [
+    *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
+    *map(entry, ("anna", "berta")),
+    entry("carl", employeeType="guest"),
+    entry("dora", objectClass="extensibleObject", nsAccountLock="TRUE"),
+    ldif(f"uid=emil,{openldap.BASE}", "inetOrgPerson", uid="emil", cn="emil", sn="emil"),
+    ldif(f"cn=vpn,{GROUPS}", "posixGroup", gidNumber="1", memberUid=["anna", "carl", "dora", "emil"]),
+]
+
+
+def directory(table, url):
+    return f"""
+[{table}]
+kind = "ldap"
+servers = ["{url}"]
+ca_file = "secret:ca"
+bind_name = "{openldap.READER}"
+password = "secret:bind"
+[[{table}.items]]
+name = "VPN"
+base = "{PEOPLE}"
+filter = "(!employeeType=guest)"
+groups = ["vpn"]
+"""
+
+
+@pytest.fixture
+async def org(tmp_path, monkeypatch):
+    """A cluster with one enrolled machine, whose agent need not run."""
+    host = FolderHost.new(tmp_path / "vpn-1")
+    monkeypatch.setattr(hosts, "this_host", lambda: host)
+    async with organization(tmp_path) as org:
+        await enroll(org.operator, "vpn-1", host.agent, (org.server.address,))
+        yield org
+
+
+@pytest.fixture
+async def slapd(org, tmp_path):
+    with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(ENTRIES))) as slapd:
+        await changes.store_secret(org.operator, "bind", openldap.READER_PASSWORD.encode())
+        await changes.store_secret(org.operator, "ca", slapd.ca_file.read_bytes())
+        yield slapd
+
+
+async def test_directory_commands_need_no_file(org, slapd, capsys):
+    async def result(*words, code=0):
+        assert await org.command("directory", *words, "--json") == code, capsys.readouterr()
+        return json.loads(capsys.readouterr().out)
+
+    await changes.activate(org.operator, directory("directories.east", slapd.url), 0)
+    assert (await result("check"))["server"] == slapd.url
+    assert len((await result("groups", "vp", "--directory", "east"))["groups"]) == 1
+    assert (await result("why", "anna", code=1))["accounts"][0]["next"] == "add"
+    assert (await result("plan"))["changes"] == (await result("sync"))["changes"] != []
+    assert (await result("why", "CORP\\Anna"))["accounts"][0]["in_cluster"] == "enabled"
+    for name, words in {
+        "berta": "none of its groups",
+        "carl": "does not match its filter",
+        "dora": "disabled or expired",
+        "emil": "outside its base",
+        "*": "no user with this name",
+    }.items():
+        assert await org.command("directory", "why", name) == 1
+        assert words in capsys.readouterr().out
+    assert await org.command("directory", "sync", "--directory", "west") == 2
+    assert "one of: east" in capsys.readouterr().err
+
+
+async def test_mail_and_entra_commands_need_no_file(org, relay, capsys, monkeypatch):  # noqa: F811
+    async def no_checks(*_):  # they would connect to Microsoft
+        return []
+
+    monkeypatch.setattr(checks, "check_all", no_checks)
+    assert await org.command("mail", "preview") == 2
+    assert "does not run the service mail" in capsys.readouterr().err
+    site = f"""
+organization.name = "Example Ltd"
+web.address = "https://mfa.example.org"
+applications.entra = {{kind = "entra", tenant_id = "{TENANT}", client_id = "{CLIENT}"}}
+[mail]
+sender = "mfa@example.org"
+server = {{host = "127.0.0.1", port = {relay[0].partition(":")[2]}, tls = "none", user = "mfa", password = "secret:m"}}
+"""
+    await changes.store_secret(org.operator, "m", b"mail-password")
+    await changes.activate(org.operator, site, 0)
+    assert await org.command("mail", "preview") == 0
+    assert "Example Ltd" in capsys.readouterr().out
+    await org.command("mail", "test", "anna@example.org")
+    assert relay[1] == [b"\0mfa\0mail-password"]
+    assert await org.command("web", "entra") == 0
+    assert "https://mfa.example.org/entra" in capsys.readouterr().out
+
+    foreign = org.profile("auditor")
+    foreign.with_suffix(".ca").write_bytes(Authority().certificate_pem)
+    code = await asyncio.to_thread(run, ["mail", "preview", "--profile", str(foreign)])
+    assert code == 2, "the agent of another cluster was used"
+
+
+async def test_new_rules_do_not_wait_for_a_removed_directory(org, slapd):
+    east, west = (directory(f"directories.{name}", slapd.url) for name in ("east", "west"))
+    await changes.activate(org.operator, east + west, 0)
+    for name in ("east", "west"):
+        assert await org.command("directory", "sync", "--directory", name) == 0
+    by_hand = org.role("connector")
+    await by_hand.report_groups("by-hand", (await by_hand.acquire_lease("by-hand", 60)).epoch, [])
+
+    await changes.activate(org.operator, east, 1)
+
+    awaited = revisions.directories(org.node.state, org.node.now_ms)
+    assert awaited.keys() == {"directory-east", "by-hand"}, "rules wait for the wrong directories"
+    assert await org.operator.get_connector("directory-west") is None
