@@ -210,6 +210,7 @@ async def test_an_agent_can_call_only_the_methods_of_agents(site: Site) -> None:
         *(f"Site/{name}" for name in ("Follow", "Deliver", "IssueCertificate", "StoreCertificate", "ReportMachine")),
         *(f"Cluster/{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "GetStatus")),
         "Site/SetLocation",  # only its own
+        "Site/ReportProblems",
         "Cluster/ReportFailedServers",
         "Administration/RenewClient",
         "Cluster/GetAuthority",
