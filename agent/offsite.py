@@ -53,6 +53,8 @@ class OffsiteWatch:
         status = await self._backups.status(client)
         if status is not None and status.node.serving:  # a node without a quorum doesn't know what it lacks
             index = max(status.node.applied_index, status.node.commit_index)
+            if status.node.archive.idle and index == status.node.applied_index:
+                index = min(index, status.node.archive.archived_index)
             self._freshness.note(f"{status.incarnation.counter}-{status.incarnation.id[:8]}", index, self._asked_s)
         self._freshness.take(self._progress)
 

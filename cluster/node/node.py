@@ -222,6 +222,7 @@ class Node:
         self._backups = backups_of(self._consensus, log)
         self._trail = TrailReader(prepared.opened.directory / DIRECTORY, lambda: self._consensus.state)
         self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
+        self._views.offsite = self._site.offsite_copy
         self._console = self._console_service()
         self._gate = self._make_gate(measures)
         self._client_port = ClientPort(

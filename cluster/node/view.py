@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.node.backup.automatic_backups import AutomaticBackups
+from cluster.node.backup.sharing import Folder
 from cluster.node.clock import log_ahead_ms
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.peer_problems import PeerProblems
@@ -25,6 +26,7 @@ from cluster.state.settings.declarations import unsafe_settings
 from cluster.state.staff.records import WAITING_CHANGES
 from datastore.keys import key_text
 from watchword.v1 import cluster_pb2
+from watchword.v1.site_pb2 import OffsiteCopy
 from watchword.version import __version__
 
 ROLES: Final = {
@@ -43,6 +45,7 @@ class ClusterViews:
     def __init__(self, consensus: Consensus, archiving: AutomaticBackups | None = None) -> None:
         self._consensus = consensus
         self.archiving = archiving
+        self.offsite: Callable[[], OffsiteCopy | None] = lambda: None
         self.peer_problems = PeerProblems(consensus)
         self.serving = False  # what the health service answers
 
@@ -131,7 +134,7 @@ class ClusterViews:
             events_failing=bool(consensus.observation.events.trouble),
             heard_ms_ago=0,
             command_version=consensus.state.vocabulary.version,
-            archive=_archive(self.archiving),
+            archive=_archive(self.archiving, self.offsite()),
             problems=map(_problem, consensus.observation.problems.all()),
         )
 
@@ -149,7 +152,7 @@ def last_backup(state: State) -> cluster_pb2.LastBackup | None:
     return cluster_pb2.LastBackup(made_ms=record.made_ms, made_by=made_by, index=record.index)
 
 
-def _archive(archiving: AutomaticBackups | None) -> cluster_pb2.ArchiveStatus | None:
+def _archive(archiving: AutomaticBackups | None, offsite: OffsiteCopy | None) -> cluster_pb2.ArchiveStatus | None:
     if archiving is None:
         return None
     now = archiving.status()
@@ -159,7 +162,18 @@ def _archive(archiving: AutomaticBackups | None) -> cluster_pb2.ArchiveStatus | 
         backup_index=now.backup_index,
         backup_age_ms=_milliseconds(now.backup_age_s),
         recovery_point_ms=_milliseconds(now.recovery_point_s),
+        surviving_recovery_point_ms=surviving_point_ms(now.folder, _milliseconds(now.recovery_point_s), offsite),
+        folder=now.folder,
+        idle=now.is_idle,
     )
+
+
+def surviving_point_ms(folder: Folder, point_ms: int | None, offsite: OffsiteCopy | None) -> int | None:
+    """The recovery point of a shared folder or a current off-site copy, whichever is better; None without either."""
+    points = [point_ms] if folder is Folder.SHARED and point_ms is not None else []
+    if offsite is not None and offsite.confirmed and not offsite.overdue:
+        points.append(offsite.age_ms)
+    return min(points, default=None)
 
 
 def _milliseconds(seconds: float | None) -> int | None:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from cluster.state.api_keys import keys as api_keys
 from cluster.state.challenges import challenge_ends, rate_limits
-from cluster.state.clients.records import ROLES
+from cluster.state.clients.records import CONNECTORS, LEASES, ROLES
 from cluster.state.core import codec, digest, event_details
 from cluster.state.core.codec import Envelope
 from cluster.state.core.commands import Barrier, Command
@@ -51,7 +51,7 @@ from cluster.state.loading import load_store
 from cluster.state.members import membership
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.deciding import NO_RULES
-from cluster.state.rules.records import ACTIVE, RULE_LISTS, RuleList
+from cluster.state.rules.records import ACTIVE, DIRECTORY_REPORTS, RULE_LISTS, RuleList
 from cluster.state.sessions import revocation, sessions
 from cluster.state.settings.records import SETTINGS, Rules, Settings
 from cluster.state.sign_in import continuations, tallies
@@ -67,6 +67,8 @@ Record = tuple[str, bytes, bytes]  # table, key, packed value
 R = TypeVar("R")
 
 _encode: Final = msgspec.msgpack.Encoder().encode
+# Connectors rewrite these tables all the time, and do so again after a restore.
+_ROUTINE: Final = frozenset(each.name for each in (LEASES, CONNECTORS, DIRECTORY_REPORTS))
 
 
 class At(Protocol):
@@ -135,6 +137,8 @@ class State:
         "_settings",
         "_store",
         "access_rules",
+        "changed_index",
+        "changed_ms",
         "pseudonyms",
         "signed_in_ms",
         "vocabulary",
@@ -150,6 +154,8 @@ class State:
         self._store = store
         self._counted: tallies.Counted = Counter()  # the sign-ins of the entry which is being applied
         self.signed_in_ms = 0  # the time of the last sign-in; it is not stored, and no command depends on it
+        # The last entry that the archive needs at once. These are not stored either.
+        self.changed_index, self.changed_ms = position.index, position.stamp_ms
         self._requests = requests
         self.pseudonyms = Pseudonyms(store.single(REQUEST_KEY).key)
         self._rule_list: RuleList | None = None
@@ -286,6 +292,7 @@ class State:
         before = self._position
         now_ms = self._advance(index, term, stamp_ms)
         transaction = Transaction(self._store)
+        self.changed_index, self.changed_ms = index, now_ms
         membership.configure(transaction, voters, learners, now_ms)
         self._store.commit(transaction.writes)
         if transaction.touches_unpacked:
@@ -301,6 +308,8 @@ class State:
         assert 0 <= stamp_ms < 2**63, f"entry {index} has no sensible stamp"
         # Stamps never decrease. If one did, the log time would stand still.
         self._now_ms = now_ms = max(stamp_ms, before.stamp_ms)
+        if term != before.term:
+            self.changed_index, self.changed_ms = index, now_ms
         self._requests.advance(now_ms, self._settings.request_ids_kept_ms)
         continuations.forget(self._store, now_ms)
         challenge_ends.forget(self._store, now_ms)
@@ -368,6 +377,8 @@ class State:
         """Run the handler, and commit its writes unless it refuses or fails."""
         result, transaction = self._run(envelope, command, now_ms)
         if transaction is not None:
+            if self.changed_index <= self._position.index and _changes_data(transaction, result):
+                self.changed_index, self.changed_ms = self._position.index + 1, now_ms
             if self._identity.command_version >= tallies.SINCE:
                 tallies.count(self._counted, transaction, result.events)
             self._store.commit(transaction.writes)
@@ -423,6 +434,11 @@ class State:
                 self._rule_list, self.access_rules = rule_list, rule_revisions.index_of(self, rule_list)
             except Refused:
                 raise DamagedState(RULE_LISTS.name, "the rules can't be read") from None
+
+
+def _changes_data(transaction: Transaction, result: Result) -> bool:
+    tables = {name for name, _ in transaction.writes}
+    return not tables <= _ROUTINE or (bool(result.events) and LEASES.name not in tables)
 
 
 def _unpacked(index: int, payloads: Sequence[bytes], known: int) -> list[tuple[int, list[Envelope | None]]]:

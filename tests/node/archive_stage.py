@@ -19,6 +19,7 @@ from cluster.raft.entries import pack_groups, stamp_of
 from cluster.raft.messages import Group
 from cluster.state.apply import Snapshot, State
 from cluster.state.core.codec import pack, pack_group
+from cluster.state.core.commands import Command
 from cluster.state.users.commands import AddUser
 from datastore.archive_directory import list_directory, read_entries
 from datastore.datafile import read_data_file
@@ -101,6 +102,11 @@ class Stage:
             command = pack(AddUser(f"user-{index}"), request_id=f"r{index}", client=OPERATOR)
             data = pack_groups(self.clock.wall_ms(), [Group(b"g" * 16, pack_group([command]))])
             self.entries.append(JournalEntry(data, index, term))
+
+    def commit_command(self, command: Command, client: str) -> None:
+        index = len(self.entries) + 1
+        group = Group(b"g" * 16, pack_group([pack(command, request_id=f"r{index}", client=client)]))
+        self.entries.append(JournalEntry(pack_groups(self.clock.wall_ms(), [group]), index, 1))
 
     # The contents of the directory
 

@@ -267,6 +267,6 @@ def _problems(node: cluster.NodeStatus) -> list[dict[str, Any]]:
     return [{"name": each.name, "since": each.since, "text": each.text} for each in node.problems]
 
 
-def _archive(archive: cluster.ArchiveStatus) -> dict[str, int | None]:
+def _archive(archive: cluster.ArchiveStatus) -> dict[str, int | str | None]:
     known = {field.name: value for field, value in archive.ListFields()}
     return {field.name: known.get(field.name) for field in archive.DESCRIPTOR.fields}

@@ -12,6 +12,7 @@ from typing import Any, Final
 import httpx
 
 from agent import backups, directory
+from cluster.node.backup.mounts import mounts_for
 from cluster.state.members.records import MEMBERS_MAX
 from connectors.outgoing import problem_of
 from datastore.backup_files import BackupFiles
@@ -187,6 +188,8 @@ async def prepare_folder(host: Host, given: str) -> None:
 
     def make() -> Path:
         folder = backups.allowed_folder(given, directory.load_options(host.agent).backup_folders)
+        if point := mounts_for(folder, host.root).missing_for(folder):
+            raise InvalidArgument(f"{point} is in /etc/fstab, but is not mounted", advice=f"run: mount {point}")
         folder.mkdir(mode=0o700, exist_ok=True)
         # A folder with files keeps its owner, since others may need them. A new file system has only lost+found.
         if folder.stat().st_uid == 0 and {each.name for each in folder.iterdir()} <= {"lost+found"}:

@@ -23,14 +23,23 @@ def drill(
     live: Annotated[
         bool, typer.Option("--live", help="Make a new backup of the cluster first. This is the default without --from.")
     ] = False,
+    stored: Annotated[
+        bool, typer.Option("--stored", help="Test the site's backup folder, or the folder in --from.")
+    ] = False,
+    kit: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Test the off-site copies, with this recovery kit.", show_default=False),
+    ] = None,
     kek: KekOption = None,
     endpoint: EndpointOption = None,
 ) -> int:
     """Test that a backup can be restored.
 
     The command creates a backup, restores it to a temporary node on loopback, compares the data, signs in a test user
-    on that node, and cleans up. It only asks the cluster for the backup and its status, and records the result there
-    for the console. With --from, it does not contact the cluster.
+    on that node, and cleans up. With --from alone, it does not contact the cluster.
+
+    With --stored or --kit, it restores the newest stored backup and the archive after it, as you would after a
+    disaster, and `watchword status` reports a failure. If the site file has no [backups], --stored works like --live.
 
     If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
 
@@ -40,7 +49,7 @@ def drill(
     "seconds"}]}, and "error" and "message" if a step failed; recovery_point_seconds is the age of the data that came
     back, recovery_time_seconds the time from the verified backup to the first sign-in
 
-    For example: watchword drill --live --json
+    For example: watchword drill --stored --json
     """
     from tools.kek_source import required_keys
     from tools.restore.drill_run import Asked, drill_command
@@ -49,4 +58,14 @@ def drill(
         raise InvalidArgument(
             "--from cannot be combined with --live or --endpoint", field="from", advice="use one of them"
         )
-    return drill_command(session, Asked(source, required_keys(session, kek), endpoint))
+    if live + stored + bool(kit) > 1 or (kit and source):
+        raise InvalidArgument("the options name more than one backup to test", advice="use --live, --stored or --kit")
+    if kit is not None:
+        from datastore.keys import parse_kek
+        from datastore.recipients import OpeningKeys
+        from tools.install import kit_file, kits
+
+        opened = kits.read(kit, session.output)
+        keys = OpeningKeys((parse_kek(kit_file.KEK, opened.files[kit_file.KEK]),))
+        return drill_command(session, Asked(None, keys, endpoint, is_stored=True, kit=opened))
+    return drill_command(session, Asked(source, required_keys(session, kek), endpoint, stored))

@@ -18,8 +18,10 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.directory import BackupDirectory
 from cluster.node.backup.directory_contents import DirectoryContents, seconds_behind, start_after
+from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.problems import WorkProblems, defect, describe
 from cluster.node.offload import SingleTaskWorker
+from cluster.state.apply import State
 from datastore.archive import ArchiveSummary
 from datastore.retention import DatedBackup
 from datastore.segment import JournalEntry
@@ -42,6 +44,8 @@ class AppliedLog(Protocol):
 
     @property
     def leads(self) -> bool: ...
+    @property
+    def state(self) -> State: ...
     @property
     def base_index(self) -> int:
         """The index after which entries are still in memory."""
@@ -87,6 +91,7 @@ class Archiver:
         self._took_over = self._writes_fail = False
         self._ahead_since: float | None = None
         self._logged_gap = (0, 0)
+        self._idle = IdleEntries(lambda: applied.state, applied.stamp_after)
         self.wants_backup = False
 
     @property
@@ -96,6 +101,12 @@ class Archiver:
             return self._applied.base_index
         return start_after(self.seen, self._begun, self._applied.base_index)
 
+    def through(self, index: int) -> int:
+        """The last entry whose data a copy up to `index` has: see `idle_entries`."""
+        if self.seen is not None:
+            self._idle.note(self.seen.tip)
+        return self._idle.through(index)
+
     def lag_s(self, now_ms: int) -> float | None:
         """How long the oldest entry that is not archived has waited for this archiver. None before the first listing.
 
@@ -103,7 +114,7 @@ class Archiver:
         """
         if self.seen is None:
             return None
-        after = max(self.seen.tip, self.needed_index or 0)
+        after = self.through(max(self.seen.tip, self.needed_index or 0))
         age_s = seconds_behind(after, self._applied.applied_index, now_ms, self._applied.stamp_after)
         return min(age_s, self._monotonic() - self._began_at)
 
@@ -179,14 +190,15 @@ class Archiver:
 
     def _listed(self, seen: DirectoryContents, applied_index: int) -> None:
         """Process a directory listing. `applied_index` is this node's applied index when the listing began."""
-        if not self._writes_fail or seen.tip >= applied_index:
+        before, self.seen = self.seen, seen
+        is_current = self.through(seen.tip) >= applied_index
+        if not self._writes_fail or is_current:
             self._succeeded()
         if seen.suspect:
             more = f" (and {len(seen.suspect) - 1} more)" if len(seen.suspect) > 1 else ""
             self._problems.set(SUSPECT, f"{seen.suspect[0]}{more}; the file is ignored: move it elsewhere")
         else:
             self._problems.clear(SUSPECT)
-        before, self.seen = self.seen, seen
         if before is None:
             self._began_at = self._monotonic()
         if before is not None and max(seen.tip, seen.oldest or 0) < before.tip:
@@ -194,7 +206,7 @@ class Archiver:
         if before is not None and seen.tip > before.tip:  # another node is archiving
             self._still_since, self._took_over = None, False
         if not self._took_over:
-            if seen.tip >= applied_index:
+            if is_current:
                 self._still_since = None
             elif self._still_since is None:
                 self._still_since = self._monotonic()
@@ -209,6 +221,8 @@ class Archiver:
         if after > seen.tip:
             self._log_gap(seen.tip, after)
         self.wants_backup |= seen.tip > 0 and not seen.reaches_tip
+        if self._interval_s and self.through(after) >= self._applied.applied_index:
+            return
         entries = self._applied.applied_after(after)
         if not entries:
             return

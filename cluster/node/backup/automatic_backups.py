@@ -16,11 +16,12 @@ from cluster.node.backup.directory import BackupDirectory
 from cluster.node.backup.directory_contents import seconds_behind
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
+from cluster.node.backup.sharing import Folder, Sharing
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.proposer import Unavailable
 from cluster.node.offload import SingleTaskWorker, WorkerThread
 from cluster.raft.entries import stamp_of
-from cluster.state.apply import Snapshot
+from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease
 from cluster.state.core.results import Code, Result
 from datastore.backup_files import GroupReadableFiles
@@ -54,6 +55,8 @@ class BackupStatus:
     backups_written: int
     archive_failing: bool
     backup_failing: bool
+    folder: Folder = Folder.UNKNOWN
+    is_idle: bool = False
 
 
 class NodeLog:
@@ -68,6 +71,10 @@ class NodeLog:
     @property
     def leads(self) -> bool:
         return self._consensus.engine.leads
+
+    @property
+    def state(self) -> State:
+        return self._consensus.state
 
     @property
     def base_index(self) -> int:
@@ -107,7 +114,7 @@ class NodeLog:
 class AutomaticBackups:
     """Runs the archiver and the backup schedule. Use it from the event loop only.
 
-    It has two threads, separate from the one for data files, because a mount may hang forever. Archive files and full
+    Its threads are separate from the one for data files, because a mount may hang forever. Archive files and full
     backups each get their own thread, because a full backup takes longer than the archive is allowed to lag.
     """
 
@@ -125,8 +132,9 @@ class AutomaticBackups:
             time.sleep(PAUSE_S)
             self._backup_work.progressed()
 
-        self._workers = WorkerThread("archive"), WorkerThread("backups")
-        self._archive_work, self._backup_work = (SingleTaskWorker(each, self._monotonic) for each in self._workers)
+        self._workers = WorkerThread("archive"), WorkerThread("backups"), WorkerThread("sharing")
+        self._archive_work, self._backup_work = (SingleTaskWorker(each, self._monotonic) for each in self._workers[:2])
+        self._sharing = Sharing(consensus, path, self._workers[2])
         directory = BackupDirectory(
             GroupReadableFiles(),
             path,
@@ -168,6 +176,9 @@ class AutomaticBackups:
         return self._archiver.needed_index
 
     async def watch(self) -> None:
+        await asyncio.gather(self._keep_ticking(), self._sharing.watch())
+
+    async def _keep_ticking(self) -> None:
         while not self._consensus.failed:
             await asyncio.sleep(TICK_S)
             self._tick()
@@ -184,7 +195,7 @@ class AutomaticBackups:
 
     def status(self) -> BackupStatus:
         seen, log, now_ms = self._archiver.seen, self._node_log, self._wall_ms()
-        covered = seen.covered if seen else None
+        covered = self._archiver.through(seen.covered) if seen and seen.covered is not None else None
         return BackupStatus(
             archived_index=seen.tip if seen else None,
             archive_lag_s=self._archiver.lag_s(now_ms),
@@ -196,6 +207,8 @@ class AutomaticBackups:
             backups_written=self._schedule.written_count,
             archive_failing=bool(self._archive_problems.names),
             backup_failing=bool(self._backup_problems.names),
+            folder=self._sharing.folder,
+            is_idle=seen is not None and self._archiver.through(seen.tip) >= log.applied_index,
         )
 
     async def last_turn(self, within_s: float) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -183,6 +184,10 @@ def current(sources: Sources) -> Iterator[Metric]:
     yield from _events(consensus)
     if sources.views.archiving is not None:
         yield from _archive(sources.views.archiving.status())
+        archive = status.node.archive
+        point_ms = archive.surviving_recovery_point_ms if archive.HasField("surviving_recovery_point_ms") else math.inf
+        about = "Seconds of changes that no copy outside this machine has; +Inf without such a copy."
+        yield gauge("surviving_recovery_point_seconds", point_ms / 1000, about)
     yield _site_problems(sources.problems())
     if (copy := sources.offsite()) is not None:
         yield gauge("offsite_age_seconds", copy.age_ms / 1000, "Seconds of changes that are not copied off site yet.")

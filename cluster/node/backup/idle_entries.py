@@ -1,0 +1,34 @@
+"""Lets log entries that change no data wait for the archive, so that an idle site writes only a few files an hour.
+
+Connectors renew their leases every few seconds. A restore loses nothing without such entries, but the archive can't
+leave them out, since the digests cover every entry. They are written with the next change, or after WAIT_MS.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from cluster.state.apply import State
+
+IDLE_AFTER_MS: Final = 30_000
+WAIT_MS: Final = 30 * 60_000
+
+
+class IdleEntries:
+    """`stamp_after` is that of `archiver.AppliedLog`. All times are those of the log."""
+
+    def __init__(self, state: Callable[[], State], stamp_after: Callable[[int], int | None]) -> None:
+        self._state, self._stamp_after = state, stamp_after
+        self._changed_index = self._last_index = 0  # the entries after the first, up to the last, may wait
+
+    def note(self, archived_index: int) -> None:
+        """Let the entries applied so far wait, if the archive has the latest change."""
+        state = self._state()
+        at = state.position
+        if state.changed_index > archived_index or at.stamp_ms < state.changed_ms + IDLE_AFTER_MS:
+            return
+        if archived_index < at.index and at.stamp_ms < (self._stamp_after(archived_index) or 0) + WAIT_MS:
+            self._changed_index, self._last_index = state.changed_index, at.index
+
+    def through(self, index: int) -> int:
+        """The last entry whose data a copy up to `index` has."""
+        return self._last_index if self._changed_index <= index < self._last_index else index

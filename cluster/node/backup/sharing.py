@@ -1,0 +1,107 @@
+"""Finds out whether the backup folder would survive this machine.
+
+Each node of a cluster keeps the time in a small file in its folder, and renews this mark every minute. A recent mark of
+another member proves that both write to the same folder. The only node of a cluster relies on the type of the mount.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import os
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from enum import StrEnum
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from cluster.node.backup.mounts import Mounts, mounts_for
+from cluster.node.offload import Offload, run_in
+from cluster.state.members import reads as member_reads
+
+if TYPE_CHECKING:
+    from cluster.node.consensus.consensus import Consensus
+
+RENEW_MS: Final = 60_000
+RECENT_MS: Final = 180_000  # an NFS client may show a file as it was a minute ago
+CHECK_S: Final = 3.0
+ANSWER_S: Final = 30.0
+
+
+class Folder(StrEnum):
+    """The values of `ArchiveStatus.folder` in cluster.proto."""
+
+    UNKNOWN = ""
+    SHARED = "shared"
+    LOCAL = "local"
+    UNMOUNTED = "unmounted"
+    UNWRITABLE = "unwritable"
+
+
+def has_mark(folder: Path, member_id: str, now_ms: int, within_ms: float = RECENT_MS) -> bool:
+    """Whether the member has recently written to the folder. Blocks on the disk."""
+    with suppress(OSError, ValueError):
+        descriptor = os.open(_mark(folder, member_id), os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        try:
+            return abs(now_ms - int(os.read(descriptor, 20))) < within_ms
+        finally:
+            os.close(descriptor)
+    return False
+
+
+def _mark(folder: Path, member_id: str) -> Path:
+    return folder / f".watchword-node-{member_id}"
+
+
+def _renew_mark(mark: Path, now_ms: int) -> None:
+    beside = mark.with_suffix(".new")
+    beside.unlink(missing_ok=True)
+    with beside.open("xb", buffering=0) as file:
+        file.write(b"%d\n" % now_ms)
+        os.fsync(file.fileno())
+    beside.replace(mark)
+
+
+def check_folder(
+    path: str,
+    own: str,
+    others: Collection[str],
+    now_ms: int,
+    within_ms: float = RECENT_MS,
+    mounts_of: Callable[[Path], Mounts] = mounts_for,
+) -> Folder:
+    """Renew this member's mark if that is due, and look for those of the other members. Blocks on the disk."""
+    try:
+        folder = Path(os.path.realpath(path))
+        mounts = mounts_of(folder)
+        if mounts.missing_for(folder):
+            return Folder.UNMOUNTED
+        if not has_mark(folder, own, now_ms, RENEW_MS):
+            _renew_mark(_mark(folder, own), now_ms)
+    except OSError:
+        return Folder.UNWRITABLE
+    if others:
+        return Folder.SHARED if any(has_mark(folder, each, now_ms, within_ms) for each in others) else Folder.LOCAL
+    return Folder.SHARED if mounts.is_on_network(folder) else Folder.LOCAL
+
+
+class Sharing:
+    """Keeps `folder` up to date."""
+
+    def __init__(self, consensus: Consensus, path: str, worker: Offload) -> None:
+        self._consensus, self._path, self._worker = consensus, path, worker
+        self.folder = Folder.UNKNOWN
+
+    async def watch(self) -> None:
+        consensus, own = self._consensus, self._consensus.opened.member_id
+        while not consensus.failed:
+            others = member_reads.members(consensus.state).keys() - {own}
+            # Without a quorum the others may all be off, and can't renew their marks.
+            within_ms = RECENT_MS if consensus.engine.status().quorum else math.inf
+            check = partial(check_folder, self._path, own, others, consensus.clock.wall_ms(), within_ms)
+            checking = run_in(self._worker, check)
+            if not (await asyncio.wait({checking}, timeout=ANSWER_S))[0]:
+                self.folder = Folder.UNWRITABLE
+            self.folder = await checking
+            await asyncio.sleep(CHECK_S)

@@ -1,0 +1,93 @@
+"""The list of problems: what is on it, who may add to it, and what an acknowledgment hides."""
+
+import grpc
+import pytest
+
+from cluster.services.errors import CallError
+from cluster.services.problems import calls, site
+from cluster.state.site import acknowledgments
+from cluster.state.site.commands import AcknowledgeProblem
+from tests.services.direct_node import DirectNode
+from tests.services.running_server import RunningServer
+from tests.state.fixtures import Driver
+from watchword.errors import NoConnection
+from watchword.problems import critical, id_of, listed, needs_attention, of_cluster, warning
+from watchword.v1 import cluster_pb2 as cluster
+from watchword.v1 import problems_pb2 as messages
+from watchword.v1.site_pb2 import Drill, ListMachinesResponse, RecordDrillRequest
+from watchword.v1.site_pb2_grpc import SiteStub
+
+DAY_MS = 86_400_000
+
+
+async def test_an_acknowledgment_expires_and_covers_no_later_failure(server: RunningServer, node: DirectNode) -> None:
+    operator = SiteStub(server.channel("operator"))
+
+    async def fails() -> bool:
+        found = await operator.ListProblems(messages.ListProblemsRequest())
+        return any(each.name == "drill_failed" and needs_attention(each) for each in found.problems)
+
+    async def drill(step: str) -> bool:
+        node.now_ms += 1_000
+        await operator.RecordDrill(RecordDrillRequest(request_id=str(node.now_ms), drill=Drill(failed_step=step)))
+        return await fails()
+
+    async def acknowledge(days: int, by: SiteStub = operator) -> bool:
+        node.now_ms += 1_000
+        request = messages.AcknowledgeProblemRequest(request_id=str(node.now_ms), id="drill_failed", days=days)
+        await by.AcknowledgeProblem(request)
+        return await fails()
+
+    assert [await drill("verify"), await acknowledge(1), await acknowledge(0)] == [True, False, True]
+    assert [await acknowledge(1), await drill("verify")] == [False, True], "a later failure is hidden"
+    assert not await acknowledge(1)
+    node.now_ms += DAY_MS
+    assert await fails(), "an acknowledgment lasts for good"
+    assert not await drill("")
+    with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
+        await acknowledge(1, SiteStub(server.channel("helpdesk")))
+    with pytest.raises(grpc.aio.AioRpcError, match="INVALID_ARGUMENT"):
+        await acknowledge(3_651)
+    with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
+        await SiteStub(server.channel("frontend")).ListProblems(messages.ListProblemsRequest())
+
+
+def test_an_acknowledgment_hides_neither_a_critical_problem_nor_another_machine() -> None:
+    found = [warning("x", "", machine="a"), warning("x", "", machine="b"), critical("x", "", machine="c")]
+    shown = listed(found, [messages.Acknowledgment(id=each) for each in ("x", "x@a", "x@c")])
+    assert [id_of(each) for each in shown if needs_attention(each)] == ["x@c", "x@b"], "too much is hidden"
+
+
+def test_the_number_of_acknowledgments_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(acknowledgments, "KEPT", 2)
+    driver = Driver()
+    for name, days in (("a", 9), ("b", 1), ("c", 5), ("c", 6)):
+        driver.run(AcknowledgeProblem(name, days))
+    assert [*driver.state.keys(acknowledgments.ACKNOWLEDGMENTS)] == [b"a", b"c"]
+
+
+def test_an_agent_reports_only_warnings_about_its_own_machine() -> None:
+    forged = critical("no_quorum", "text", machine="vpn-1", subject="x", acknowledged=True)
+    assert calls._checked(forged, "dmz") == warning("no_quorum", "text", machine="dmz"), "it speaks for another"
+    for wrong in (warning("a@vpn-1", ""), warning("a", "one\nOK"), warning("a", "x" * 513)):
+        with pytest.raises(CallError):
+            calls._checked(wrong, "dmz")
+
+
+def test_a_site_with_backups_needs_a_recent_drill() -> None:
+    def names(days: int, drill_day: int, *services: str) -> list[str]:
+        found = ListMachinesResponse(services=services, last_drill=Drill(at_ms=drill_day * DAY_MS))
+        return [each.name for each in site.of_drill(found, 0, days * DAY_MS)]
+
+    assert names(3, 0, "backups") == names(9, 6, "backups") == ["drill_overdue"]
+    assert names(2, 0, "backups") == names(9, 8, "backups") == names(9, 0) == []
+
+
+def test_a_node_that_is_cut_off_is_the_problem_and_not_the_cluster() -> None:
+    first = cluster.NodeStatus(id="a", address="a:1", role=cluster.NODE_ROLE_UNREACHABLE)
+    second = cluster.NodeStatus(id="b", address="b:1", archive=cluster.ArchiveStatus(folder="unmounted"))
+    alone = cluster.GetStatusResponse(node=second, peers=[first])
+    leading = cluster.GetStatusResponse(quorum=True, node=first, peers=[cluster.NodeStatus(id="b", address="b:1")])
+    assert {*map(id_of, of_cluster({"b:1": alone, "a:1": leading}))} == {"node_away@b", "share_unmounted@b"}
+    assert {*map(id_of, of_cluster({"b:1": alone}))} == {"no_quorum", "node_away@a", "share_unmounted@b"}
+    assert {*map(id_of, of_cluster({"b:1": NoConnection("")}))} == {"no_quorum", "endpoint_failed:b:1"}

@@ -1,0 +1,71 @@
+"""Finds and reads the stored copies for a drill, in the way that a restore after a disaster would."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection
+from dataclasses import dataclass
+from pathlib import Path
+
+from cluster.node.backup.mounts import mounts_for
+from cluster.node.backup.sharing import Folder, has_mark
+from cluster.node.restore.source import recover_source
+from cluster.node.restore.state_copy import Recovered
+from datastore.backup_files import BackupFiles
+from datastore.recipients import OpeningKeys
+from frontends.site import reading
+from tools.restore.drill_steps import RestoreDiffers
+from watchword.client import Client
+from watchword.errors import FailedPrecondition
+from watchword.problems import current_statuses
+from watchword.v1.cluster_pb2 import GetStatusResponse
+
+
+@dataclass(frozen=True, slots=True)
+class Stored:
+    """A folder of backups. A restore from it must give this incarnation, and reach this entry."""
+
+    folder: Path
+    incarnation_id: str
+    index: int = 0
+    is_shared: bool = True
+
+
+async def site_folder(client: Client) -> Path | None:
+    """The site file's folder for backups; None if it names none."""
+    named = reading.parsed((await client.get_site()).file).get("backups", {}).get("directory")
+    return Path(named) if named else None
+
+
+async def statuses_of(client: Client) -> list[GetStatusResponse]:
+    """The statuses of the nodes that answer. Raises WatchwordError if none does."""
+    return [*current_statuses(await client.get_statuses()).values()] or [await client.get_status()]
+
+
+def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
+    """Raises FailedPrecondition if the copies that would survive are elsewhere, and OSError."""
+    folder = Path(os.path.realpath(given))
+    if point := mounts_for(folder).missing_for(folder):
+        raise FailedPrecondition(f"{point} is in /etc/fstab, but is not mounted", advice="mount it")
+    writers = [each.node.archive for each in statuses if has_mark(folder, each.node.member_id, each.wall_ms)]
+    is_shared = any(each.folder == Folder.SHARED for each in writers)
+    if not is_shared and any(each.node.archive.folder == Folder.SHARED for each in statuses):
+        raise FailedPrecondition(f"{given} is not the folder that the nodes share", advice="mount their share there")
+    archives = writers or [each.node.archive for each in statuses]
+    index = max(max(each.archived_index, each.backup_index) for each in archives)
+    return Stored(folder, next(iter(statuses)).incarnation.id, index, is_shared)
+
+
+def recovered_from(stored: Stored, keys: OpeningKeys) -> Recovered:
+    """A restore would skip a damaged backup and use an older one. A drill reports it, while it can be replaced."""
+    found = recover_source(BackupFiles(), stored.folder, keys)
+    if found.passed_over:
+        raise RestoreDiffers(found.passed_over[0], advice="move that file elsewhere, and check the storage")
+    if found.identity.incarnation_id != stored.incarnation_id:
+        raise RestoreDiffers("the copies are not those of the running cluster", advice="check `watchword status`")
+    if (reached := found.state.position.index) < stored.index:
+        raise RestoreDiffers(
+            f"the copies end at entry {reached}, but the nodes have stored entry {stored.index}",
+            advice="check the mount, and whether another program deletes files",
+        )
+    return found
