@@ -4,12 +4,14 @@ The template is fixed. Every value in it has passed a pattern or was parsed as a
 """
 
 from collections.abc import Iterator, Mapping
+from ipaddress import ip_address
 from typing import Annotated, Final
 
 from msgspec import Meta, Struct
 
 from cluster.state.site.declarations import ROUTES
-from frontends.addresses import Address, parse_listen
+from frontends.addresses import Address, parse_listen, parse_network
+from frontends.connection_limits import CONNECTIONS_MAX, CROWDED, KEPT_ALIVE, SHARE
 
 CHALLENGES: Final = "/.well-known/acme-challenge/"
 
@@ -17,9 +19,9 @@ Host = Annotated[str, Meta(pattern=r"^[a-z0-9.-]{1,253}\Z")]
 Service = Annotated[str, Meta(pattern=r"^[a-z]{1,16}\Z")]
 Thumbprint = Annotated[str, Meta(pattern=r"^[A-Za-z0-9_-]{43}\Z")]
 
-_TEMPLATE: Final = """\
+_TEMPLATE: Final = f"""\
 global
-    maxconn 2000
+    maxconn {CONNECTIONS_MAX}
     nbthread 2
     noreuseport
     hard-stop-after 2s
@@ -36,6 +38,11 @@ defaults
     timeout server 300s
     timeout connect 5s
     http-error status 503 content-type text/plain string "Please reload this page in a few seconds." hdr retry-after 3
+
+backend by-address
+    stick-table type ipv6 size {2 * CONNECTIONS_MAX} expire 1s store conn_cur
+backend all-addresses
+    stick-table type integer size 2 store conn_cur
 """
 
 
@@ -57,6 +64,7 @@ class HaproxyOptions(Struct, frozen=True, forbid_unknown_fields=True):
     hosts: tuple[HostOptions, ...]
     listen: tuple[str, ...]
     http_listen: tuple[str, ...] = ()
+    proxies: tuple[str, ...] = ()
 
 
 def socket_of(service: str) -> str:
@@ -75,11 +83,11 @@ def configuration_of(options: HaproxyOptions, thumbprints: Mapping[str, Thumbpri
     for host in options.hosts:
         for address in parse_listen(host.listen):
             hosts_at.setdefault(address, []).append(host)
-    lines = [_TEMPLATE]
+    lines, limits = [_TEMPLATE], _indented(_limits(options))
     for number, (address, hosts) in enumerate(hosts_at.items()):
-        lines += [f"frontend pages-{number}", *_indented(_pages(address, hosts))]
+        lines += [f"frontend pages-{number}", *limits, *_indented(_pages(address, hosts))]
     if options.http_listen:
-        lines += ["frontend http", *_indented(_http(options, thumbprints))]
+        lines += ["frontend http", *limits, *_indented(_http(options, thumbprints))]
     for service in (each for host in options.hosts for each in host.services):
         lines += [f"backend {service}", f"    server {service} unix@{socket_of(service)}"]
     return "\n".join((*lines, ""))
@@ -87,6 +95,17 @@ def configuration_of(options: HaproxyOptions, thumbprints: Mapping[str, Thumbpri
 
 def _indented(lines: Iterator[str]) -> list[str]:
     return [f"    {each}" for each in lines]
+
+
+def _limits(options: HaproxyOptions) -> Iterator[str]:
+    """The rules of `frontends.connection_limits`. They apply before the TLS handshake."""
+    yield "tcp-request connection track-sc1 int(1) table all-addresses"
+    for network in map(parse_network, options.proxies):
+        first = ip_address(network.network_address.packed)  # without its zone, which may be any text
+        yield f"tcp-request connection accept if {{ src {first}/{network.prefixlen} }}"
+    yield "tcp-request connection track-sc0 src,ipmask(32,64) table by-address"
+    yield f"tcp-request connection reject if {{ sc0_conn_cur gt {SHARE} }} {{ sc1_conn_cur gt {CROWDED} }}"
+    yield f"http-after-response set-header connection close if {{ sc0_conn_cur gt {KEPT_ALIVE} }}"
 
 
 def _bind(address: Address) -> str:

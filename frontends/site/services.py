@@ -291,7 +291,8 @@ def _web_programs(tables: Tables, services: Collection[str], machine: MachineOpt
             yield Program(each, "web", (each,), _web(tables, (each,), machine) | {"listen": [UNIX + socket_of(each)]})
     if entrances and machine.haproxy:
         served = tuple(each for entrance in entrances for each in entrance.services)
-        yield Program(HAPROXY, HAPROXY, served, haproxy_options(entrances, machine))
+        proxies = _only(tables.get("web", {}), ["proxies"])
+        yield Program(HAPROXY, HAPROXY, served, haproxy_options(entrances, machine) | proxies)
 
 
 def order_of(entrance: Entrance) -> Program:

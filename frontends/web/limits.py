@@ -1,7 +1,11 @@
-"""Limits how many requests an IP address may send."""
+"""Limits how many requests an IP address may send, and how many connections it may hold."""
 
-from collections import OrderedDict
+from collections import Counter, OrderedDict
+from collections.abc import Collection
 from ipaddress import IPv6Address, IPv6Network, ip_address
+
+from frontends.addresses import Network
+from frontends.connection_limits import CROWDED, KEPT_ALIVE, SHARE
 
 ADDRESSES_MAX = 10_000
 BURST_S = 3.0  # a user who clicks quickly is not refused
@@ -33,6 +37,37 @@ class RateLimit:
     def _spent_at(self, key: str, now_s: float) -> float:
         then_s, spent = self._spent.get(key, (now_s, 0.0))
         return max(0.0, spent - (now_s - then_s) * self._per_second)
+
+
+class ConnectionLimit:
+    """Counts open connections, as `frontends.connection_limits` describes. The address of a Unix socket is ""."""
+
+    def __init__(self, proxies: Collection[Network]) -> None:
+        self._proxies = proxies
+        self._open: Counter[str] = Counter()
+        self._total = 0
+
+    def opened(self, address: str) -> bool:
+        """Count a new connection until it is `closed`, and return whether it may stay open."""
+        self._open[_network_of(address)] += 1
+        self._total += 1
+        return self._total <= CROWDED or self._is_within(address, SHARE)
+
+    def closed(self, address: str) -> None:
+        key = _network_of(address)
+        self._open[key] -= 1
+        self._total -= 1
+        if not self._open[key]:
+            del self._open[key]
+
+    def keeps_alive(self, address: str) -> bool:
+        return self._is_within(address, KEPT_ALIVE)
+
+    def _is_within(self, address: str, most: int) -> bool:
+        if not address or self._open[_network_of(address)] <= most:
+            return True
+        host = ip_address(address)
+        return any(host in each for each in self._proxies)
 
 
 def _network_of(address: str) -> str:

@@ -6,9 +6,11 @@ amount of headers and pipelined requests, and takes the trailers of a chunked bo
 """
 
 import asyncio
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+
+from frontends.web.limits import ConnectionLimit
 
 HEADERS_S_MAX = 10.0
 INCOMPLETE_BYTES_MAX = 16 << 10  # of headers, trailers or a chunk's header, while their end has not arrived
@@ -23,6 +25,8 @@ class InvalidRequest(Exception):
 class Connection(HttpToolsProtocol):
     """Allows HEADERS_S_MAX for a request's headers, from the start of the connection or of a later request."""
 
+    limit: ClassVar[ConnectionLimit]  # each server has a subclass that sets it
+    _address = ""
     _deadline: asyncio.TimerHandle | None = None
     _incomplete_bytes = 0
     _has_headers = False
@@ -30,6 +34,9 @@ class Connection(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(cast("asyncio.Transport", _PairedWrites(transport, self.loop)))
         self._start_deadline()
+        self._address = self.client[0] if self.client else ""
+        if not self.limit.opened(self._address):
+            transport.abort()
 
     def data_received(self, data: bytes) -> None:
         self._incomplete_bytes += len(data)
@@ -43,6 +50,7 @@ class Connection(HttpToolsProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._end_deadline()
+        self.limit.closed(self._address)
         super().connection_lost(exc)
 
     def on_message_begin(self) -> None:
@@ -65,7 +73,7 @@ class Connection(HttpToolsProtocol):
         if is_upgrade and any(map(_announces_body, self.headers)):
             raise InvalidRequest
         super().on_headers_complete()
-        if is_upgrade:
+        if is_upgrade or not self.limit.keeps_alive(self._address):
             self.cycle.keep_alive = False
 
     def on_body(self, body: bytes) -> None:

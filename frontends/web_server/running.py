@@ -13,8 +13,10 @@ from structlog.typing import FilteringBoundLogger
 from connectors.certificates import cluster_client
 from connectors.reporting import reporting
 from frontends.addresses import listen
+from frontends.connection_limits import CONNECTIONS_MAX
 from frontends.errors import ConfigurationError
 from frontends.web.forms import FormSealer
+from frontends.web.limits import ConnectionLimit
 from frontends.web.look import template_values
 from frontends.web.pages import Pages
 from frontends.web.site import Site
@@ -26,7 +28,6 @@ from frontends.web_server.tls import server_tls
 from watchword.client import Client
 from watchword.errors import WatchwordError
 
-CONNECTIONS_MAX = 2_000
 STOPPING_S_MAX = 15  # for requests that are being answered
 GOODBYE_S = 1.0
 KEEP_ALIVE_S = 60  # longer than load balancers keep idle connections: otherwise they may use one that is closing
@@ -62,10 +63,14 @@ async def run(
 
 def server_of(app: ASGIApp, configuration: Configuration) -> "Server":
     """Build the HTTP server, and load its certificate and key."""
+
+    class LimitedConnection(Connection):
+        limit = ConnectionLimit(configuration.proxies)
+
     tls = server_tls(configuration)
     settings = uvicorn.Config(
         app,
-        http=Connection,
+        http=LimitedConnection,
         ws="none",
         lifespan="off",
         log_config=None,
