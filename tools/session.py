@@ -12,6 +12,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from tools.output import ExitCode, Output, command_line
+from tools.short_names import ShortNames, completed
 from tools.words import name_user
 from watchword.errors import AlreadyExists, NotFound, ProfileError
 from watchword.profile import Profile, load_profile
@@ -219,21 +220,34 @@ def begin_group(context: typer.Context, profile: Path | None, as_json: bool, ver
 
 
 def command(
-    app: typer.Typer, name: str, *, has_table: bool = False, is_decision: bool = False, hidden: bool = False
+    app: typer.Typer,
+    name: str,
+    *,
+    has_table: bool = False,
+    is_decision: bool = False,
+    hidden: bool = False,
+    short_names: ShortNames = "confirm",
 ) -> Callable[[Function], Function]:
     """Register a function or coroutine function as the command `name` of `app`.
 
     The function receives a session and its own options, and returns the exit code. The shared options are added, plus
     --wide if `has_table`. `tools.main` prints any exception. `is_decision` means that exit code 0 grants access, so
-    only the function's own result may exit with 0 or 1.
+    only the function's own result may exit with 0 or 1. `short_names` applies to the parameter `user`, unless the
+    command is a decision: "accept" suits commands that only read, and "never" those for users who don't exist.
     """
 
     def register(function: Function) -> Function:
         def run(context: typer.Context, **given: Any) -> None:
             before = context.obj if isinstance(context.obj, Common) else Common()
             common = before.then(given.pop("profile"), given.pop("as_json"), given.pop("verbose"))
+            session = Session(common, wide=given.pop("wide", False))
+            if (user := given.get("user")) and not is_decision:
+                names = completed(
+                    [user] if isinstance(user, str) else user, short_names, session.client, session.output
+                )
+                given["user"] = names[0] if isinstance(user, str) else names
             try:
-                code = function(Session(common, wide=given.pop("wide", False)), **given)
+                code = function(session, **given)
                 if inspect.iscoroutine(code):
                     import asyncio
 

@@ -240,6 +240,14 @@ class Client(
         request = administration.GetUserRequest(user_id=text("user_id", user_id))
         return await self._call(lambda stubs: stubs.administration.GetUser, request)
 
+    async def find_full_names(self, name: str) -> list[str]:
+        """The users for whom this may be a short name. There are none if it is itself the name of a user."""
+        request = administration.GetUserRequest(user_id=text("user_id", name), or_full_names=True)
+        try:
+            return list((await self._call(lambda stubs: stubs.administration.GetUser, request)).full_names)
+        except errors.NotFound:
+            return []
+
     async def list_users(
         self,
         *,

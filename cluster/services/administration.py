@@ -35,12 +35,15 @@ from cluster.state.tokens.commands import (
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from cluster.state.users.reads import UserFilter
+from cluster.state.users.records import FORMER_USERS
+from cluster.state.users.resolver import spelled_like
 from watchword.v1 import administration_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
+FULL_NAMES_MAX = 10
 PARTS_A_PAGE: Final = 10  # each takes a few milliseconds
 _ENABLED: Final = {
     messages.USER_STATE_UNSPECIFIED: None,
@@ -85,6 +88,9 @@ class AdministrationService(
         state = await self._gateway.fresh(context)
         user = user_reads.get_user(state, user_id, self._wall_ms())
         if user is None:
+            may_be_short = request.or_full_names and state.packed(FORMER_USERS, user_id.encode()) is None
+            if may_be_short and (names := spelled_like(state, user_id)):
+                return messages.GetUserResponse(full_names=names[:FULL_NAMES_MAX])
             raise CallError(ErrorKind.NO_SUCH_USER)
         return messages.GetUserResponse(
             user=with_block(user_message(user), state, self._wall_ms()),

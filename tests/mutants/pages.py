@@ -7,8 +7,10 @@ from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_page import SignInPage
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
+from tools import short_names
 
 SEALED = "a sealed page proves a time, not a permission", "tests/rules/test_sealed_pages.py"
+NAMES = "a command changes only the user that was meant", "tests/rules/test_short_names.py"
 KEYS = "the HTTP API does little for a wrong key", "tests/api/test_wrong_keys.py"
 
 
@@ -37,5 +39,7 @@ MUTANTS = (
          "wrong_codes_neither_end_nor_revive_a_sign_in"),
     _row("password_never_expires", SEALED, Question.dated, "self.asked_s or ", "",
          "no_button_extends_the_proof_of_the_password"),
+    _row("unconfirmed_short_name", NAMES, short_names._chosen, ", False)", ", True)",
+         "a_change_takes_a_short_name_only_after_a_confirmation"),
 )
 # fmt: on

@@ -28,7 +28,7 @@ def test_several_are_changed_and_an_error_names_the_user(
     node.answers[method] = [answer, CallError(ErrorKind.NO_SUCH_USER), answer]
     code, out, err = watchword(*command, "alice", "zoe", "carl", "alice")
     assert (code, out) == (1, f"{verb} alice\n{verb} carl\n")
-    assert err.startswith("watchword: there is no user zoe: look for it with: watchword user list --prefix zoe\n")
+    assert err.startswith("watchword: there is no user zoe: look for it with: watchword user list --search zoe\n")
     assert [request.user_id for request in node.asked(method)] == ["alice", "zoe", "carl"]
 
 

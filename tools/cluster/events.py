@@ -44,7 +44,7 @@ def register(app: typer.Typer) -> None:
     app.add_typer(trail)
 
 
-@command(trail, "tail")
+@command(trail, "tail", short_names="accept")
 async def tail(
     session: Session,
     lines: Annotated[
@@ -71,7 +71,7 @@ async def tail(
     return ExitCode.OK
 
 
-@command(trail, "search", has_table=True)
+@command(trail, "search", has_table=True, short_names="accept")
 async def search(
     session: Session,
     user: UserOption = "",

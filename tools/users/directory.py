@@ -123,7 +123,7 @@ async def sync(
     return print_comparison(session, compared, done=True)
 
 
-@command(directory, "why")
+@command(directory, "why", short_names="never")
 async def why(
     session: Session,
     user: Annotated[str, typer.Argument(metavar="NAME", help="A logon name or email address.", show_default=False)],

@@ -11,7 +11,7 @@ def register(_app: typer.Typer) -> None:
     """The commands belong to the group `user`, which `tools.users.users` registers."""
 
 
-@command(users, "identity")
+@command(users, "identity", short_names="accept")
 async def identity(session: Session, user: UserArgument) -> ExitCode:
     """Show the permanent ID and the Entra ID account.
 

@@ -99,7 +99,7 @@ async def report(
     return ExitCode.OK
 
 
-@command(users, "forget")
+@command(users, "forget", short_names="never")
 async def forget(session: Session, user: UsersArgument) -> ExitCode:
     """Erase the names of deleted users.
 

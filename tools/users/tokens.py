@@ -179,7 +179,7 @@ async def confirm(session: Session, token_id: TokenArgument, code: CodeArgument)
     return ExitCode.OK
 
 
-@command(tokens, "list", has_table=True)
+@command(tokens, "list", has_table=True, short_names="accept")
 async def list_(
     session: Session,
     user: Annotated[str, typer.Argument(metavar="[USER]", show_default=False, autocompletion=user_names)] = "",

@@ -40,7 +40,8 @@ from tools.users.user_view import (
     user_row,
 )
 from tools.words import bare_name
-from watchword.errors import InvalidArgument, WatchwordError
+from watchword.errors import InvalidArgument, NotFound, WatchwordError
+from watchword.names import normalised_name
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -63,7 +64,7 @@ def register(app: typer.Typer) -> None:
     command(users, "unlock")(unlock)
 
 
-@command(users, "add")
+@command(users, "add", short_names="never")
 async def add(
     session: Session,
     user: UserArgument,
@@ -189,7 +190,7 @@ async def put_user(
         raise refusal
 
 
-@command(users, "show", has_table=True)
+@command(users, "show", has_table=True, short_names="accept")
 async def show(session: Session, user: UserArgument) -> ExitCode:
     """Show a user's details, tokens and recent sign-ins.
 
@@ -241,6 +242,13 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
 async def list_(
     session: Session,
     prefix: Annotated[str, typer.Option(help="Only users whose names begin with this text.", metavar="TEXT")] = "",
+    search: Annotated[
+        str,
+        typer.Option(
+            help="Only users with this text in their name, email address or phone number, as in the console.",
+            metavar="TEXT",
+        ),
+    ] = "",
     state: Annotated[State | None, typer.Option(help="Only users in this state.", show_default=False)] = None,
     locked: Annotated[
         bool | None,
@@ -269,28 +277,51 @@ async def list_(
         # A node scans only part of its users per call, so a page may be short or even empty.
         while True:
             missing = limit if all_ else limit - len(found)
-            answer = await client.list_users(
-                page_size=missing, page_token=page, prefix=prefix, state=wanted, locked=locked
-            )
-            found.extend(answer.users)
-            page = answer.next_page_token
+            if search:
+                matches, page = await _search(client, search, missing, page)
+                found += (
+                    each
+                    for each in matches
+                    if each.user_id.startswith(normalised_name(prefix))
+                    and (state is None or each.state == wanted)
+                    and locked in (None, each.lockout.locked)
+                )
+            else:
+                answer = await client.list_users(
+                    page_size=missing, page_token=page, prefix=prefix, state=wanted, locked=locked
+                )
+                found.extend(answer.users)
+                page = answer.next_page_token
             if not page or (len(found) >= limit and not all_):
                 break
     if session.output.as_json:
         session.output.answer({"users": [user_document(user) for user in found], "next_page": page or None})
     else:
-        known = [
-            field
-            for field in CONTACT_FIELDS
-            if session.output.wide and any(getattr(user.person, field) for user in found)
-        ]
-        rows = [(*user_row(user), *(getattr(user.person, field) for field in known)) for user in found]
-        session.output.table(
-            (*COLUMNS, *(field.upper().replace("_", " ") for field in known)), rows, CORE, empty="no users"
-        )
+        _print_table(session, found)
         if page:
             session.output.note(f"there are more users: --page {page}, or --all")
     return ExitCode.OK
+
+
+def _print_table(session: Session, found: Sequence["administration.User"]) -> None:
+    known = [
+        field for field in CONTACT_FIELDS if session.output.wide and any(getattr(user.person, field) for user in found)
+    ]
+    rows = [(*user_row(user), *(getattr(user.person, field) for field in known)) for user in found]
+    session.output.table(
+        (*COLUMNS, *(field.upper().replace("_", " ") for field in known)), rows, CORE, empty="no users"
+    )
+
+
+async def _search(client: "Client", text: str, limit: int, page: str) -> tuple[list["administration.User"], str]:
+    """Return one page of the console's search, and the token of the next."""
+    from watchword.v1.console_pb2 import FindPeopleRequest
+
+    answer, found = await client.find_people(FindPeopleRequest(text=text, page_size=limit, page_token=page)), []
+    for each in answer.people:
+        with suppress(NotFound):  # deleted in the meantime
+            found.append((await client.get_user(each.user_id)).user)
+    return found, answer.next_page_token
 
 
 @command(users, "disable")

@@ -533,15 +533,19 @@ class GetUserRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     USER_ID_FIELD_NUMBER: _builtins.int
+    OR_FULL_NAMES_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
+    or_full_names: _builtins.bool
+    """If no user has this name, answer with `full_names` instead of NOT_FOUND, provided that there are any."""
     def __init__(
         self,
         *,
         user_id: _builtins.str = ...,
+        or_full_names: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["or_full_names", b"or_full_names", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -554,6 +558,7 @@ class GetUserResponse(_message.Message):
     USER_FIELD_NUMBER: _builtins.int
     TOKENS_FIELD_NUMBER: _builtins.int
     ATTEMPTS_FIELD_NUMBER: _builtins.int
+    FULL_NAMES_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def user(self) -> Global___User: ...
     @_builtins.property
@@ -562,16 +567,21 @@ class GetUserResponse(_message.Message):
     def attempts(self) -> _containers.RepeatedCompositeFieldContainer[Global___Attempt]:
         """The latest attempts, newest first."""
 
+    @_builtins.property
+    def full_names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Instead of the other fields: up to ten users whose names differ only by a domain. A deleted user's name has none."""
+
     def __init__(
         self,
         *,
         user: Global___User | None = ...,
         tokens: _abc.Iterable[Global___Token] | None = ...,
         attempts: _abc.Iterable[Global___Attempt] | None = ...,
+        full_names: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["user", b"user"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "tokens", b"tokens", "user", b"user"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["attempts", b"attempts", "full_names", b"full_names", "tokens", b"tokens", "user", b"user"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
