@@ -11,6 +11,7 @@ from tests.radius.in_process import written
 from tests.rules.test_groups import BASE, ENTRIES
 from tests.services.test_site import CSR, reason
 from tests.state.fixtures import reloaded
+from tests.state.site import Site
 from tools.failover.revocations import revocations
 from watchword import scopes
 from watchword.v1.administration_pb2 import ROLE_HELPDESK
@@ -73,7 +74,7 @@ async def test_no_scope_is_sent_to_a_cluster_that_would_ignore_it(org, monkeypat
     assert await reason(added) == "CLUSTER_VERSION", "the scope was sent"
 
 
-async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protection(org):
+async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protection(org, monkeypatch):
     async def grant(services, scope, protected):
         await org.operator.set_machine("dmz", services)
         await org.operator.set_user_role("bob", ROLE_HELPDESK, scope=scope)
@@ -84,6 +85,7 @@ async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protec
     await org.machine("dmz")
     old = await grant(["portal", "ldap"], ["local:A"], "local:Board")
     new = await grant(["portal", "console"], [], "local:Legal")
+    monkeypatch.setattr("tools.failover.revocations.parted_ms", lambda *_: org.node.now_ms + 1000)
     found = revocations(old, new, org.node.now_ms)
     assert {each.kind for each in found} == {"services_withdrawn", "scope_limited", "groups_protected"}, "not listed"
     for each in found:
@@ -91,6 +93,24 @@ async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protec
     assert revocations(old, org.node.state, org.node.now_ms) == []
     assert org.node.state.read(MACHINES, b"dmz").services == ("portal",)
     assert org.node.state.settings.protected_groups == "local:Legal; local:board"
+
+
+async def test_a_failover_stops_no_service_that_a_machine_has_taken_over_since(org, monkeypatch):
+    async def after(change):
+        org.node.now_ms += 1000
+        await change
+        return reloaded(org.node.state)
+
+    def listed(old, new):
+        return [(each.kind, bool(each.repeat)) for each in revocations(old, new, org.node.now_ms)]
+
+    assert Site(org.node.state).activate().value
+    common = await after(org.machine("dmz", "portal"))
+    monkeypatch.setattr("tools.failover.revocations.parted_ms", lambda *_: common.position.stamp_ms)
+    new = await after(org.operator.set_machine("dmz", ["portal", "radius"]))
+    assert listed(common, new) == []
+    assert listed(await after(org.operator.set_machine("dmz", [])), new) == [("services_withdrawn", False)]
+    assert listed(await after(org.machine("dmz", "portal")), common) == [("machine_removed", True)]
 
 
 async def test_an_agent_reports_no_program_of_another_service(org):

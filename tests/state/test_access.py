@@ -29,6 +29,7 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import PutUser, UnlockUser
 from tests.state.accounts import CLIENTS, CONSOLE, HELPDESK, HOUR_MS, Accounts, person
 from tests.state.fixtures import reloaded
+from tests.state.kinds import sample
 from tests.state.site import PREFIX, Site, needs_of
 
 BERLIN = ("directory:Berlin", "local:Guests")
@@ -89,21 +90,6 @@ class Company(Accounts):
     def unlocks(self, user_id, client=HELPDESK):
         result = self.run(UnlockUser(user_id), client=client)
         return result.field or result.code.name
-
-
-def sample(kind):
-    """Any value of a type that msgspec describes."""
-    match kind:
-        case inspect.StructType():
-            return kind.cls(**{each.name: sample(each.type) for each in kind.fields if each.required})
-        case inspect.EnumType():
-            return next(iter(kind.cls))
-        case inspect.UnionType():
-            return sample(kind.types[0])
-        case inspect.TupleType():
-            return tuple(map(sample, kind.item_types))
-    plain = {inspect.StrType: "", inspect.BytesType: b"", inspect.IntType: 0, inspect.BoolType: False}
-    return plain.get(type(kind), ())
 
 
 # The expectations don't use the declared effects, so a wrong declaration fails. What is not listed must be refused.

@@ -21,7 +21,7 @@ from cluster.state.users.commands import AddUser, DeleteUser, PutUser
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import USERS, User
 from tests.state.fixtures import FRONTEND, OPERATOR, STRANGER, Driver, new_state
-from tests.state.kinds import Kind
+from tests.state.kinds import Kind, sample
 
 encode = msgspec.msgpack.encode
 CORRUPT = Result(Code.CORRUPT)
@@ -286,6 +286,7 @@ def test_every_kind_asks_for_a_role(kind: Kind) -> None:
     command = CURRENT.rows[kind].command
     fields |= {"application": None} if kind == Kind.CHANGE_APPLICATION else {}
     fields |= {"value": b"x"} if command.__name__ == "StoreCertificate" else {}
+    fields = msgspec.structs.asdict(sample(msgspec.inspect.type_info(command))) | fields
     wanted = [field.name for field in msgspec.structs.fields(command) if field.required]
     built = msgspec.convert([fields[name] for name in wanted], command)
     # Those who are refused come first, since an allowed command can change what the others may do.

@@ -18,6 +18,7 @@ from cluster.state.members.records import FAILOVER
 from cluster.state.rules.records import ACTIVE, RULE_LISTS, WAITING, RuleList
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
+from cluster.state.site.revisions import head_of
 from cluster.state.staff.records import STAFF
 from cluster.state.staff.scopes import protected_groups
 from cluster.state.tokens.records import TOKENS, TokenStatus
@@ -163,6 +164,8 @@ def _clients(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _machines(sides: _Sides) -> Iterator[Revocation]:
+    """A machine may have taken over a service since the failover, and repeating must never stop that service."""
+    is_changed_here, is_changed_there = (head_of(each).changed_ms > sides.parted_ms for each in (sides.new, sides.old))
     for key in sides.new.keys(MACHINES):
         machine, there, name = sides.new.read(MACHINES, key), sides.old.read(MACHINES, key), key.decode()
         if machine is None:
@@ -172,9 +175,12 @@ def _machines(sides: _Sides) -> Iterator[Revocation]:
             text = f"the machine {name} was {'enrolled again (to be removed)' if there else 'removed'}"
             yield Revocation("machine_removed", name, text, partial(Client.remove_machine, name=name))
         elif there and (withdrawn := [each for each in machine.services if each not in there.services]):
+            if is_changed_here and not is_changed_there:
+                continue
             kept = [each for each in machine.services if each in there.services]
             text = f"the machine {name} may not run {', '.join(withdrawn)} on the old side"
-            yield Revocation("services_withdrawn", name, text, partial(Client.set_machine, name=name, services=kept))
+            repeat = None if is_changed_here else partial(Client.set_machine, name=name, services=kept)
+            yield Revocation("services_withdrawn", name, text, repeat)
 
 
 def _secrets(sides: _Sides) -> Iterator[Revocation]:
