@@ -20,8 +20,7 @@ def tell_former_phone(transaction: Transaction, command: TellFormerPhone, contex
     if not former or transaction.count(CHALLENGES) >= CHALLENGES_MAX // 2:
         return Result(Code.OK)
     begun = challenges.try_phone(transaction, TryPhone(former, Method.TEXT_MESSAGE, details.language), context)
-    if begun.token_id:
-        key = bytes.fromhex(begun.token_id)
+    if key := TryPhone.ANSWER.of(begun):
         challenge = transaction.read(CHALLENGES, key)
         assert challenge is not None, "it has just begun"
         transaction.write(CHALLENGES, key, replace(challenge, answer=""))  # a text message without a code
