@@ -222,7 +222,7 @@ def _tightened(
             users, rules = users + count, rules | (after.applied & ~before.applied)
         yield
     when = "whenever their IP address is unknown" if has_address else "at every sign-in"
-    names = _listed([rule.name for rule in index.rules_of(rules)])
+    names = _listed([rule.name for rule in index.rules_of((rules & ~index.skipping) or rules)])
     text = f"{application or 'other applications'}: {_counted(users)} must also satisfy {names} {when}"
     return [RuleWarning(kind="unknown_address", subject=application, users=users, text=text)] if users else []
 

@@ -19,14 +19,15 @@ def strictest(possible: Sequence[Rule], certain: Rule | None) -> Rule | None:
     if denial := next((each for each in rules if each.action is Action.DENY), None):
         return denial
     # A rule that skips admits more than `remember` and `allow` do. Its other results count where nothing is skipped.
-    requiring = [each for each in rules if each.action is Action.REQUIRE] or rules
+    requiring = [each for each in rules if each.action is Action.REQUIRE or each.unenrolled is Unenrolled.FORWARD]
+    action, requiring = (Action.REQUIRE, requiring) if requiring else (Action.SKIP, rules)
     methods = METHODS.intersection(*(each.methods for each in rules if each.methods))
     remember_ms = min(each.remember_ms for each in requiring)
     covers_entra = all(each.applications and each.remember_ms >= remember_ms for each in rules)
     combined = Rule(
         "",
         rules[0].applications if covers_entra else (),
-        action=requiring[0].action if methods else Action.DENY,
+        action=action if methods else Action.DENY,
         methods=() if methods == METHODS else tuple(sorted(methods)),
         remember_ms=remember_ms,
         unenrolled=Unenrolled.ALLOW if _unenrolled(requiring) is Unenrolled.ALLOW else _unenrolled(rules),

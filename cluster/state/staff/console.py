@@ -218,7 +218,7 @@ def check_others(transaction: Transaction, command: Command, context: Context) -
     if context.person is None and (Role.HELPDESK not in context.roles or Role.OPERATOR in context.roles):
         return
     for user_id in staff_protection.concerned(transaction, command):
-        is_staff = transaction.packed(STAFF, user_id.encode()) is not None
+        is_staff = staff_protection.is_staff(transaction, user_id)
         if user_id == context.person or (is_staff and Role.OPERATOR not in context.roles):
             raise Refused(Code.PERMISSION_DENIED, "user_id")
     if context.person is not None and isinstance(command, IssueBypass):

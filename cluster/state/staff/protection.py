@@ -16,6 +16,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.sign_in import one_time_codes
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
 from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS
+from cluster.state.users import resolver
 from cluster.state.users.commands import PutUser
 from cluster.state.users.fields import FIELDS
 from cluster.state.users.records import UserDetails
@@ -23,8 +24,15 @@ from cluster.state.users.records import UserDetails
 PROTECTED_FIELDS: Final = frozenset(name for name, field in FIELDS.items() if field.protected)
 
 
+def is_staff(reads: Reads, user_id: str) -> bool:
+    """Whether the user has a role in the console, or may be another spelling of a user who has one."""
+    return any(
+        reads.packed(STAFF, each.encode()) is not None for each in (user_id, *resolver.namesakes(reads, user_id))
+    )
+
+
 def is_protected(reads: Reads, user_id: str) -> bool:
-    return reads.packed(STAFF, user_id.encode()) is not None or one_time_codes.is_own_or_operator(reads, user_id, "")
+    return is_staff(reads, user_id) or one_time_codes.is_own_or_operator(reads, user_id, "")
 
 
 def check(reads: Reads, command: Command, context: Context) -> None:

@@ -1,0 +1,158 @@
+"""Under random rules, neither a hidden fact nor a change of names gains a user anything."""
+
+from collections import Counter
+from itertools import product
+from random import Random
+from typing import Any
+
+import pytest
+import tomli_w
+
+from cluster.state.core.records import AccessContext
+from cluster.state.invariants import violations
+from cluster.state.rules import enforcement
+from cluster.state.rules.records import METHODS
+from cluster.state.rules.requirements import FrontEnd, Outcome, requirement_of
+from tests.rules.directory import Connector
+from tests.rules.organization import DAY_MS, Organization
+from tests.state.fixtures import reloaded
+from watchword.v1.settings_pb2 import Settings
+
+NAMES = ["anna", "ben", "carl", "dora"]
+GROUPS = ["sales", "admins"]
+NETWORKS = ["10.0.0.0/8", "10.1.0.0/16", "2001:db8::/32", "0.0.0.0/0"]
+ADDRESSES = ["10.1.2.3", "10.2.0.1", "192.0.2.7", "2001:db8::1", "2001:db9::1"]  # one from each range
+FRONT_ENDS = [
+    FrontEnd("vpn", can_forward=True),
+    FrontEnd("vpn", password=True, can_forward=True),
+    FrontEnd("wiki", password=True, can_enroll=True),
+    FrontEnd("entra", password=True, can_enroll=True, needs_factor=True),
+]
+REMEMBERED = {1: "remembered for a day", 2: "remembered for two days"}
+ROUNDS = [30, pytest.param(600, marks=pytest.mark.long)]
+
+
+def random_rules(random: Random, naming: float) -> list[dict[str, Any]]:
+    def some(values: list[str]) -> list[str]:
+        return random.sample(values, random.randint(1, len(values) // 2 + 1))
+
+    rules = []
+    for number in range(random.randint(2, 5)):
+        action = random.choice(["require", "require", "require", "deny", "skip", "skip"])
+        options = {
+            "applications": (0.4, some(["vpn", "wiki", "entra"])),
+            "groups": (0.35, some(GROUPS)),
+            "users": (naming, some(NAMES)),
+            "networks": (0.45, some(NETWORKS)),
+            "report_only": (0.05, True),
+            "methods": (0.4 * (action != "deny"), some(["passkey", "code", "text", "bypass"])),
+            "unenrolled": (0.7 * (action != "deny"), random.choice(["allow", "deny", "enroll", "forward"])),
+            "remember": (0.6 * (action != "deny"), random.choice(["1d", "2d"])),
+        }
+        chosen = {name: value for name, (chance, value) in options.items() if random.random() < chance}
+        rules.append({"name": f"Rule {number}", "action": action, **chosen})
+    return rules
+
+
+def grants(org: Organization, user: str, address: str) -> set[tuple[int, str]]:
+    """Everything with which the user gets in, at each front end."""
+    state, now_ms, found = org.node.state, org.node.now_ms, set()
+    for number, asks in enumerate(FRONT_ENDS):
+        place = AccessContext(asks.application, address, asks.password)
+        rule = enforcement.verdict_at(state, state.access_rules, place, user, now_ms).rule
+        required = requirement_of(state, rule, user, asks, now_ms)
+        own = {each.name for each in METHODS if not enforcement.refusal(rule, each)}
+        is_accepted = required.outcome is Outcome.ACCEPT
+        own |= {text for days, text in REMEMBERED.items() if is_accepted or days * DAY_MS <= required.remember_ms}
+        own |= {"ACCEPT", "ENROLL"} if is_accepted else {required.outcome.name} & {"FORWARD", "ENROLL"}
+        found |= {(number, each) for each in own}
+    return found
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("rounds", ROUNDS)
+async def test_what_passes_with_a_hidden_fact_passes_with_every_value(org: Organization, rounds: int) -> None:
+    random, connector, seen = Random(rounds), await Connector.of(org), Counter[str]()
+    await org.operator.set_settings(Settings(lenient_unknown_address=False))
+    users = NAMES[:2]
+    for name in users:
+        await org.add(name, token=name == "anna")
+    for _ in range(rounds):
+        rules = random_rules(random, 0.15)
+        await org.apply(tomli_w.dumps({"rules": rules}), at_once=True)
+        hidden, shown = random.sample(GROUPS, 2)
+        own, found = [shown] * random.randint(0, 1), {}
+        for is_member in (None, False, True):
+            known = [shown] if is_member is None else GROUPS
+            await connector.store_groups(dict.fromkeys(users, own + [hidden] * bool(is_member)), known)
+            found |= {(user, is_member, at): grants(org, user, at) for user, at in product(users, ("", *ADDRESSES))}
+        for (user, is_member, address), granted in found.items():
+            values = product((False, True) if is_member is None else [is_member], [address] if address else ADDRESSES)
+            for value in values:
+                assert granted <= found[user, *value], (user, hidden, is_member, address, value, rules)
+            if is_member is None or not address:
+                seen.update(each for _, each in granted)
+    assert {"ACCEPT", "FORWARD", "ENROLL", "CODE", *REMEMBERED.values()} <= seen.keys(), seen
+
+
+class Model:
+    """Tracks for each entry of `users` which person it means. People are directory IDs."""
+
+    def __init__(self, rules: list[dict[str, Any]], people: dict[str, str]) -> None:
+        self._rules, self._people = rules, people
+        self._holders = {name: people[name] for name in NAMES if name in people}
+        self._waiting = {name: name for name in NAMES if name not in people}  # entries, and the names they wait for
+        self._lapsed: set[str] = set()
+
+    def arrive(self, name: str, person: str) -> None:
+        self._people[name] = person
+        for entry in [entry for entry, awaited in self._waiting.items() if awaited == name]:
+            self._holders[entry] = person
+            del self._waiting[entry]
+
+    def delete(self, name: str) -> None:
+        person = self._people.pop(name)
+        for entry in [entry for entry, holder in self._holders.items() if holder == person]:
+            self._waiting[entry] = name
+            self._lapsed.add(entry)
+
+    def rules_for(self, name: str) -> int:
+        held = {entry for entry, holder in self._holders.items() if holder == self._people[name]}
+        return sum(
+            1 << place
+            for place, rule in enumerate(self._rules)
+            if "users" not in rule or set(rule["users"]) & (held if rule["action"] == "deny" else held - self._lapsed)
+        )
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("rounds", ROUNDS)
+async def test_rules_follow_users_through_renames_and_end_with_them(org: Organization, rounds: int) -> None:
+    random, connector, people = Random(rounds), await Connector.of(org), dict[str, str]()
+    await org.operator.set_settings(Settings(lenient_unknown_address=False))
+    for step in range(rounds * 4):
+        if step % 20 == 0:
+            model = Model(rules := random_rules(random, 0.8), people)
+            await org.apply(tomli_w.dumps({"rules": rules}), at_once=True)
+        free = [each for each in NAMES if each not in people]
+        kind = random.choice(["add"] * 2 * (len(people) < 4) + ["rename", "rename", "delete", "show"] * bool(people))
+        name, unmentioned = random.choice(free if kind == "add" else sorted(people)), f"user-{step}"
+        if kind == "add":
+            assert not await connector.put(name, str(step))
+            await connector.store_groups({name: random.sample(GROUPS, 1)}, random.choice([GROUPS, GROUPS[:1]]))
+            model.arrive(name, str(step))
+        elif kind == "rename":
+            new, address = random.choice([unmentioned, *free[:1]]), random.choice(["", *ADDRESSES])
+            before = grants(org, name, address)
+            assert not await connector.put(new, people[name], name)
+            assert new != unmentioned or grants(org, new, address) == before, (step, rules)
+            model.arrive(new, people.pop(name))
+        elif kind == "delete":
+            await org.operator.delete_user(name)
+            model.delete(name)
+        else:
+            await org.apply((await org.operator.get_rules()).file.decode(), at_once=True)
+        state = org.node.state
+        for each in people:
+            assert enforcement.facts_of(state, state.access_rules, each, 0).users == model.rules_for(each), (step, kind)
+    assert not list(violations(reloaded(org.node.state)))

@@ -1,0 +1,84 @@
+"""A sign-in with an unknown address or group must satisfy every rule that it could match."""
+
+import json
+from pathlib import Path
+
+import httpx
+import pytest
+
+from cluster.state.settings.declarations import unsafe_settings
+from tests.oidc import flow
+from tests.oidc.test_pushed import CHECKED
+from tests.rules.directory import Connector
+from tests.rules.organization import DAY_MS, Organization
+from tests.rules.test_enforcement import rule
+from tests.web.entra import form_in
+from tests.web.in_process import BASE, web
+
+GUESTS = rule('networks = ["192.0.2.0/24"]', 'methods = ["passkey"]', name="Guests")
+
+
+async def test_a_forwarding_header_does_not_avoid_a_rule_for_the_network(org: Organization, tmp_path: Path) -> None:
+    await org.add("anna")
+    await org.apply(GUESTS)
+    await org.command("rules", "tighten", "--yes")
+    flow.oidc_files(tmp_path)
+    app = web(tmp_path, CHECKED, org.frontend).client.app
+
+    async def accepts_a_code(address: str, headers: dict[str, str]) -> bool:
+        transport, headers = httpx.ASGITransport(app, client=(address, 1)), headers | {"sec-fetch-site": "same-origin"}
+        async with httpx.AsyncClient(transport=transport, base_url=BASE, headers=headers) as browser:
+            page = await browser.get("/oidc/authorize", params=flow.Flow(None).question | {"login_hint": "anna"})
+            action, fields = form_in(page.text)
+            answer = await browser.post(action, data=fields | {"code": org.code("anna")})
+        return "code=" in answer.headers.get("location", "")
+
+    assert await accepts_a_code("198.51.100.7", {})
+    for headers in ({}, {"via": "1.1 x"}, {"x-forwarded-for": "198.51.100.7"}, {"forwarded": "for=198.51.100.7"}):
+        assert not await accepts_a_code("192.0.2.7", headers)
+
+
+async def test_an_upgraded_cluster_previews_and_closes_the_gap(
+    org: Organization, capsys: pytest.CaptureFixture[str]
+) -> None:
+    await org.add("anna")
+    await org.manage('[applications.nas]\nkind = "ldap"\n[applications.vpn]\nkind = "radius"')
+    await org.apply(rule('networks = ["10.0.0.0/8"]', 'action = "skip"', name="Office") + GUESTS)
+    assert "`watchword rules tighten`" in dict(unsafe_settings(org.node.state.settings, 8))["lenient_unknown_address"]
+    assert await org.command("rules", "tighten", "--dry-run", "--json") == 0
+    assert [each["text"] for each in json.loads(capsys.readouterr().out)["affected"]][:2] == [
+        'nas: 1 user must also satisfy "Guests" at every sign-in',
+        'vpn: 1 user must also satisfy "Guests" whenever their IP address is unknown',
+    ]
+    assert await org.verify("anna", "nas") == "ACCEPTED"
+    assert await org.command("rules", "tighten", "--yes") == 0
+    assert await org.verify("anna", "nas") == "RULE_METHOD"
+    for kind in ("unknown_address", "no_usable_method"):
+        assert [each.subject for each in await org.warnings(GUESTS, kind)] == ["nas"]
+    await org.command("rules", "explain", "anna", "--application", "nas")
+    assert capsys.readouterr().out.splitlines()[-4:-1] == [
+        "miss  Office (networks; the IP address is unknown)",
+        "hit   Guests (must be satisfied; the IP address is unknown)",
+        'The rule "Guests" decides (revision 1): require.',
+    ]
+
+
+async def test_a_group_is_unknown_until_the_users_own_directory_has_read_it(org: Organization) -> None:
+    await org.manage(directory=[])
+    own, other = await Connector.of(org), await Connector.of(org, "other")
+    await own.put("anna", "1")
+    await org.add("anna")
+    await org.apply(rule('groups = ["leavers"]', 'action = "deny"'), at_once=True)
+    assert await org.verify("anna", "vpn") == "RULE_DENIED"
+    assert (await org.operator.explain_rules("anna", "vpn")).matches[0].unknown == ["groups"]
+    await other.store_groups({}, [])
+    await own.store_groups({}, ["leavers"])
+    assert await org.verify("anna", "vpn") == "ACCEPTED"
+    org.node.now_ms += 8 * DAY_MS
+    assert await org.verify("anna", "vpn") == "ACCEPTED", "a connector that is down must not lock everyone out"
+
+
+async def test_the_dry_run_warns_if_only_ipv6_is_left_out(org: Organization) -> None:
+    lists = (["0.0.0.0/0"], ["128.0.0.0/1", "0.0.0.0/1"], ["0.0.0.0/0", "::/0"], ["0.0.0.0/1"], ["128.0.0.0/1"])
+    text = "".join(rule(f"networks = {each}", 'action = "deny"', name=str(n)) for n, each in enumerate(lists))
+    assert [each.rule for each in await org.warnings(text, "ipv6_missing")] == ["0", "1"]
