@@ -64,6 +64,17 @@ class MemberCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.cluster.CreateJoinCode, request)
 
+    async def list_join_codes(self) -> Sequence[members.JoinCodeSummary]:
+        """The join codes that have not expired, oldest first."""
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.cluster.ListJoinCodes, members.ListJoinCodesRequest())).codes
+
+    async def revoke_join_code(self, code_id: str) -> None:
+        """Make a join code expire now. Machines that have joined with it stay."""
+        request = members.RevokeJoinCodeRequest(request_id=self._request_id(None), id=text("id", code_id))
+        with newer_call():
+            await self._call(lambda stubs: stubs.cluster.RevokeJoinCode, request)
+
     async def add_node_operator(self, csr: bytes) -> members.AddNodeOperatorResponse:
         """Get an operator's certificate for a node's machine. The client must use that node's credentials."""
         request = members.AddNodeOperatorRequest(request_id=self._request_id(None), csr=csr)

@@ -230,6 +230,7 @@ class ErrorKind(Enum):
     NO_SUCH_MACHINE = _missing("machine", "machine list")
     NO_SUCH_SECRET = _missing("secret", "secret list")
     NO_SUCH_REVISION = _missing("revision", "site history")
+    NO_SUCH_JOIN_CODE = _missing("join code", "machine codes")
     NO_SUCH_LEASE = _missing("lease", "status")
     NO_SUCH_SIGN_IN = Row(
         StatusCode.NOT_FOUND, "this sign-in is no longer recorded", "only the last ten are kept", "SignIn"
@@ -414,7 +415,12 @@ class ErrorKind(Enum):
 
     INVITATION_EXPIRED = _precondition("the join token has expired", _INVITE, "secret")
     INVITATION_SPENT = _precondition("the join token was used already", _INVITE, "secret")
-    JOIN_CODE_EXPIRED = _precondition("the join code has expired", _NEW_CODE, "secret")
+    JOIN_CODE_EXPIRED = _precondition("the join code has expired or was revoked", _NEW_CODE, "secret")
+    CONSOLE_SHARES_NAME = _precondition(
+        "a machine that runs pages without the console could take over staff sessions, since they share a host name",
+        "add console_url to the table [web] (see docs/machines.md), or let the machine run the console too",
+        "services",
+    )
     JOIN_CODE_USED = _precondition("the join code was already used", _NEW_CODE, "secret")
     JOIN_CODES_MAX = _precondition(
         f"the cluster already keeps {member_records.JOIN_CODES_MAX} join codes, counting used and expired ones",

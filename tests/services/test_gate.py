@@ -211,6 +211,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "ListSigned",
         "GetReport",
         *("GetRules", "ExplainRules", "ListForwarded", "GetWantedGroups", "ListMemberships", "ListApiKeys"),
+        "ListJoinCodes",
         *("GetSite", "ListSecrets", "ListMachines", "Follow", "ListProblems", "ReportProblems"),
     }
     without = {method for method, request in every_rpc() if "request_id" not in request.DESCRIPTOR.fields_by_name}

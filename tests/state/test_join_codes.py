@@ -9,8 +9,15 @@ from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.invariants import violations
-from cluster.state.members.commands import AddNodeOperator, CreateJoinCode, RedeemJoinCode, RemoveMember
-from cluster.state.members.records import INVITATION_KEPT_MS, JOIN_CODE_MS, JOIN_CODES, JOIN_CODES_MAX, Member
+from cluster.state.members.commands import AddNodeOperator, CreateJoinCode, RedeemJoinCode, RemoveMember, RevokeJoinCode
+from cluster.state.members.records import (
+    INVITATION_KEPT_MS,
+    INVITATIONS,
+    JOIN_CODE_MS,
+    JOIN_CODES,
+    JOIN_CODES_MAX,
+    Member,
+)
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.site.commands import AddMachine, ReportMachine
 from cluster.state.site.records import MACHINES, MachineReport
@@ -177,3 +184,14 @@ def test_a_revoked_operator_of_a_node_stays_revoked() -> None:
     assert outcome(driver.run(RevokeClient("root@machine-1"))) == "accepted"
     assert outcome(driver.run(AddNodeOperator(*CERTIFICATE), client=f"{PREFIX}node/{member_id(1)}")) == "accepted"
     assert (driver.state.roles_of(root), driver.state.roles_of(f"{root}/2")) == (set(), {Role.OPERATOR})
+
+
+def test_a_revoked_code_admits_no_machine() -> None:
+    driver = with_code(2)
+    driver.run(CreateJoinCode(OTHER_CODE, 1, True))
+    assert (redeem(driver, 1), redeem(driver, 3, OTHER_CODE)) == ("accepted", "accepted")
+    assert outcome(driver.run(RevokeJoinCode(""))) == "code_id"
+    assert outcome(driver.run(RevokeJoinCode(CODE[:4].hex()))) == "accepted"
+    assert redeem(driver, 2) == "join_code_expired", "a revoked code was accepted"
+    assert outcome(join(driver, 1)) == "invitation_expired", "a revoked code's invitation was accepted"
+    assert driver.state.read(INVITATIONS, bytes([3] * 16).hex().encode()).expires_ms > driver.now_ms

@@ -83,6 +83,16 @@ class ClusterStub:
                 request_serializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeResponse.FromString,
                 _registered_method=True)
+        self.ListJoinCodes = channel.unary_unary(
+                '/watchword.v1.Cluster/ListJoinCodes',
+                request_serializer=watchword_dot_v1_dot_members__pb2.ListJoinCodesRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_members__pb2.ListJoinCodesResponse.FromString,
+                _registered_method=True)
+        self.RevokeJoinCode = channel.unary_unary(
+                '/watchword.v1.Cluster/RevokeJoinCode',
+                request_serializer=watchword_dot_v1_dot_members__pb2.RevokeJoinCodeRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_members__pb2.RevokeJoinCodeResponse.FromString,
+                _registered_method=True)
         self.AddNodeOperator = channel.unary_unary(
                 '/watchword.v1.Cluster/AddNodeOperator',
                 request_serializer=watchword_dot_v1_dot_members__pb2.AddNodeOperatorRequest.SerializeToString,
@@ -202,6 +212,20 @@ class ClusterServicer:
     def CreateJoinCode(self, request, context):
         """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
         plus 3, and is open only until a day after the last code has expired.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListJoinCodes(self, request, context):
+        """The join codes that have not expired. Role: operator.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RevokeJoinCode(self, request, context):
+        """Makes a join code expire now. Machines that have joined with it stay. Role: operator.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -328,6 +352,16 @@ def add_ClusterServicer_to_server(servicer, server):
                     servicer.CreateJoinCode,
                     request_deserializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_members__pb2.CreateJoinCodeResponse.SerializeToString,
+            ),
+            'ListJoinCodes': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListJoinCodes,
+                    request_deserializer=watchword_dot_v1_dot_members__pb2.ListJoinCodesRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_members__pb2.ListJoinCodesResponse.SerializeToString,
+            ),
+            'RevokeJoinCode': grpc.unary_unary_rpc_method_handler(
+                    servicer.RevokeJoinCode,
+                    request_deserializer=watchword_dot_v1_dot_members__pb2.RevokeJoinCodeRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_members__pb2.RevokeJoinCodeResponse.SerializeToString,
             ),
             'AddNodeOperator': grpc.unary_unary_rpc_method_handler(
                     servicer.AddNodeOperator,
@@ -623,6 +657,60 @@ class Cluster:
             '/watchword.v1.Cluster/CreateJoinCode',
             watchword_dot_v1_dot_members__pb2.CreateJoinCodeRequest.SerializeToString,
             watchword_dot_v1_dot_members__pb2.CreateJoinCodeResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListJoinCodes(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/ListJoinCodes',
+            watchword_dot_v1_dot_members__pb2.ListJoinCodesRequest.SerializeToString,
+            watchword_dot_v1_dot_members__pb2.ListJoinCodesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RevokeJoinCode(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Cluster/RevokeJoinCode',
+            watchword_dot_v1_dot_members__pb2.RevokeJoinCodeRequest.SerializeToString,
+            watchword_dot_v1_dot_members__pb2.RevokeJoinCodeResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -64,6 +64,10 @@ class ClusterStub:
     """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
     plus 3, and is open only until a day after the last code has expired.
     """
+    ListJoinCodes: _grpc.UnaryUnaryMultiCallable[_members_pb2.ListJoinCodesRequest, _members_pb2.ListJoinCodesResponse]
+    """The join codes that have not expired. Role: operator."""
+    RevokeJoinCode: _grpc.UnaryUnaryMultiCallable[_members_pb2.RevokeJoinCodeRequest, _members_pb2.RevokeJoinCodeResponse]
+    """Makes a join code expire now. Machines that have joined with it stay. Role: operator."""
     AddNodeOperator: _grpc.UnaryUnaryMultiCallable[_members_pb2.AddNodeOperatorRequest, _members_pb2.AddNodeOperatorResponse]
     """Requires a node's certificate. Issues a certificate to the client root@NAME, which has the operator role and is
     revoked when the node is removed.
@@ -125,6 +129,10 @@ class ClusterAsyncStub(ClusterStub):
     """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
     plus 3, and is open only until a day after the last code has expired.
     """
+    ListJoinCodes: _aio.UnaryUnaryMultiCallable[_members_pb2.ListJoinCodesRequest, _members_pb2.ListJoinCodesResponse]  # type: ignore[assignment]
+    """The join codes that have not expired. Role: operator."""
+    RevokeJoinCode: _aio.UnaryUnaryMultiCallable[_members_pb2.RevokeJoinCodeRequest, _members_pb2.RevokeJoinCodeResponse]  # type: ignore[assignment]
+    """Makes a join code expire now. Machines that have joined with it stay. Role: operator."""
     AddNodeOperator: _aio.UnaryUnaryMultiCallable[_members_pb2.AddNodeOperatorRequest, _members_pb2.AddNodeOperatorResponse]  # type: ignore[assignment]
     """Requires a node's certificate. Issues a certificate to the client root@NAME, which has the operator role and is
     revoked when the node is removed.
@@ -237,6 +245,22 @@ class ClusterServicer(metaclass=_abc_1.ABCMeta):
         """Makes a join code valid for an hour. Machines present it at a node's bootstrap port, which is the port for clients
         plus 3, and is open only until a day after the last code has expired.
         """
+
+    @_abc_1.abstractmethod
+    def ListJoinCodes(
+        self,
+        request: _members_pb2.ListJoinCodesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_members_pb2.ListJoinCodesResponse, _abc.Awaitable[_members_pb2.ListJoinCodesResponse]]:
+        """The join codes that have not expired. Role: operator."""
+
+    @_abc_1.abstractmethod
+    def RevokeJoinCode(
+        self,
+        request: _members_pb2.RevokeJoinCodeRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_members_pb2.RevokeJoinCodeResponse, _abc.Awaitable[_members_pb2.RevokeJoinCodeResponse]]:
+        """Makes a join code expire now. Machines that have joined with it stay. Role: operator."""
 
     @_abc_1.abstractmethod
     def AddNodeOperator(

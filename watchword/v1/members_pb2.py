@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1awatchword/v1/members.proto\x12\x0cwatchword.v1\"f\n\x06Member\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\x14\n\x0cpeer_address\x18\x04 \x01(\t\x12\r\n\x05voter\x18\x05 \x01(\x08\"3\n\rInviteRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06ttl_ms\x18\x02 \x01(\x03\"3\n\x0eInviteResponse\x12\r\n\x05token\x18\x01 \x01(\t\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\"\xd6\x01\n\x0bJoinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06secret\x18\x02 \x01(\x0c\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x04 \x01(\t\x12\x14\n\x0cpeer_address\x18\x05 \x01(\t\x12\x0b\n\x03\x63sr\x18\x06 \x01(\x0c\x12\x11\n\twants_kek\x18\x07 \x01(\x08\x12\x17\n\x0f\x63ommand_version\x18\x08 \x01(\r\x12\x0f\n\x07release\x18\t \x01(\t\x12\r\n\x05hosts\x18\n \x03(\t\x12\x0e\n\x06kek_id\x18\x0b \x01(\t\"\x88\x02\n\x0cJoinResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x1b\n\x13incarnation_counter\x18\x02 \x01(\x04\x12\x16\n\x0eincarnation_id\x18\x03 \x01(\t\x12\x1a\n\x12\x63luster_created_ms\x18\x04 \x01(\x03\x12\x17\n\x0f\x63ommand_version\x18\x05 \x01(\r\x12\x11\n\tmember_id\x18\x06 \x01(\t\x12\x19\n\x11\x63\x65rtificate_chain\x18\x07 \x01(\x0c\x12\x18\n\x10root_certificate\x18\x08 \x01(\x0c\x12%\n\x07members\x18\t \x03(\x0b\x32\x14.watchword.v1.Member\x12\x0b\n\x03kek\x18\n \x01(\t\"y\n\x15\x43reateJoinCodeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x15\n\rsecret_digest\x18\x02 \x01(\x0c\x12\x10\n\x08machines\x18\x03 \x01(\r\x12\x11\n\twith_node\x18\x04 \x01(\x08\x12\x10\n\x08services\x18\x05 \x03(\t\"F\n\x16\x43reateJoinCodeResponse\x12\x18\n\x10root_certificate\x18\x01 \x01(\x0c\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\"9\n\x16\x41\x64\x64NodeOperatorRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0b\n\x03\x63sr\x18\x02 \x01(\x0c\"a\n\x17\x41\x64\x64NodeOperatorResponse\x12\x19\n\x11\x63\x65rtificate_chain\x18\x01 \x01(\x0c\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12\x11\n\tendpoints\x18\x03 \x03(\t\"7\n\x13RemoveMemberRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\")\n\x14RemoveMemberResponse\x12\x11\n\tmember_id\x18\x01 \x01(\t\"=\n\x19TransferLeadershipRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\"=\n\x1aTransferLeadershipResponse\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"6\n\x12\x41\x63\x63\x65ptClockRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\"[\n\x13\x41\x63\x63\x65ptClockResponse\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07wall_ms\x18\x02 \x01(\x03\x12\x13\n\x0bwas_doubted\x18\x03 \x01(\x08\x12\x10\n\x08recorded\x18\x04 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1awatchword/v1/members.proto\x12\x0cwatchword.v1\"f\n\x06Member\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x03 \x01(\t\x12\x14\n\x0cpeer_address\x18\x04 \x01(\t\x12\r\n\x05voter\x18\x05 \x01(\x08\"3\n\rInviteRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06ttl_ms\x18\x02 \x01(\x03\"3\n\x0eInviteResponse\x12\r\n\x05token\x18\x01 \x01(\t\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\"\xd6\x01\n\x0bJoinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0e\n\x06secret\x18\x02 \x01(\x0c\x12\x0c\n\x04name\x18\x03 \x01(\t\x12\x16\n\x0e\x63lient_address\x18\x04 \x01(\t\x12\x14\n\x0cpeer_address\x18\x05 \x01(\t\x12\x0b\n\x03\x63sr\x18\x06 \x01(\x0c\x12\x11\n\twants_kek\x18\x07 \x01(\x08\x12\x17\n\x0f\x63ommand_version\x18\x08 \x01(\r\x12\x0f\n\x07release\x18\t \x01(\t\x12\r\n\x05hosts\x18\n \x03(\t\x12\x0e\n\x06kek_id\x18\x0b \x01(\t\"\x88\x02\n\x0cJoinResponse\x12\x12\n\ncluster_id\x18\x01 \x01(\t\x12\x1b\n\x13incarnation_counter\x18\x02 \x01(\x04\x12\x16\n\x0eincarnation_id\x18\x03 \x01(\t\x12\x1a\n\x12\x63luster_created_ms\x18\x04 \x01(\x03\x12\x17\n\x0f\x63ommand_version\x18\x05 \x01(\r\x12\x11\n\tmember_id\x18\x06 \x01(\t\x12\x19\n\x11\x63\x65rtificate_chain\x18\x07 \x01(\x0c\x12\x18\n\x10root_certificate\x18\x08 \x01(\x0c\x12%\n\x07members\x18\t \x03(\x0b\x32\x14.watchword.v1.Member\x12\x0b\n\x03kek\x18\n \x01(\t\"y\n\x15\x43reateJoinCodeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x15\n\rsecret_digest\x18\x02 \x01(\x0c\x12\x10\n\x08machines\x18\x03 \x01(\r\x12\x11\n\twith_node\x18\x04 \x01(\x08\x12\x10\n\x08services\x18\x05 \x03(\t\"F\n\x16\x43reateJoinCodeResponse\x12\x18\n\x10root_certificate\x18\x01 \x01(\x0c\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\"\x16\n\x14ListJoinCodesRequest\"y\n\x0fJoinCodeSummary\x12\n\n\x02id\x18\x01 \x01(\t\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\x12\x10\n\x08machines\x18\x03 \x01(\r\x12\x11\n\twith_node\x18\x04 \x01(\x08\x12\x10\n\x08services\x18\x05 \x03(\t\x12\x0f\n\x07used_by\x18\x06 \x03(\t\"E\n\x15ListJoinCodesResponse\x12,\n\x05\x63odes\x18\x01 \x03(\x0b\x32\x1d.watchword.v1.JoinCodeSummary\"7\n\x15RevokeJoinCodeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\"\x18\n\x16RevokeJoinCodeResponse\"9\n\x16\x41\x64\x64NodeOperatorRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0b\n\x03\x63sr\x18\x02 \x01(\x0c\"a\n\x17\x41\x64\x64NodeOperatorResponse\x12\x19\n\x11\x63\x65rtificate_chain\x18\x01 \x01(\x0c\x12\x18\n\x10root_certificate\x18\x02 \x01(\x0c\x12\x11\n\tendpoints\x18\x03 \x03(\t\"7\n\x13RemoveMemberRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\")\n\x14RemoveMemberResponse\x12\x11\n\tmember_id\x18\x01 \x01(\t\"=\n\x19TransferLeadershipRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\"=\n\x1aTransferLeadershipResponse\x12\x11\n\tmember_id\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"6\n\x12\x41\x63\x63\x65ptClockRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0c\n\x04node\x18\x02 \x01(\t\"[\n\x13\x41\x63\x63\x65ptClockResponse\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07wall_ms\x18\x02 \x01(\x03\x12\x13\n\x0bwas_doubted\x18\x03 \x01(\x08\x12\x10\n\x08recorded\x18\x04 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -45,20 +45,30 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CREATEJOINCODEREQUEST']._serialized_end=859
   _globals['_CREATEJOINCODERESPONSE']._serialized_start=861
   _globals['_CREATEJOINCODERESPONSE']._serialized_end=931
-  _globals['_ADDNODEOPERATORREQUEST']._serialized_start=933
-  _globals['_ADDNODEOPERATORREQUEST']._serialized_end=990
-  _globals['_ADDNODEOPERATORRESPONSE']._serialized_start=992
-  _globals['_ADDNODEOPERATORRESPONSE']._serialized_end=1089
-  _globals['_REMOVEMEMBERREQUEST']._serialized_start=1091
-  _globals['_REMOVEMEMBERREQUEST']._serialized_end=1146
-  _globals['_REMOVEMEMBERRESPONSE']._serialized_start=1148
-  _globals['_REMOVEMEMBERRESPONSE']._serialized_end=1189
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=1191
-  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=1252
-  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_start=1254
-  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_end=1315
-  _globals['_ACCEPTCLOCKREQUEST']._serialized_start=1317
-  _globals['_ACCEPTCLOCKREQUEST']._serialized_end=1371
-  _globals['_ACCEPTCLOCKRESPONSE']._serialized_start=1373
-  _globals['_ACCEPTCLOCKRESPONSE']._serialized_end=1464
+  _globals['_LISTJOINCODESREQUEST']._serialized_start=933
+  _globals['_LISTJOINCODESREQUEST']._serialized_end=955
+  _globals['_JOINCODESUMMARY']._serialized_start=957
+  _globals['_JOINCODESUMMARY']._serialized_end=1078
+  _globals['_LISTJOINCODESRESPONSE']._serialized_start=1080
+  _globals['_LISTJOINCODESRESPONSE']._serialized_end=1149
+  _globals['_REVOKEJOINCODEREQUEST']._serialized_start=1151
+  _globals['_REVOKEJOINCODEREQUEST']._serialized_end=1206
+  _globals['_REVOKEJOINCODERESPONSE']._serialized_start=1208
+  _globals['_REVOKEJOINCODERESPONSE']._serialized_end=1232
+  _globals['_ADDNODEOPERATORREQUEST']._serialized_start=1234
+  _globals['_ADDNODEOPERATORREQUEST']._serialized_end=1291
+  _globals['_ADDNODEOPERATORRESPONSE']._serialized_start=1293
+  _globals['_ADDNODEOPERATORRESPONSE']._serialized_end=1390
+  _globals['_REMOVEMEMBERREQUEST']._serialized_start=1392
+  _globals['_REMOVEMEMBERREQUEST']._serialized_end=1447
+  _globals['_REMOVEMEMBERRESPONSE']._serialized_start=1449
+  _globals['_REMOVEMEMBERRESPONSE']._serialized_end=1490
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_start=1492
+  _globals['_TRANSFERLEADERSHIPREQUEST']._serialized_end=1553
+  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_start=1555
+  _globals['_TRANSFERLEADERSHIPRESPONSE']._serialized_end=1616
+  _globals['_ACCEPTCLOCKREQUEST']._serialized_start=1618
+  _globals['_ACCEPTCLOCKREQUEST']._serialized_end=1672
+  _globals['_ACCEPTCLOCKRESPONSE']._serialized_start=1674
+  _globals['_ACCEPTCLOCKRESPONSE']._serialized_end=1765
 # @@protoc_insertion_point(module_scope)

@@ -64,9 +64,12 @@ class ActivateSiteRequest(_message.Message):
     REPLACES_FIELD_NUMBER: _builtins.int
     FILE_FIELD_NUMBER: _builtins.int
     NEEDS_FIELD_NUMBER: _builtins.int
+    RESTORE_KEPT_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     replaces: _builtins.int
     """The present revision; 0 for the first."""
+    restore_kept: _builtins.bool
+    """Also restore what GetSiteResponse.kept lists. `file` must be that of the kept revision."""
     @_builtins.property
     def file(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """The SHA-256 of each part of the site file."""
@@ -85,10 +88,11 @@ class ActivateSiteRequest(_message.Message):
         replaces: _builtins.int = ...,
         file: _abc.Iterable[_builtins.bytes] | None = ...,
         needs: _abc.Iterable[_builtins.bytes] | None = ...,
+        restore_kept: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "needs", b"needs", "replaces", b"replaces", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["file", b"file", "needs", b"needs", "replaces", b"replaces", "request_id", b"request_id", "restore_kept", b"restore_kept"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -168,6 +172,7 @@ class GetSiteResponse(_message.Message):
     EDITABLE_FIELD_NUMBER: _builtins.int
     ADDABLE_FIELD_NUMBER: _builtins.int
     HAS_DIRECTORY_FIELD_NUMBER: _builtins.int
+    KEPT_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """0 if there is no site file yet."""
     file: _builtins.bytes
@@ -175,7 +180,7 @@ class GetSiteResponse(_message.Message):
     """Whether it can let the site's directory check the passwords of a RADIUS client."""
     @_builtins.property
     def history(self) -> _containers.RepeatedCompositeFieldContainer[Global___SiteRevision]:
-        """The last 20 revisions, oldest first."""
+        """The last 20 revisions and the last one that a certificate wrote, oldest first."""
 
     @_builtins.property
     def editable(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
@@ -183,6 +188,10 @@ class GetSiteResponse(_message.Message):
 
     @_builtins.property
     def addable(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    @_builtins.property
+    def kept(self) -> Global___KeptWithRevision:
+        """Only for the last revision that a certificate wrote, and only if there is something to restore."""
+
     def __init__(
         self,
         *,
@@ -192,14 +201,45 @@ class GetSiteResponse(_message.Message):
         editable: _abc.Iterable[_builtins.str] | None = ...,
         addable: _abc.Iterable[_builtins.str] | None = ...,
         has_directory: _builtins.bool = ...,
+        kept: Global___KeptWithRevision | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["kept", b"kept"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "revision", b"revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetSiteResponse: _TypeAlias = GetSiteResponse  # noqa: Y015
+
+@_typing.final
+class KeptWithRevision(_message.Message):
+    """What console sessions have replaced or removed since a revision."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SECRETS_FIELD_NUMBER: _builtins.int
+    RULES_FIELD_NUMBER: _builtins.int
+    rules: _builtins.bytes
+    """The file of the access rules."""
+    @_builtins.property
+    def secrets(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The names of secrets."""
+
+    def __init__(
+        self,
+        *,
+        secrets: _abc.Iterable[_builtins.str] | None = ...,
+        rules: _builtins.bytes | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_rules", b"_rules", "rules", b"rules"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_rules", b"_rules", "rules", b"rules", "secrets", b"secrets"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__rules: _TypeAlias = _typing.Literal["rules"]  # noqa: Y015
+    _WhichOneofArgType__rules: _TypeAlias = _typing.Literal["_rules", b"_rules"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__rules) -> _WhichOneofReturnType__rules | None: ...
+
+Global___KeptWithRevision: _TypeAlias = KeptWithRevision  # noqa: Y015
 
 @_typing.final
 class EditableApplication(_message.Message):
@@ -962,8 +1002,11 @@ class ListMachinesResponse(_message.Message):
     KIT_FIELD_NUMBER: _builtins.int
     LAST_DRILL_FIELD_NUMBER: _builtins.int
     OFFSITE_FIELD_NUMBER: _builtins.int
+    CONSOLE_SHARES_NAME_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     changed_ms: _builtins.int
+    console_shares_name: _builtins.bool
+    """Whether the site has a console under the host name of the other pages, because it has no `console_url`."""
     @_builtins.property
     def machines(self) -> _containers.RepeatedCompositeFieldContainer[Global___Machine]: ...
     @_builtins.property
@@ -992,10 +1035,11 @@ class ListMachinesResponse(_message.Message):
         kit: Global___RecoveryKit | None = ...,
         last_drill: Global___Drill | None = ...,
         offsite: Global___OffsiteCopy | None = ...,
+        console_shares_name: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "last_drill", b"last_drill", "offsite", b"offsite"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "kit", b"kit", "last_drill", b"last_drill", "machines", b"machines", "offsite", b"offsite", "revision", b"revision", "services", b"services"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "console_shares_name", b"console_shares_name", "kit", b"kit", "last_drill", b"last_drill", "machines", b"machines", "offsite", b"offsite", "revision", b"revision", "services", b"services"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

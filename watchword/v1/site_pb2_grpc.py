@@ -27,7 +27,8 @@ if _version_not_supported:
 
 
 class SiteStub:
-    """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
+    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
     """
@@ -156,7 +157,8 @@ class SiteStub:
 
 
 class SiteServicer:
-    """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
+    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
     """
@@ -454,7 +456,8 @@ def add_SiteServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Site:
-    """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
+    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
     """

@@ -28,7 +28,8 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class SiteStub:
-    """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
+    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
     """
@@ -95,7 +96,8 @@ class SiteStub:
 
 @_typing.type_check_only
 class SiteAsyncStub(SiteStub):
-    """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
+    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
     """
@@ -158,7 +160,8 @@ class SiteAsyncStub(SiteStub):
     """Role: agent."""
 
 class SiteServicer(metaclass=_abc_1.ABCMeta):
-    """The cluster stores the site file without reading it. Clients validate it: see docs/site.md.
+    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
     """

@@ -11,7 +11,7 @@ from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 
 # The command fields that identify a command's subject.
-_NAMES: Final = ("token_id", "serial", "name", "member_id", "mail_id")
+_NAMES: Final = ("token_id", "serial", "name", "member_id", "mail_id", "code_id")
 
 # Keyed by the result's code and field, or as a fallback by the code alone.
 _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
@@ -27,6 +27,7 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     (Code.NOT_FOUND, "member_id"): ErrorKind.NO_SUCH_NODE,
     (Code.NOT_FOUND, "invitation"): ErrorKind.NO_INVITATION,
     (Code.NOT_FOUND, "join_code"): ErrorKind.NO_JOIN_CODE,
+    (Code.NOT_FOUND, "code_id"): ErrorKind.NO_SUCH_JOIN_CODE,
     (Code.NOT_FOUND, "mail_id"): ErrorKind.NO_SUCH_MAIL,
     (Code.NOT_FOUND, "sign_in"): ErrorKind.NO_SUCH_SIGN_IN,
     (Code.NOT_FOUND, "connector"): ErrorKind.NO_SUCH_CONNECTOR,

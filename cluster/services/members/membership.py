@@ -24,7 +24,7 @@ from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import node_operator_name, serial_of
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
-from cluster.state.members import joining
+from cluster.state.members import join_codes, joining
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import (
     AcceptClock,
@@ -33,6 +33,7 @@ from cluster.state.members.commands import (
     Invite,
     Join,
     RemoveMember,
+    RevokeJoinCode,
     TransferLeadership,
 )
 from cluster.state.members.key_rotation import rotation
@@ -93,6 +94,31 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         result = await self._gateway.change(command, request.request_id, context)
         root = client_reads.issuing_key(self._gateway.state).root_certificate
         return messages.CreateJoinCodeResponse(root_certificate=root, expires_ms=command.ANSWER.of(result))
+
+    async def ListJoinCodes(
+        self, _request: messages.ListJoinCodesRequest, context: Context
+    ) -> messages.ListJoinCodesResponse:
+        valid = join_codes.valid_codes(await self._gateway.fresh(context), self._wall_ms())
+        return messages.ListJoinCodesResponse(
+            codes=[
+                messages.JoinCodeSummary(
+                    id=join_codes.id_of(digest),
+                    expires_ms=code.expires_ms,
+                    machines=code.machines,
+                    with_node=code.with_node,
+                    services=code.services,
+                    used_by=[each.name for each in code.admitted],
+                )
+                for digest, code in sorted(valid.items(), key=lambda pair: pair[1].expires_ms)
+            ]
+        )
+
+    async def RevokeJoinCode(
+        self, request: messages.RevokeJoinCodeRequest, context: Context
+    ) -> messages.RevokeJoinCodeResponse:
+        command = RevokeJoinCode(fields.shown_text("id", request.id, join_codes.ID_LENGTH).lower())
+        await self._gateway.change(command, request.request_id, context)
+        return messages.RevokeJoinCodeResponse()
 
     async def AddNodeOperator(
         self, request: messages.AddNodeOperatorRequest, context: Context

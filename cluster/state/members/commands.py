@@ -159,6 +159,15 @@ class CreateJoinCode(Command, frozen=True):
     services: tuple[str, ...] = ()
 
 
+class RevokeJoinCode(Command, frozen=True):
+    """Makes a join code expire now, together with the invitations that it has given to nodes."""
+
+    KIND = 540
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR)
+    code_id: str
+
+
 class RedeemJoinCode(Command, frozen=True):
     """A node admits the machine that has presented a join code. `host` is only for the audit trail.
 

@@ -4,6 +4,8 @@ A machine with a node gets an invitation for its name, and one without a node is
 interrupted may ask again until it has started, without using up another place.
 """
 
+from typing import Final
+
 from msgspec.structs import replace
 
 from cluster.state.core.context import Context, Reads
@@ -12,7 +14,7 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.members import failovers
-from cluster.state.members.commands import CreateJoinCode, RedeemJoinCode
+from cluster.state.members.commands import CreateJoinCode, RedeemJoinCode, RevokeJoinCode
 from cluster.state.members.joining import SECRET_DIGEST_BYTES, add_invitation
 from cluster.state.members.membership import members_of
 from cluster.state.members.records import (
@@ -30,11 +32,22 @@ from cluster.state.members.records import (
 from cluster.state.site import machines
 from cluster.state.site.records import MACHINE_REPORTS, MACHINES
 
+ID_LENGTH: Final = 8
+
 
 def kept_codes(reads: Reads, now_ms: int) -> dict[bytes, JoinCode]:
     """The codes that are valid, or expired so recently that a machine is still told so."""
     found = {key: reads.read(JOIN_CODES, key) for key in reads.keys(JOIN_CODES)}
     return {key: code for key, code in found.items() if code and now_ms < code.expires_ms + INVITATION_KEPT_MS}
+
+
+def valid_codes(reads: Reads, now_ms: int) -> dict[bytes, JoinCode]:
+    return {key: code for key, code in kept_codes(reads, now_ms).items() if now_ms < code.expires_ms}
+
+
+def id_of(secret_digest: bytes) -> str:
+    """The ID by which operators name a code. It does not reveal the secret."""
+    return secret_digest[: ID_LENGTH // 2].hex()
 
 
 @handles(CreateJoinCode)
@@ -54,6 +67,22 @@ def create_join_code(transaction: Transaction, command: CreateJoinCode, context:
     transaction.write(JOIN_CODES, command.secret_digest, code)
     subject = " ".join((str(code.machines), "with_node" if code.with_node else "without_node", *services))
     return context.changed("join_code_created", subject, command.ANSWER.encode(code.expires_ms))
+
+
+@handles(RevokeJoinCode)
+def revoke_join_code(transaction: Transaction, command: RevokeJoinCode, context: Context) -> Result:
+    """NOT_FOUND: `code_id`."""
+    valid = valid_codes(transaction, context.now_ms)
+    digest = next((each for each in valid if id_of(each) == command.code_id), None)
+    if digest is None:
+        raise Refused(Code.NOT_FOUND, "code_id")
+    code = valid[digest]
+    transaction.write(JOIN_CODES, digest, replace(code, expires_ms=context.now_ms))
+    for key in transaction.keys(INVITATIONS):
+        invitation = transaction.read(INVITATIONS, key)
+        if invitation and invitation.expires_ms == code.expires_ms and Admitted(invitation.name) in code.admitted:
+            transaction.write(INVITATIONS, key, replace(invitation, expires_ms=context.now_ms))
+    return context.changed("join_code_revoked", command.code_id)
 
 
 @handles(RedeemJoinCode)

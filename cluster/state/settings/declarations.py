@@ -618,6 +618,19 @@ class Settings(Record, frozen=True):
         since=8,
         needs_certificate=True,
     )
+    pages_without_console: int = _declare(
+        1,
+        SWITCH,
+        Group.SERVERS,
+        said("Machines without the console may serve pages under its host name"),
+        meaning="Whether a machine may be given pages without the console, although the site has no"
+        " [`console_url`](machines.md#run-the-portal-in-a-dmz). Turning it off stops no machine; `status` names those"
+        " that exist. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
+        since=8,
+        initial=0,
+        risk="without console_url, a machine that is given only the portal can take over staff sessions",
+        needs_certificate=True,
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:
