@@ -1,5 +1,6 @@
-"""Parses the IP addresses and networks in the configurations of front ends, and listens on them."""
+"""Parses the IP addresses and networks in configurations and requests, and listens on them."""
 
+import re
 import socket
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -11,6 +12,9 @@ from watchword.errors import ProfileError
 from watchword.profile import checked_endpoint
 
 IPV4_BEGINS_AT_BIT = 96  # in an IPv6 address like ::ffff:192.0.2.1
+WRITTEN_LENGTH_MAX = 64  # of an address with its port
+_CISCO_PREFIX = "ip:source-ip="
+_WITH_SUFFIX = re.compile(r"\[(.+)\](?::[0-9]{1,5})?|(.+)\[[0-9]{1,5}\]|(.+\..+)(?::[0-9]{1,5}|/32)|(.+:.+)/128")
 
 Host = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
@@ -25,6 +29,18 @@ class Address:
 
     def __str__(self) -> str:
         return f"{self.host}:{self.port}"
+
+
+def ip_address_in(text: str) -> str:
+    """Return the IP address in a gateway's text, such as `192.0.2.1[4500]`. It is empty for any other text."""
+    text = text.removeprefix(_CISCO_PREFIX)
+    if len(text) <= WRITTEN_LENGTH_MAX and (found := _WITH_SUFFIX.fullmatch(text)):
+        text = "".join(found.groups(""))
+    try:
+        ip_address(text)
+    except ValueError:
+        return ""
+    return text
 
 
 def parse_network(text: str, option: str = "addresses") -> Network:

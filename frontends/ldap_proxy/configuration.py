@@ -46,10 +46,24 @@ class Configuration:
     accesses: tuple[LdapAccess, ...]
     tls: ssl.SSLContext | None
 
-    def application_at(self, host: Host) -> Application | None:
-        """The application whose network is the smallest that contains the address."""
-        around = [(net.prefixlen, each) for each in self.applications for net in each.networks if host in net]
-        return max(around, key=lambda found: found[0])[1] if around else None
+    @property
+    def all_addresses(self) -> list[Address]:
+        """The addresses of `listen`, and each application's own port on their hosts."""
+        hosts = {each.host for each in self.listen}
+        everywhere = {each.version for each in hosts if each.is_unspecified}
+        hosts = {each for each in hosts if each.is_unspecified or each.version not in everywhere}
+        ports = {each.options.port for each in self.applications} - {0, *(each.port for each in self.listen)}
+        return [*self.listen, *(Address(host, port) for host in hosts for port in ports)]
+
+    def application_at(self, host: Host, port: int) -> Application | None:
+        """The application at this port whose network is the smallest that contains the address.
+
+        One without a `port` is at those of `listen`, and yields to one that names the port.
+        """
+        ports = {port, 0} if any(each.port == port for each in self.listen) else {port}
+        at_port = (each for each in self.applications if each.options.port in ports)
+        around = [(net.prefixlen, each.options.port, each) for each in at_port for net in each.networks if host in net]
+        return max(around, key=lambda found: found[:2])[2] if around else None
 
 
 def load_configuration(path: Path) -> Configuration:

@@ -6,6 +6,7 @@ user's rights. Requests are handled in turn, so those that follow a bind wait fo
 """
 
 import asyncio
+import secrets
 import socket
 import ssl
 from collections.abc import Callable
@@ -16,10 +17,12 @@ from structlog.typing import FilteringBoundLogger
 
 from connectors.ldap import UNBIND, Code
 from frontends.errors import AmbiguousName, NoDecision
-from frontends.ldap_proxy import frames, requests
+from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.configuration import Application
 from frontends.ldap_proxy.frames import Malformed, Message, Operation
+from frontends.ldap_proxy.password_changes import BoundPassword, for_directory
 from frontends.ldap_proxy.requests import Action, Bind, Refusal
+from frontends.ldap_proxy.responses import BindResult
 from frontends.ldap_proxy.second_factor import Attempt, SecondFactor
 from frontends.ldap_proxy.streams import ApplicationStream, Stream
 from frontends.password.directory import Directory
@@ -37,12 +40,17 @@ class Refused(Exception):
     """A bind fails as it does with a wrong password. The argument is the reason for the log."""
 
 
+class UnknownUser(Refused):
+    """The name in a bind leads to no user, or to several."""
+
+
 @dataclass(frozen=True, slots=True)
 class Context:
     """What the connections of one application share. `owns`: whether its directory is trusted for a user's name."""
 
     application: Application
     directory: Directory
+    base: str
     owns: Callable[[str], bool]
     second_factor: SecondFactor
     tls: ssl.SSLContext | None
@@ -70,15 +78,20 @@ class Connection:
         self._upstream: Stream | None = None
         self._relaying: asyncio.Task[None] | None = None
         self._is_bound = False
+        self._bound_password: BoundPassword | None = None
 
     async def serve(self) -> None:
+        last = b""
         try:
             while await self._handle(await self._client.read()):
                 self._note_activity()
                 await asyncio.sleep(0)  # a full buffer must not keep other connections waiting
+        except Malformed as error:
+            last = responses.notice_of_disconnection(str(error))
+            raise
         finally:
             self._close_upstream()
-            self._client.close()
+            self._client.close(last)
 
     def _note_activity(self, extra_s: float = 0.0) -> None:
         if not self._idle.expired():
@@ -93,17 +106,22 @@ class Connection:
             self._close_upstream()  # even a refused bind makes the connection anonymous (RFC 4511, section 4.2.1)
         try:
             if isinstance(decided, Bind):
-                await self._client.write(await self._bind(request, decided))
+                await self._pass_back(await self._bind(request, decided))
             elif isinstance(decided, Refusal):
                 await self._refuse(request, decided)
             elif decided is Action.START_TLS:
                 await self._start_tls(request)
             elif decided is Action.PASS_ON and (self._upstream or request.tag != Operation.ABANDON):
+                if self._bound_password is not None:
+                    frame = for_directory(request, self._bound_password).encode()
                 await (self._upstream or self._use(await self._connect())).write(frame)
         except (NoDecision, errors.WatchwordError) as error:
             self._log.warning("no_decision", why=getattr(error, "reason", str(error)))
             await self._client.write(frames.response_frame(request, Code.UNAVAILABLE, UNAVAILABLE))
         return decided is not Action.CLOSE
+
+    async def _pass_back(self, data: bytes) -> None:
+        await self._client.write(responses.filtered(data, referrals=self._context.application.options.referrals))
 
     async def _refuse(self, request: Message, refusal: Refusal) -> None:
         self._log.info("ldap_request_refused", why=refusal.why)
@@ -121,62 +139,83 @@ class Connection:
     # Binds
 
     async def _bind(self, request: Message, bind: Bind) -> bytes:
-        """Return the response: the directory's own, with its controls and text, unless the proxy refuses."""
+        """Return the response: the directory's own, unless the name, the password or the second factor is wrong."""
         self._note_activity(self._context.application.options.timeout_s)
         try:
             listed = self._context.application.service_account(bind.name)
             if bind.name and not listed:
                 return await self._bind_user(request, bind)
-            upstream, code, response = await self._try_password(request, listed, bind.password)
+            upstream, result = await self._try_password(request, listed, bind.password)
         except Refused as refused:
             self._log.info("ldap_bind", accepted=False, because=str(refused))
+            if isinstance(refused, UnknownUser):
+                return await self._as_wrong_password(request)
             return frames.response_frame(request, Code.INVALID_CREDENTIALS)
-        self._log.info("ldap_bind", accepted=not code, because="service_account" if listed else "anonymous")
-        self._use(upstream, is_bound=bool(listed) and not code)
-        return response
+        because = "service_account" if listed else "anonymous"
+        self._log.info("ldap_bind", accepted=not result.code, because=because, why=result.why)
+        self._use(upstream, is_bound=bool(listed) and not result.code)
+        return result.frame
+
+    async def _as_wrong_password(self, request: Message) -> bytes:
+        """Have the directory refuse an invented account, so that an unknown user gets the same text as a known one."""
+        name = ",".join(filter(None, (f"cn=watchword-unknown-user-{secrets.token_hex(8)}", self._context.base)))
+        upstream, result = await self._try_password(request, name, secrets.token_hex(16).encode())
+        upstream.close()
+        is_about_request = result.code == Code.UNAVAILABLE_CRITICAL_EXTENSION
+        return result.frame if is_about_request else responses.wrong_password(request, result.text)
 
     async def _bind_user(self, request: Message, bind: Bind) -> bytes:
         """Bind as the entry whose second factor is checked, so that the two can't belong to different users."""
         options, loop = self._context.application.options, asyncio.get_running_loop()
         until = loop.time() + options.timeout_s
-        fields = requests.fields_of(bind.password, options.code_digits)
+        fields = requests.fields_of(bind.password, options.code_digits, with_method=options.method_in_password)
         if not fields.password:
             raise Refused("empty_password")
         try:
             passcode = None if fields.code is None else Typed(fields.code).passcode
             found = await self._context.directory.find_account(bind.name)
-        except (AmbiguousName, Discarded) as error:
-            raise Refused("ambiguous_name" if isinstance(error, AmbiguousName) else "unusable_code") from None
+        except Discarded:
+            raise Refused("unusable_code") from None
+        except AmbiguousName:
+            raise UnknownUser("ambiguous_name") from None
         if found is None or not self._context.owns(found[1].name):
-            raise Refused("not_in_directory" if found is None else "name_outside_domains")
-        upstream, code, response = await self._try_password(request, found[0], fields.password)
+            raise UnknownUser("not_in_directory" if found is None else "name_outside_domains")
+        upstream, result = await self._try_password(request, found[0], fields.password)
         try:
-            if code:
-                self._log.info("ldap_bind", accepted=False, because="directory_refused", result=code)
-                return response
+            if result.code:
+                self._log.info(
+                    "ldap_bind", accepted=False, because="directory_refused", result=result.code, why=result.why
+                )
+                return result.frame
             attempt = Attempt(
-                options, found[1], bind.password, passcode, lambda: loop.time() < until and not self._client.has_ended
+                options,
+                found[1],
+                bind.password,
+                passcode,
+                fields.method,
+                lambda: loop.time() < until and not self._client.has_ended,
             )
             outcome = await self._context.second_factor.check(attempt)
             if not outcome.accepted:
                 raise Refused(outcome.because)
             self._log.info("ldap_bind", accepted=True, because=outcome.because)
             self._use(upstream, is_bound=True)
+            self._bound_password = BoundPassword(bind.password, fields.password)
         except errors.InvalidArgument:
             raise Refused("unusable_name_or_code") from None
         finally:
             if upstream is not self._upstream:
                 upstream.close()
-        return response
+        return result.frame
 
-    async def _try_password(self, request: Message, name: str, password: bytes) -> tuple[Stream, int, bytes]:
+    async def _try_password(self, request: Message, name: str, password: bytes) -> tuple[Stream, BindResult]:
         """Bind on a new connection. The password goes to only one server, since each would count a failure."""
         upstream = await self._connect()
         try:
             async with asyncio.timeout(BIND_S):
                 await upstream.write(frames.bind_frame(request, name, password))
                 response = await upstream.read()
-            return upstream, frames.bind_result(request, response), response
+            return upstream, responses.bind_result(request, response)
         except BaseException as error:
             upstream.close()
             if isinstance(error, OSError | Malformed):
@@ -197,7 +236,7 @@ class Connection:
         """Pass on whole frames, so that the proxy's own responses never land inside one."""
         try:
             while True:
-                await self._client.write(await upstream.read(several=True))
+                await self._pass_back(await upstream.read(several=True))
                 self._note_activity()
         except Malformed as error:
             self._log.warning("ldap_connection_closed", why=f"from the directory: {error}")
@@ -210,4 +249,4 @@ class Connection:
             self._relaying.cancel()
         if self._upstream is not None:
             self._upstream.close(UNBIND)
-        self._upstream, self._relaying, self._is_bound = None, None, False
+        self._upstream, self._relaying, self._is_bound, self._bound_password = None, None, False, None

@@ -10,7 +10,7 @@ from typing import Final
 
 HEADER_BYTES_MAX: Final = 6
 ELEMENTS_MAX: Final = 64  # in one sequence; the proxy reads no list of values
-INTEGER, STRING, ENUMERATED, SEQUENCE, SET, CONTROLS = 0x02, 0x04, 0x0A, 0x30, 0x31, 0xA0
+BOOLEAN, INTEGER, STRING, ENUMERATED, SEQUENCE, SET, CONTROLS = 0x01, 0x02, 0x04, 0x0A, 0x30, 0x31, 0xA0
 SIMPLE: Final = 0x80  # the tag of a password in a bind. SASL and NTLM have others
 OID: Final = 0x80  # the tag of an extended request's name
 RESPONSE_OID: Final = 0x8A
@@ -62,6 +62,13 @@ class Message:
         return element(SEQUENCE, element(INTEGER, self.identifier) + element(self.tag, self.body) + controls)
 
 
+@dataclass(frozen=True, slots=True)
+class Control:
+    oid: bytes
+    is_critical: bool
+    value: bytes = field(repr=False)
+
+
 def _header(data: bytes | bytearray, at: int) -> tuple[int, int] | None:
     """Where the contents of the element at this place begin and end; None if its header is incomplete."""
     if len(data) < at + 2:
@@ -87,13 +94,13 @@ def frame_end(data: bytes | bytearray, at: int, bytes_max: int) -> int | None:
     return end if end is not None and end <= len(data) else None
 
 
-def elements(data: bytes) -> list[tuple[int, bytes]]:
+def elements(data: bytes, most: int = ELEMENTS_MAX) -> list[tuple[int, bytes]]:
     """The tags and contents of the elements that fill `data`. Raises Malformed."""
     found: list[tuple[int, bytes]] = []
     at = 0
     while at < len(data):
         header = _header(data, at)
-        if header is None or header[1] > len(data) or len(found) == ELEMENTS_MAX:
+        if header is None or header[1] > len(data) or len(found) == most:
             raise Malformed("an element is cut off, or there are too many")
         found.append((data[at], data[header[0] : header[1]]))
         at = header[1]
@@ -117,6 +124,18 @@ def message_of(frame: bytes) -> Message:
     raise Malformed("a message does not consist of an ID, an operation and controls")
 
 
+def controls_of(message: Message) -> list[Control]:
+    """Raises Malformed."""
+    found = []
+    for _, control in elements(message.controls or b""):
+        match elements(control):
+            case [(0x04, oid), *rest]:
+                found.append(Control(oid, any(dict(rest).get(BOOLEAN, b"")), dict(rest).get(STRING, b"")))
+            case _:
+                raise Malformed("a control has no name")
+    return found
+
+
 def element(tag: int, contents: bytes) -> bytes:
     if len(contents) < 0x80:
         return bytes((tag, len(contents))) + contents
@@ -132,16 +151,9 @@ def bind_frame(request: Message, name: str, password: bytes) -> bytes:
 
 def response_frame(request: Message, code: int, text: str = "", oid: bytes = b"") -> bytes:
     """The final response to a request, with this result code and diagnostic text."""
-    body = element(ENUMERATED, bytes((code,))) + element(STRING, b"") + element(STRING, text.encode())
-    body += element(RESPONSE_OID, oid) if oid else b""
+    body = result_body(code, text) + (element(RESPONSE_OID, oid) if oid else b"")
     return Message(request.identifier, RESPONSES[Operation(request.tag)], body).encode()
 
 
-def bind_result(request: Message, frame: bytes) -> int:
-    """The result code in the directory's response to a bind. Raises Malformed if it is any other message."""
-    response = message_of(frame)
-    is_same = response.identifier.lstrip(b"\0") == request.identifier.lstrip(b"\0")
-    match elements(response.body):
-        case [(0x0A, code), *_] if code and is_same and response.tag == RESPONSES[Operation.BIND]:
-            return int.from_bytes(code, "big")
-    raise Malformed("the directory did not respond to the bind")
+def result_body(code: int, text: str) -> bytes:
+    return element(ENUMERATED, bytes((code,))) + element(STRING, b"") + element(STRING, text.encode())

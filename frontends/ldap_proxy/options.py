@@ -17,12 +17,15 @@ class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
 
     name: Name
     addresses: Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)]
+    port: Annotated[int, Meta(ge=0, le=65_535)] = 0
     service_accounts: Annotated[
         tuple[Annotated[str, Meta(min_length=1, max_length=1024)], ...], Meta(max_length=32)
     ] = ()
     domain: Annotated[str, Meta(pattern=r"^[^\s@\\/]*\Z", max_length=253)] = ""
     allow_plain: bool = False
     code_digits: Literal[0, 6, 8] = 6
+    method_in_password: bool = False
+    referrals: bool = True
     phones: bool = True
     timeout_s: Annotated[float, Meta(ge=5, le=120)] = 60.0
     remember_s: Annotated[int, Meta(ge=0, le=30)] = 0

@@ -12,7 +12,7 @@ from typing import Final
 from connectors.ldap import Code
 from frontends.ldap_proxy import frames
 from frontends.ldap_proxy.frames import ENUMERATED, INTEGER, SEQUENCE, SET, STRING, Malformed, Message, Operation
-from frontends.radius.typed import Fields, split
+from frontends.radius.typed import Fields, split, split_method
 
 NAME_BYTES_MAX: Final = 2048
 PASSWORD_BYTES_MAX: Final = 1024
@@ -68,7 +68,7 @@ def decide(request: Message, *, is_private: bool, is_bound: bool) -> Action | Bi
         case Operation.ADD | Operation.DELETE | Operation.RENAME:
             return WRITE
         case Operation.EXTENDED:
-            return _extended(request.body, is_bound=is_bound)
+            return _extended(request, is_bound=is_bound)
     raise Malformed("a message is not a request")
 
 
@@ -117,13 +117,15 @@ def _password_change(*, is_bound: bool) -> Action | Refusal:
     return Action.PASS_ON if is_bound else refusal
 
 
-def _extended(body: bytes, *, is_bound: bool) -> Action | Refusal:
+def _extended(request: Message, *, is_bound: bool) -> Action | Refusal:
     """Unknown operations are refused, since some check passwords, such as OpenLDAP's Verify Credentials."""
-    parts = frames.elements(body)
+    parts = frames.elements(request.body)
     if [tag for tag, _ in parts] not in ([frames.OID], [frames.OID, frames.OID + 1]):
         raise Malformed("an extended request does not consist of a name and a value")
     name = parts[0][1]
     if name == START_TLS:
+        if any(each.is_critical for each in frames.controls_of(request)):  # RFC 4511, section 4.1.11
+            return Refusal(Code.UNAVAILABLE_CRITICAL_EXTENSION, "critical_control", "StartTLS supports no controls")
         return Action.START_TLS
     if name == PASSWORD_MODIFY:
         return _password_change(is_bound=is_bound)
@@ -131,7 +133,9 @@ def _extended(body: bytes, *, is_bound: bool) -> Action | Refusal:
     return Action.PASS_ON if name in HARMLESS else Refusal(Code.PROTOCOL_ERROR, "extended_operation", text)
 
 
-def fields_of(typed: bytes, code_digits: int) -> Fields:
+def fields_of(typed: bytes, code_digits: int, *, with_method: bool = False) -> Fields:
     """Split the code from the end of a password, as at RADIUS. With no `code_digits`, only a comma separates them."""
+    if with_method and (chosen := split_method(typed)):
+        return chosen
     fields = split(typed, "end", code_digits or 6)
     return fields if code_digits or typed[len(fields.password) :].startswith(b",") else Fields(typed)

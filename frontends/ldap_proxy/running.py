@@ -48,7 +48,7 @@ async def serving(
     """Listen and serve until the block ends, which closes all connections."""
     server = _Server(configuration, SecondFactor(cluster, configuration.state_key, now_s), log)
     with ExitStack() as stack:
-        listeners = [stack.enter_context(listen(address)) for address in configuration.listen]
+        listeners = [stack.enter_context(listen(address)) for address in configuration.all_addresses]
         accepting = [asyncio.create_task(server.accept(each)) for each in listeners]
         try:
             yield
@@ -65,21 +65,24 @@ class _Server:
         tables = (replace(each, login_attributes=BIND_ATTRIBUTES) for each in configuration.options.ldap)
         self._directories = [Directory(*each, log) for each in zip(tables, configuration.accesses, strict=True)]
         self._open: Counter[str] = Counter()
-        self._warned_s = float("-inf")
+        self._warned_s: dict[tuple[str, str], float] = {}
         self.connections: set[asyncio.Task[None]] = set()
 
     async def accept(self, listener: socket.socket) -> None:
         listener.setblocking(False)
+        port = listener.getsockname()[1]
         while True:
             try:
                 accepted, (host, *_) = await asyncio.get_running_loop().sock_accept(listener)
             except OSError as error:
-                self._warn(error.strerror or "accept failed", "")
+                self._warn(error.strerror or "accept failed", None, "", port)
                 await asyncio.sleep(ACCEPT_PAUSE_S)
                 continue
-            application = self._configuration.application_at(ip_address(host))
+            application = self._configuration.application_at(ip_address(host), port)
             if application is None or self._is_full(application):
-                self._warn("unknown_address" if application is None else "too_many_connections", host)
+                self._warn(
+                    "unknown_address" if application is None else "too_many_connections", application, host, port
+                )
                 accepted.close()
             else:
                 self._open[application.options.name] += 1
@@ -91,11 +94,12 @@ class _Server:
         options = application.options
         return self._open[options.name] >= options.connections_max or len(self.connections) >= CONNECTIONS_MAX
 
-    def _warn(self, why: str, address: str) -> None:
+    def _warn(self, why: str, application: Application | None, address: str, port: int) -> None:
         """Anyone can connect, so this is logged only now and then."""
-        if (now_s := asyncio.get_running_loop().time()) - self._warned_s >= WARNING_PAUSE_S:
-            self._warned_s = now_s
-            self._log.warning("ldap_connection_refused", why=why, address=address)
+        client, now_s = application.options.name if application else "", asyncio.get_running_loop().time()
+        if now_s - self._warned_s.get((why, client), float("-inf")) >= WARNING_PAUSE_S:
+            self._warned_s[why, client] = now_s
+            self._log.warning("ldap_connection_refused", why=why, client=client, address=address, port=port)
 
     async def _serve(self, application: Application, accepted: socket.socket, host: str) -> None:
         options, index = self._configuration.options, application.directory
@@ -105,7 +109,9 @@ class _Server:
             return responsible(options.ldap, name) == index
 
         tls, directory = self._configuration.tls, self._directories[index]
-        context = Context(application, directory, owns, self._second_factor, tls, options.idle_s, log)
+        context = Context(
+            application, directory, options.ldap[index].base, owns, self._second_factor, tls, options.idle_s, log
+        )
         try:
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             await serve(context, accepted)

@@ -8,6 +8,7 @@ from urllib.parse import unquote, unquote_plus
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
+from frontends.addresses import ip_address_in
 from frontends.errors import AmbiguousDomain
 from frontends.names import Domains
 
@@ -69,6 +70,6 @@ def user_of(fields: Mapping[str, str], domains: Domains) -> str:
 def address_of_user(fields: Mapping[str, str], otherwise: str) -> str:
     """Return the user's IP address as the plug-in reports it, or `otherwise` if it reports none."""
     try:
-        return str(ip_address(fields.get("client", "")))
+        return str(ip_address(ip_address_in(fields.get("client", ""))))
     except ValueError:
         return otherwise

@@ -5,7 +5,7 @@ Three attributes are added when the packet is made: State in `server.py`, Messag
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from frontends.radius.attempt import Attempt
 from frontends.radius.configuration import RadiusClient
@@ -32,8 +32,11 @@ class Accepted:
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
+    """An Access-Reject. If the cluster has decided, `why` tells the log which step failed."""
+
     because: str
     attributes: tuple[Attribute, ...] = ()
+    why: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,8 +16,8 @@ from watchword.access import AccessContext
 class Attempt:
     """A parsed request. `name` is the user name as typed, and `user` is the name in the cluster.
 
-    `typed` is the password field, or only the password if the field also held a `code`. `deadline` is a time on the
-    event loop's clock.
+    `typed` is the password field, or only the password if the field also held a `code` or a `method`. `deadline` is a
+    time on the event loop's clock.
     """
 
     request: Request
@@ -30,6 +30,7 @@ class Attempt:
     request_id: str
     deadline: float
     code: Typed | None = field(default=None)
+    method: str = ""
 
     @property
     def is_in_exempt_network(self) -> bool:

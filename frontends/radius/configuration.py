@@ -3,7 +3,7 @@
 Secrets are in files of their own, named by `file:PATH` (relative to the configuration) or `credential:NAME` (systemd).
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
@@ -20,7 +20,7 @@ from frontends.password.access import LdapAccess, ldap_accesses
 from frontends.password.options import tables_of
 from frontends.radius import dictionary
 from frontends.radius.attribute_encryption import Encryption
-from frontends.radius.options import AccountingOptions, ClientOptions, Options, UpstreamOptions
+from frontends.radius.options import AccountingOptions, ClientOptions, Options, UpstreamOptions, can_share_address
 from frontends.radius.packets import VALUE_BYTES_MAX, Attribute
 from frontends.radius.typed import is_encoding
 
@@ -41,6 +41,10 @@ class RadiusClient:
     attributes: tuple[Attribute, ...] = ()
     exempt_networks: tuple[Network, ...] = ()
     groups: dict[str, tuple[Attribute, ...]] = field(default_factory=dict)
+    address_attribute: dictionary.AddressAttribute = field(default_factory=dictionary.AddressAttribute)
+
+    def has_identifier(self, nas_identifier: str | None) -> bool:
+        return not self.options.nas_identifiers or nas_identifier in self.options.nas_identifiers
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,23 +82,26 @@ class Configuration:
 
 
 class ClientTable:
-    """Finds the client for an address.
+    """Finds the clients for an address.
 
     The time does not grow with the number of clients, since packets with forged addresses are looked up too.
     """
 
     def __init__(self, clients: Iterable[RadiusClient]) -> None:
-        self._clients: dict[Network, RadiusClient] = {network: each for each in clients for network in each.networks}
+        self._clients: dict[Network, list[RadiusClient]] = {}
+        for each in clients:
+            for network in each.networks:
+                self._clients.setdefault(network, []).append(each)
         lengths = {(network.version, network.prefixlen) for network in self._clients}
         self._lengths = {
             version: sorted((length for of, length in lengths if of == version), reverse=True) for version in (4, 6)
         }
 
-    def at(self, host: Host) -> RadiusClient | None:
-        """The client whose network is the smallest that contains the address."""
+    def at(self, host: Host) -> Sequence[RadiusClient]:
+        """The clients whose network is the smallest that contains the address. Their `nas_identifiers` differ."""
         around = IPv4Network if host.version == 4 else IPv6Network
         networks = (around((int(host), length), strict=False) for length in self._lengths[host.version])
-        return next((self._clients[network] for network in networks if network in self._clients), None)
+        return next((self._clients[network] for network in networks if network in self._clients), [])
 
 
 def load_configuration(path: Path) -> Configuration:
@@ -191,14 +198,16 @@ def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
             secret=read_secret_bytes(options.secret, base, "secret"),
             attributes=dictionary.encoded(names, options.attributes),
             exempt_networks=tuple(parse_network(each) for each in options.exempt_networks),
+            address_attribute=dictionary.address_attribute(names, options.address_attribute),
             groups={form(group): each for form in (_as_meant, str.casefold, str) for group, each in groups.items()},
         )
 
 
 def _check_unique(clients: tuple[RadiusClient, ...]) -> None:
-    seen: set[object] = set()
+    seen: dict[object, list[tuple[str, ...]]] = {}
     for each in clients:
-        for thing in (each.options.name, *each.networks):
-            if thing in seen:
+        claims = [(network, each.options.nas_identifiers) for network in each.networks]
+        for thing, identifiers in ((each.options.name, ()), *claims):
+            if not all(can_share_address(identifiers, other) for other in seen.setdefault(thing, [])):
                 raise ConfigurationError(f"client {each.options.name}: {thing} is used twice; give each client its own")
-            seen.add(thing)
+            seen[thing].append(identifiers)

@@ -7,6 +7,7 @@ option `dictionaries` names.
 import logging
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from io import StringIO
 from itertools import pairwise
 from pathlib import Path
@@ -23,7 +24,7 @@ from frontends.radius.options import Values
 from frontends.radius.packets import HEADER_BYTES, Attribute, Type, attributes_of
 
 # Attributes that an Access-Accept may have (RFC 2865, section 5.44; RFC 2548; RFC 2868; RFC 2869; RFC 3162; RFC 4675;
-# RFC 4849), with FreeRADIUS's names.
+# RFC 4849), and those with the user's address, with FreeRADIUS's names.
 STANDARD = """
 ATTRIBUTE Service-Type 6 integer
 ATTRIBUTE Framed-Protocol 7 integer
@@ -41,9 +42,11 @@ ATTRIBUTE Class 25 octets
 ATTRIBUTE Session-Timeout 27 integer
 ATTRIBUTE Idle-Timeout 28 integer
 ATTRIBUTE Termination-Action 29 integer
+ATTRIBUTE Calling-Station-Id 31 string
 ATTRIBUTE Port-Limit 62 integer
 ATTRIBUTE Tunnel-Type 64 integer has_tag
 ATTRIBUTE Tunnel-Medium-Type 65 integer has_tag
+ATTRIBUTE Tunnel-Client-Endpoint 66 string has_tag
 ATTRIBUTE Tunnel-Private-Group-Id 81 string has_tag
 ATTRIBUTE Acct-Interim-Interval 85 integer
 ATTRIBUTE Framed-Pool 88 string
@@ -73,6 +76,15 @@ ATTRIBUTES_BYTES_MAX = 1500  # a group's, a client's and an upstream server's at
 NOT_CONFIGURABLE = frozenset({Type.STATE, Type.PROXY_STATE, Type.MESSAGE_AUTHENTICATOR})
 _RULE = re.compile(r"(?:permit|deny)\b")
 _NO_DICTIONARY = "this is not a dictionary in FreeRADIUS's format"
+
+
+@dataclass(frozen=True, slots=True)
+class AddressAttribute:
+    """The attribute that holds the user's IP address. `key` is as `name_in_packets` returns it."""
+
+    key: bytes = bytes([Type.CALLING_STATION_ID])
+    is_binary: bool = False
+    has_tag: bool = False
 
 
 def load(files: Iterable[Path]) -> Any:
@@ -142,6 +154,14 @@ def name_in_packets(dictionary: Any, name: str) -> bytes:
     vendor: int = dictionary.vendors.GetForward(known.vendor)
     code: int = known.code
     return bytes([Type.VENDOR_SPECIFIC, *vendor.to_bytes(4, "big"), code] if vendor else [code])
+
+
+def address_attribute(dictionary: Any, name: str) -> AddressAttribute:
+    """Raises ConfigurationError if the attribute is unknown, or can't hold an address."""
+    known = _known(dictionary, name)
+    if known.encrypt or known.code > CODE_MAX or known.type not in {"string", "ipaddr", "ipv6addr"}:
+        raise ConfigurationError(f"address_attribute: {name} can't hold an IP address; name another attribute")
+    return AddressAttribute(name_in_packets(dictionary, name), known.type != "string", bool(known.has_tag))
 
 
 def encryptions_of(dictionary: Any) -> dict[bytes, Encryption]:

@@ -13,6 +13,7 @@ from watchword.challenge import Challenge
 from watchword.methods import APP, CALL, TEXT
 
 RequestSeconds = Annotated[float, Meta(gt=0, le=120)]  # more than 30 only while a phone rings
+AttributeText = Annotated[str, Meta(min_length=1, max_length=253)]
 Values = str | int | tuple[str | int, ...]
 Attributes = Annotated[dict[str, Values], Meta(max_length=64)]
 
@@ -27,10 +28,12 @@ class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     name: Name
     addresses: Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)]
     secret: Secret
+    nas_identifiers: Annotated[tuple[AttributeText, ...], Meta(max_length=64)] = ()
     application: Annotated[str, Meta(max_length=128)] = ""
     password: PasswordCheck = "passcode"  # noqa: S105  # the option's word
     code_in_password: CodePlace = "none"  # noqa: S105  # the option's word
     code_digits: Literal[6, 8] = 6
+    method_in_password: bool = False
     encoding: Annotated[str, Meta(max_length=32)] = DEFAULT_ENCODING
     change_pin: bool = True
     require_user_match: bool = True
@@ -41,9 +44,15 @@ class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     exempt_networks: Annotated[tuple[str, ...], Meta(max_length=256)] = ()
     remember_call_s: Annotated[int, Meta(ge=0, le=3600)] = 0
     trust_address: bool = True
+    address_attribute: AttributeText = "Calling-Station-Id"
     on_unavailable: OnUnavailable = "silent"
     attributes: Attributes = field(default_factory=dict)
     groups: Annotated[dict[str, Attributes], Meta(max_length=1000)] = field(default_factory=dict)
+
+
+def can_share_address(one: Collection[str], other: Collection[str]) -> bool:
+    """Whether two clients with these `nas_identifiers` can be told apart at one address."""
+    return bool(one and other) and set(one).isdisjoint(other)
 
 
 class UpstreamOptions(Struct, frozen=True, forbid_unknown_fields=True):

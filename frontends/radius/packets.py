@@ -45,6 +45,7 @@ class Type(IntEnum):
     STATE = 24
     VENDOR_SPECIFIC = 26
     CALLING_STATION_ID = 31
+    NAS_IDENTIFIER = 32
     PROXY_STATE = 33
     ACCT_STATUS_TYPE = 40
     ACCT_SESSION_ID = 44
@@ -180,6 +181,12 @@ def read(data: bytes, secret: bytes, *, required: bool = True) -> Request:
     if proofs and (proofs != [16] or not packet.verify_message_authenticator()):
         raise Discarded("wrong Message-Authenticator")
     return Request(Code(data[0]), attributes, packet)
+
+
+def nas_identifier(data: bytes) -> str | None:
+    """The NAS-Identifier of a packet that `framed` returned; None unless it has exactly one."""
+    found = [value for kind, value in attributes_of(data[HEADER_BYTES:]) if kind == Type.NAS_IDENTIFIER]
+    return found[0].rstrip(b"\0").decode(errors="surrogateescape") if len(found) == 1 else None
 
 
 def reply(request: Request, code: Code, attributes: Iterable[Attribute] = ()) -> bytes:

@@ -36,6 +36,7 @@ from frontends.radius.options import Prompts
 from frontends.radius.packets import Type
 from frontends.radius.real_addresses import is_real_address
 from frontends.radius.state import Progress
+from frontends.radius.typed import DUO_WORDS
 from frontends.sign_in_steps import Stage, next_step
 from watchword import errors
 from watchword.challenge import Challenge
@@ -69,6 +70,8 @@ class SecondFactor:
         """Start after a correct password. In hold mode, the caller continues with `hold`."""
         if (exempted := await self._exempted(attempt, progress)) is not None:
             return exempted
+        if attempt.method:
+            return await self._begin_chosen(attempt, progress)
         if attempt.client.options.phones != "hold":
             return await self._ask_for_code(attempt, progress)
         possible = [each for each in await self._possible(attempt, attempt.deadline) if each != TEXT]
@@ -76,6 +79,20 @@ class SecondFactor:
         if answer == APP_REFUSED and CALL in possible:
             return await self._take(attempt, progress, steps.Begin(CALL))
         return answer
+
+    async def _begin_chosen(self, attempt: Attempt, progress: Progress) -> Answer:
+        """Start the method that the user has added to the password, and never another one.
+
+        In hold mode, the code of a text message comes with the password of the next sign-in.
+        """
+        options = attempt.client.options
+        holds, takes_code = options.phones == "hold", options.code_in_password != "none"  # noqa: S105
+        is_offered = options.phones == "ask" or (holds and (attempt.method != TEXT or takes_code))
+        if is_offered and (holds or attempt.method in await self._possible(attempt, attempt.deadline)):
+            return await self._take(attempt, progress, steps.Begin(attempt.method))
+        if holds:
+            return Rejected("method_not_possible")
+        return await self._ask_for_code(attempt, progress, self._prompts.not_reached)
 
     async def begin(self, attempt: Attempt, progress: Progress) -> Answer:
         """Start with a password field that holds a passcode, a PIN alone, or a PIN and a method such as `phone`.
@@ -113,8 +130,10 @@ class SecondFactor:
             await self._cancel(attempt, progress)
         return answer
 
-    async def _take(self, attempt: Attempt, progress: Progress, step: steps.Step, because: str = "decided") -> Answer:
-        """Take a step and those that follow it, until there is an answer to the packet."""
+    async def _take(
+        self, attempt: Attempt, progress: Progress, step: steps.Step, because: str = "decided", why: str = ""
+    ) -> Answer:
+        """Take a step and those that follow it, until there is an answer to the packet. `why`: see `Rejected`."""
         match step:
             case steps.Verify():
                 return await self.verify(attempt, progress)
@@ -138,7 +157,7 @@ class SecondFactor:
             case steps.Ask():
                 asked = replace(progress, stage=step.stage, passcode=step.passcode, new_pin=step.new_pin)
                 return await self._prompt(attempt, asked, self._prompts.for_pin_change(step))
-        return accept(attempt, progress, because) if isinstance(step, steps.Accept) else Rejected("decided")
+        return accept(attempt, progress, because) if isinstance(step, steps.Accept) else Rejected("decided", why=why)
 
     async def verify(self, attempt: Attempt, progress: Progress, *, has_time: bool = True) -> Answer:
         """Have the cluster verify the passcode.
@@ -155,7 +174,7 @@ class SecondFactor:
             return accept(attempt, progress, "unavailable")
         progress = replace(progress, group=groups_of(verification))
         try:
-            return await self._take(attempt, progress, next_step(step, verification))
+            return await self._take(attempt, progress, next_step(step, verification), why="passcode_refused")
         except StateTooLarge:  # the passcode was accepted, so only the PIN change is skipped
             return await self._take(attempt, progress, next_step(steps.Verify(step.passcode, False), verification))
 
@@ -169,7 +188,7 @@ class SecondFactor:
                 raise
             return Rejected("pin_needs_pap", ms_chap.rejection(response))
         if not verified.verification.accepted:
-            return Rejected("decided", ms_chap.rejection(response))
+            return Rejected("decided", ms_chap.rejection(response), "passcode_refused")
         progress = Progress(Stage.CODE, group=groups_of(verified.verification))
         return accept(attempt, progress, "decided", ms_chap.acceptance(response, verified))
 
@@ -186,7 +205,7 @@ class SecondFactor:
         if challenge.is_open:
             raise NoDecision("the app still asks" if progress.method == APP else "the phone still rings")
         if not challenge.accepted:
-            return Rejected("decided")
+            return Rejected("decided", why="phone_not_confirmed")
         return accept(attempt, replace(progress, group=groups_of(challenge)), "decided")
 
     async def state(self, attempt: Attempt, progress: Progress) -> bytes:
@@ -220,7 +239,8 @@ class SecondFactor:
         if attempt.client.options.phones == "none":
             return None
         words = attempt.typed.digits.strip(" .,;:!\"'").casefold()
-        for word, method in self._prompts.words.items():
+        further = DUO_WORDS if attempt.client.options.method_in_password else {}
+        for word, method in (*self._prompts.words.items(), *further.items()):
             if words.endswith(word):
                 return steps.Begin(method, words.removesuffix(word).strip(" ,;"))
         return None
@@ -259,6 +279,7 @@ class SecondFactor:
         self, attempt: Attempt, progress: Progress, taken: steps.Begin | steps.Poll, challenge: Challenge
     ) -> Answer:
         holds, step = attempt.client.options.phones == "hold", next_step(taken, challenge)
+        why = "phone_not_possible" if isinstance(taken, steps.Begin) else "phone_not_confirmed"
         if isinstance(step, steps.Accept):
             if not holds and not await self._claim(attempt, challenge):
                 return Rejected("call_already_used")
@@ -267,7 +288,7 @@ class SecondFactor:
             if challenge.advice == "BEGIN_AGAIN":
                 raise CallEnded("another sign-in of this user has just called the phone")
             is_refused = challenge.method == APP and challenge.advice in {"OTHER_METHOD", "ASK_PIN"}
-            return APP_REFUSED if is_refused else Rejected("decided")
+            return APP_REFUSED if is_refused else Rejected("decided", why="text_sent" if challenge.is_open else why)
         elif isinstance(step, steps.Ask) and step.challenge is not None:
             progress = replace(progress, stage=step.stage, challenge=b"")
             if step.stage is Stage.RINGING:
@@ -275,7 +296,7 @@ class SecondFactor:
             return await self._prompt(
                 attempt, progress, self._prompts.for_challenge(challenge, again=taken == steps.Poll())
             )
-        return await self._take(attempt, progress, step)
+        return await self._take(attempt, progress, step, why=why)
 
     async def _claim(self, attempt: Attempt, challenge: Challenge) -> bool:
         """Reserve an accepted challenge for this packet. Returns False if another packet has it, at any server.
@@ -300,7 +321,7 @@ class SecondFactor:
             result = await await_until(attempt.deadline, steps.pin_change_result(call))
         except errors.FailedPrecondition:
             return Rejected("pins_not_in_use")
-        return await self._take(attempt, progress, next_step(step, result), "pin_changed")
+        return await self._take(attempt, progress, next_step(step, result), "pin_changed", "pin_change_refused")
 
     def _session(self, attempt: Attempt) -> bytes:
         """Derive the session of a packet that does not answer a prompt."""

@@ -6,13 +6,14 @@ or at another server, it gets the same decision because the cluster remembers th
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from ipaddress import IPv6Address, ip_address
 from typing import Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from frontends.addresses import Host
+from frontends.addresses import Host, ip_address_in
 from frontends.errors import NoDecision
 from frontends.radius import packets
 from frontends.radius.accounting import Accounting
@@ -23,6 +24,7 @@ from frontends.radius.discards import DiscardLog
 from frontends.radius.errors import Discarded, StateTooLarge
 from frontends.radius.packets import Code, Request, Type
 from frontends.radius.sockets import Sender
+from frontends.radius.user_address import user_address
 from watchword.errors import WatchwordError
 
 IN_FLIGHT_MAX = 4_096
@@ -64,6 +66,7 @@ class Server:
         self._stopping = False
         self._names = configuration.attribute_names
         self._named: dict[tuple[str, str], set[str]] = {}
+        self._without_address: set[str] = set()
         # By the packets' hashes:
         self._in_progress: dict[bytes, set[Sender]] = {}
         self._answered: OrderedDict[bytes, tuple[float, bytes]] = OrderedDict()
@@ -73,14 +76,28 @@ class Server:
         host = ip_address(sender.address[0])
         if isinstance(host, IPv6Address) and host.ipv4_mapped:
             host = host.ipv4_mapped
-        client = self._clients.at(host)
-        name = client.options.name if client else ""
+        clients = self._clients.at(host)
         try:
-            if client is None:
+            if not clients:
                 raise Discarded("no client has this address")  # noqa: TRY301  # logged in one place
-            self._take(packets.framed(data), client, host, sender)
+            data = packets.framed(data)
+            identifier = packets.nas_identifier(data)
+            if listed := [each for each in clients if each.has_identifier(identifier)]:
+                clients = listed
+                self._take(data, listed[0], host, sender)
+            else:
+                self._take_unlisted(data, clients, host, sender)
         except Discarded as why:
-            self._discards.add(str(why), name, sender.address[0])
+            self._discards.add(str(why), _names_of(clients), sender.address[0])
+
+    def _take_unlisted(self, data: bytes, clients: Sequence[RadiusClient], host: Host, sender: Sender) -> None:
+        """Reject a sign-in whose NAS-Identifier no client has. Status-Server and accounting need no identifier."""
+        client, request = _read_by_any(data, clients)
+        if request.code != Code.ACCESS_REQUEST:
+            self._take(data, client, host, sender)
+            return
+        sender.answer(packets.reply(request, Code.ACCESS_REJECT))  # some gateways accept users if they get no answer
+        raise Discarded("unlisted NAS-Identifier" if request.value(Type.NAS_IDENTIFIER) else "no NAS-Identifier")
 
     def _take(self, data: bytes, client: RadiusClient, host: Host, sender: Sender) -> None:
         packet_hash = packets.fingerprint(data, host)
@@ -126,19 +143,29 @@ class Server:
         loop = asyncio.get_running_loop()
         started = loop.time()
         log = self._log.bind(client=client.options.name, request_id=request_id)
+        self._check_address(request, client, log)
         answer = await self._decide(request, client, request_id, log)
         elapsed_ms = round((loop.time() - started) * 1000)
         if answer is None:
             log.warning("not_answered", elapsed_ms=elapsed_ms)
             return None
         say = log.warning if answer.because in WITHOUT_CODE else log.info
-        say("answered", answer=type(answer).__name__.lower(), because=answer.because, elapsed_ms=elapsed_ms)
+        why = answer.why if isinstance(answer, Rejected) else ""
+        say("answered", answer=type(answer).__name__.lower(), because=answer.because, why=why, elapsed_ms=elapsed_ms)
         if isinstance(answer, Accepted):
             for attribute, name in self._not_named(client, "replaced", answer.replaced):
                 log.warning("upstream_attribute_replaced", attribute=attribute, name=name)
             for attribute, name in self._not_named(client, "disputed", answer.disputed):
                 log.warning("attributes_disagree", attribute=attribute, name=name)
         return packed(request, answer, self._encryptions)
+
+    def _check_address(self, request: Request, client: RadiusClient, log: FilteringBoundLogger) -> None:
+        """Log an unreadable address once for each client, but not its text, which may be a phone number."""
+        if client.options.trust_address and client.options.name not in self._without_address:
+            address = user_address(request, client.address_attribute)
+            if address and not ip_address_in(address):
+                self._without_address.add(client.options.name)
+                log.warning("address_unreadable", attribute=client.options.address_attribute)
 
     def _not_named(self, client: RadiusClient, why: str, attributes: frozenset[str]) -> list[tuple[str, str]]:
         """Return the attributes not yet logged for this reason, with their names. The configuration limits them."""
@@ -184,6 +211,22 @@ class Server:
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
+
+
+def _names_of(clients: Sequence[RadiusClient]) -> str:
+    return " ".join(each.options.name for each in clients)
+
+
+def _read_by_any(data: bytes, clients: Sequence[RadiusClient]) -> tuple[RadiusClient, Request]:
+    """Read a packet as the first client whose secret fits. Raises Discarded if none does."""
+
+    def read(client: RadiusClient) -> tuple[RadiusClient, Request]:
+        return client, packets.read(data, client.secret, required=client.options.require_message_authenticator)
+
+    for client in clients[:-1]:
+        with suppress(Discarded):
+            return read(client)
+    return read(clients[-1])
 
 
 def packed(request: Request, answer: Answer, encryptions: Mapping[bytes, Encryption]) -> bytes:

@@ -30,18 +30,26 @@ from frontends.radius.errors import Discarded
 from frontends.radius.fail_open import fails_open, status_s
 from frontends.radius.first_factor import Authenticated, FirstFactor, Refused, UpstreamChallenge, UserLookup
 from frontends.radius.large_state import LargeStateSealer
-from frontends.radius.options import Options, PasswordCheck
+from frontends.radius.options import ClientOptions, Options, PasswordCheck
 from frontends.radius.packets import VALUE_BYTES_MAX, Request, Type, attribute_bytes, attributes_of
 from frontends.radius.second_factor import RINGING, SecondFactor
 from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.state import Progress, StateSealer
-from frontends.radius.typed import Typed, address_of, is_sshd_dummy, name_of, split, static_challenge
+from frontends.radius.typed import (
+    Fields,
+    Typed,
+    is_sshd_dummy,
+    name_of,
+    split,
+    split_method,
+    static_challenge,
+)
+from frontends.radius.user_address import user_address
 from frontends.sign_in_steps import Accept, Assess, Choose, Obstacle, Stage, Tell, next_step
 from watchword import errors
 from watchword.access import Requirement
 from watchword.methods import ALL, PASSKEY
 
-ADDRESS_LENGTH_MAX = 64
 # The logged reason for accepting a user with the password alone, by enrollment status.
 EXEMPT = {Standing.UNKNOWN: "unknown_user", Standing.NEVER_HAD_A_TOKEN: "no_token_yet"}
 OBSTACLES = {Obstacle.DENY: "denied_by_rule", Obstacle.LOCKED: "locked"}  # the logged reasons
@@ -113,7 +121,7 @@ class SignIn:
             user=self.domains.full_name(name),
             typed=Typed(typed, options.encoding),
             application=options.application or options.name,
-            address=address_of(request.value(Type.CALLING_STATION_ID) or b"")[:ADDRESS_LENGTH_MAX],
+            address=user_address(request, client.address_attribute),
             request_id=request_id,
             deadline=asyncio.get_running_loop().time() + options.timeout_s - status_s(options),
         )
@@ -142,15 +150,14 @@ class SignIn:
 
     async def _begin(self, attempt: Attempt) -> Answer:
         options, typed = attempt.client.options, attempt.typed
-        fields = static_challenge(typed.raw)
         if options.password == "passcode":  # noqa: S105  # the option's value
-            if fields is not None:  # the first answer is the PIN
+            if (fields := static_challenge(typed.raw)) is not None:  # the first answer is the PIN
                 attempt = replace(attempt, typed=replace(typed, raw=fields.password + (fields.code or b"")))
             attempt = await self._named(attempt)
             return await self._second_factor.begin(attempt, self._first_progress(attempt))
-        fields = fields or split(typed.raw, options.code_in_password, options.code_digits)
+        fields = _fields_of(typed.raw, options)
         code = None if fields.code is None else replace(typed, raw=fields.code)
-        attempt = replace(attempt, typed=replace(typed, raw=fields.password), code=code)
+        attempt = replace(attempt, typed=replace(typed, raw=fields.password), code=code, method=fields.method)
         if options.password == "ignored":  # noqa: S105  # the option's value
             return await self._ask_for_code(await self._named(attempt), Authenticated())
         return await self._check_once(attempt)
@@ -310,6 +317,17 @@ class SignIn:
 
     async def _await(self, attempt: Attempt, answer: Awaitable[T]) -> T:
         return await await_until(attempt.deadline, answer)
+
+
+def _fields_of(raw: bytes, options: ClientOptions) -> Fields:
+    """Split a password field. A method counts only at the very end of what the user typed as the password."""
+    answers = static_challenge(raw)
+    fields = answers or split(raw, options.code_in_password, options.code_digits)
+    is_at_end = answers is not None or raw.endswith(fields.password)
+    is_relayed = options.password == "relay"  # noqa: S105  # the upstream server gets the field unchanged
+    if options.method_in_password and is_at_end and not is_relayed and (chosen := split_method(fields.password)):
+        return replace(chosen, code=fields.code)
+    return fields
 
 
 def _password_field(request: Request, check: PasswordCheck, *, begins: bool) -> bytes | None:

@@ -12,6 +12,7 @@ from typing import Literal
 
 from frontends.radius.errors import Discarded
 from watchword.keyboards import in_ascii
+from watchword.methods import APP, CALL, TEXT
 
 DEFAULT_ENCODING = "cp1252"  # of Windows in Western Europe and America
 CodePlace = Literal["none", "end", "start"]
@@ -25,6 +26,9 @@ DIGIT = rb"(?:[0-9]|(?=[\xd9-\xef])(?:%s))" % _OTHER_DIGITS
 GAP = rb"(?:[ -]|\xc2\xa0|\xe2\x80\xaf)"  # within a code; pages group its digits with non-breaking spaces
 # A passcode beside a password: digits, or four and four characters of a recovery code or a bypass, after a PIN or not.
 BESIDE_COMMA = re.compile(rb"(?:%s|%s){6,}|[0-9 -]*[0-9A-Za-z]{4}[ -][0-9A-Za-z]{4}" % (DIGIT, GAP))
+DUO_WORDS = {"push": APP, "phone": CALL, "sms": TEXT}
+# At Duo, a digit after the word selects one of several phones.
+_DUO_ENDING = re.compile(rb"(?is)(.*), ?(%s)[1-9]? ?(,*)" % "|".join(DUO_WORDS).encode())
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +82,7 @@ def name_of(raw: bytes, encoding: str) -> str:
 
 
 def address_of(raw: bytes) -> str:
-    """A Calling-Station-Id as text. Unreadable characters are replaced, so that they never pass for an IP address."""
+    """An address attribute as text. Unreadable characters are replaced, so that they never pass for an IP address."""
     text = raw.decode(errors="replace")
     return "".join(each if each.isprintable() else "\ufffd" for each in text.strip("\0 \r\n"))
 
@@ -89,10 +93,11 @@ def _is_invisible(character: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Fields:
-    """A password and a code. `code` is None if the user typed only a password."""
+    """A password, with the code or the method that the user has added to it, if any."""
 
     password: bytes = field(repr=False)
     code: bytes | None = field(default=None, repr=False)
+    method: str = ""
 
 
 def is_sshd_dummy(raw: bytes) -> bool:
@@ -113,6 +118,17 @@ def static_challenge(raw: bytes) -> Fields | None:
     except binascii.Error:
         return None
     return Fields(password, code or None)
+
+
+def split_method(raw: bytes) -> Fields | None:
+    """Split one of Duo's words from the end of a password; None if it ends in none.
+
+    A comma after the word means that the word is part of the password. That comma is removed.
+    """
+    found = _DUO_ENDING.fullmatch(raw)
+    if found is None:
+        return None
+    return Fields(raw[:-1]) if found[3] else Fields(found[1], method=DUO_WORDS[found[2].decode().lower()])
 
 
 def split(raw: bytes, place: CodePlace, digits: int) -> Fields:

@@ -7,13 +7,14 @@ from typing import Final
 from cluster.state.core.records import Role
 from cluster.state.site.declarations import SERVICE_OF
 from cluster.state.site.peers import has_plain_peers
-from cluster.state.site.records import EDITABLE_KINDS, Application, ApplicationIndex, Editable, Need, Offer
+from cluster.state.site.records import EDITABLE_KINDS, METHOD_LINE, Application, ApplicationIndex, Editable, Need, Offer
 from frontends.addresses import parse_network
 from frontends.site import services
 from frontends.site.reading import PREFIX, SiteError, Tables, parsed, uses_in
 from frontends.site.texts import dumped
 
 _NEW: Final = "+"  # stands for an application that the console may add; no real one has this name
+_KEPT: Final = "method_in_password"  # the cluster keeps this option if it is written as METHOD_LINE
 _SAMPLE: Final = "sample-of-the-console"
 _HEADER: Final = re.compile(rb"""[ \t]*\[[ \t]*applications[ \t]*\.[ \t]*["']?([a-z0-9._-]+)["']?[ \t]*\]""")
 
@@ -30,6 +31,7 @@ def application_of(name: str, options: Tables) -> Application | None:
     kind = options.get("kind")
     if kind not in EDITABLE_KINDS:
         return None
+    options = {option: value for option, value in options.items() if option != _KEPT}
     found = Application(kind, tuple(options.get(EDITABLE_KINDS[kind][1], ())), options.get("password") == "ldap")
     return found if options_of(name, found) == options and has_plain_peers(found) else None
 
@@ -42,6 +44,7 @@ def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
         name: Editable(application, *places)
         for name, *places in _tables_in(file)
         if (application := application_of(name, applications.get(name, {}))) is not None
+        and (_KEPT not in applications[name] or METHOD_LINE in file[places[1] : places[2]].splitlines())
     }
     if not _can_be_edited(file, written, editable):
         return ApplicationIndex()

@@ -40,6 +40,8 @@ def connection_details(
     options, base = tables["applications"][name], tables.get("web", {}).get("address", "").removesuffix(":443")
     running = [each for each in (services_of(found) if found else ()) if each["service"] == options["kind"]]
     servers = [each["addresses"][0] for each in running if each["addresses"]]
+    if port := options.get("port"):
+        servers = [f"{each.rpartition(':')[0]}:{port}" for each in servers]
     has_own = tables.get("ldap", {}).get("certificate_file")
     well_known = ".well-known/openid-configuration"
     of_kind: dict[str, dict[str, Any]] = {

@@ -18,6 +18,7 @@ from frontends.api.options import PRIVATE
 from frontends.errors import ConfigurationError
 from frontends.ldap_proxy import options as ldap
 from frontends.password.access import GLOBAL_CATALOG_PORTS
+from frontends.radius.options import can_share_address
 from frontends.site import offsite, schema
 from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, entrances_of, haproxy_options
 from frontends.site.haproxy import HaproxyOptions, socket_of
@@ -95,6 +96,7 @@ def _check_networks(tables: Tables) -> None:
 
 def _check_applications(tables: Tables) -> None:
     taken: dict[object, str] = {}
+    at_network: dict[object, dict[str, Tables]] = {}
     for name, each in tables["applications"].items():
         place = f"applications.{name}"
         if name in {"portal", "console"}:
@@ -109,7 +111,7 @@ def _check_applications(tables: Tables) -> None:
                 except ConfigurationError as error:
                     raise SiteError(error.problem[:300], advice=error.advice) from error
                 if option == "addresses":
-                    claims[each["kind"], network] = f"addresses: {network} is taken"
+                    _claim_network(name, each, str(network), at_network.setdefault((each["kind"], network), {}))
         for claim, problem in claims.items():
             if taken.setdefault(claim, name) != name:
                 raise SiteError(f"{place}.{problem}", advice=f"change it, or remove applications.{taken[claim]}")
@@ -119,6 +121,17 @@ def _check_applications(tables: Tables) -> None:
             raise SiteError(f"{place}: the LDAP proxy needs a directory", advice="add the table [directory]")
         if each.get("password") in {"radius", "relay"} and "upstream" not in tables.get("radius", {}):
             raise SiteError(f"{place}.password: this needs upstream servers", advice="add the table [radius.upstream]")
+
+
+def _claim_network(name: str, options: Tables, network: str, holders: dict[str, Tables]) -> None:
+    """Add an application to the `holders` of a network, if its port or its NAS-Identifiers tell it from the others."""
+    for holder, other in holders.items():
+        is_apart = can_share_address(options.get("nas_identifiers", ()), other.get("nas_identifiers", ()))
+        if holder != name and not is_apart and options.get("port", 0) == other.get("port", 0):
+            apart = "give one its own port" if options["kind"] == "ldap" else "give both their own nas_identifiers"
+            advice = f"change it, or remove applications.{holder}, or {apart}"
+            raise SiteError(f"applications.{name}.addresses: {network} is taken", advice=advice)
+    holders[name] = options
 
 
 def _check_directories(tables: Tables) -> None:

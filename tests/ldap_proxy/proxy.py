@@ -70,7 +70,8 @@ class Application(Stream):
 
     async def is_closed(self):
         with suppress(ConnectionError):
-            await self.identity()
+            if await self.ask(messages.extended(messages.WHO_AM_I)):  # a notice of disconnection
+                await self.response()
             return False
         return True
 
@@ -82,9 +83,9 @@ class Proxy:
     log: io.StringIO
     opened: list
 
-    async def connect(self, *, tls=True, source="127.0.0.1"):
+    async def connect(self, *, tls=True, source="127.0.0.1", port=None):
         context = ssl.create_default_context(cafile=self.ca_file) if tls else None
-        streams = await asyncio.open_connection("127.0.0.1", self.port, ssl=context, local_addr=(source, 0))
+        streams = await asyncio.open_connection("127.0.0.1", port or self.port, ssl=context, local_addr=(source, 0))
         self.opened.append(Application(*streams, 1 << 20))
         return self.opened[-1]
 

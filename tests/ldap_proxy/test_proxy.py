@@ -22,7 +22,7 @@ from tests.radius.freeradius import PASSWORD
 from tests.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
 from tests.services.conftest import authority, node, server
 from watchword.v1.challenges_pb2 import OUTCOME_PRESSED
-from watchword.v1.people_pb2 import METHOD_PHONE_CALL, Person, PersonChange
+from watchword.v1.people_pb2 import METHOD_PHONE_CALL, METHOD_TEXT_MESSAGE, Person, PersonChange
 from watchword.v1.phones_pb2 import Country
 
 __all__ = ["authority", "node", "server"]
@@ -254,19 +254,19 @@ async def test_a_bind_is_remembered_briefly_for_its_application_and_password_fie
 
 
 @asynccontextmanager
-async def telephone(server, operator):
-    """Alice's phone. Yields a queue with a function for each call, which reports how it went."""
+async def telephone(server, operator, *, texts=False):
+    """Alice's phone. Yields a queue with a function for each call, which reports how it went, or each text's job."""
     calls = asyncio.Queue()
 
-    async def ring(_job, report):
-        calls.put_nowait(report)
+    async def ring(job, report):
+        calls.put_nowait(job if texts else report)
         await asyncio.Event().wait()
 
-    await operator.set_countries([Country(country="DE", calls=True, home=True)])
-    person = Person(phone="+493023125001", method=METHOD_PHONE_CALL)
+    await operator.set_countries([Country(country="DE", calls=True, texts=texts, home=True)])
+    person = Person(phone="+493023125001", method=METHOD_TEXT_MESSAGE if texts else METHOD_PHONE_CALL)
     await operator.put_people([PersonChange(user_id="alice", person=person)])
     async with client_of(server, "caller") as caller:
-        connector = asyncio.create_task(serve_jobs(caller, "voice", ring, structlog.get_logger()))
+        connector = asyncio.create_task(serve_jobs(caller, "texts" if texts else "voice", ring, structlog.get_logger()))
         while not any(lease.held for lease in (await operator.get_phones()).leases):  # noqa: ASYNC110
             await asyncio.sleep(0.02)
         try:

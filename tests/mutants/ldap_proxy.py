@@ -24,7 +24,7 @@ LDAP_PROXY = (
     *_of("ldapsearch_needs_the_password_and_a_new_code",
          ("no-factor", _bind_user, "if not outcome.accepted", "if False", "the password alone was accepted"),
          ("any-code", _check, 'isinstance(step, steps.Accept), "code"', 'True, "code"', "a used code was accepted"),
-         ("factor-first", _bind_user, "if code:", "if False:", "a wrong password used up the code")),
+         ("factor-first", _bind_user, "if result.code:", "if False:", "a wrong password used up the code")),
     *_of("a_refused_bind_leaves_the_connection_anonymous",
          ("stays-bound", Connection._handle, "request.tag == Operation.BIND", "False", "left the connection bound"),
          ("used-early", _bind_user, "attempt = Attempt(", "self._use(upstream); attempt = Attempt(",
@@ -64,6 +64,6 @@ LDAP_PROXY = (
          ("remember-refused", _check, "if outcome.accepted", "if True", "a refused bind was remembered"),
          ("remember-long", SecondFactor._is_remembered, "at and abs", "at or at and abs", "for too long")),
     *_of("a_call_follows_the_right_password_and_ends_with_its_bind",
-         ("call-goes-on", SecondFactor._wait, "not attempt.is_waiting()", "False", "outlasted its bind")),
+         ("call-goes-on", SecondFactor._wait, "attempt.is_waiting()", "True", "outlasted its bind")),
 )
 # fmt: on

@@ -146,9 +146,9 @@ userPassword: {PASSWORD}
 
 
 class OpenLdap:
-    """`plain`: the URL for plain text and StartTLS. `tls`: the URL for LDAPS."""
+    """`plain`: the URL for plain text and StartTLS. `tls`: the URL for LDAPS. `further`: configuration lines."""
 
-    def __init__(self, directory: Path, people: str = PEOPLE) -> None:
+    def __init__(self, directory: Path, people: str = PEOPLE, further: str = "") -> None:
         slapd = program("slapd", "slapd")
         authority = Authority()
         leaf = authority.leaf()
@@ -158,7 +158,7 @@ class OpenLdap:
         (directory / "server.key").write_bytes(leaf.key_pem)
         (directory / "data").mkdir()
         configuration = directory / "slapd.conf"
-        configuration.write_text(CONFIGURATION.format(directory=directory))
+        configuration.write_text(CONFIGURATION.format(directory=directory) + further)
         add = [str(Path(slapd).with_name("slapadd")), "-f", str(configuration)]
         subprocess.run(add, input=people, text=True, capture_output=True, timeout=60, check=True)
         port = free_ports()

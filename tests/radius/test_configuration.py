@@ -179,19 +179,19 @@ def test_the_client_of_an_address(data: st.DataObject) -> None:
     table = ClientTable(clients.values())
     host = ip_address(0xC0000200 + data.draw(st.integers(0, 16)))
     around = sorted((network for network in networks if host in network), key=lambda network: network.prefixlen)
-    assert table.at(host) is (clients[around[-1]] if around else None)
-    assert table.at(ip_address("2001:db8::1")) is None
+    assert table.at(host) == [clients[each] for each in around[-1:]]
+    assert table.at(ip_address("2001:db8::1")) == []
 
 
 def test_an_ipv4_address_in_the_form_of_ipv6(tmp_path: Path) -> None:
     found = configured(tmp_path, client().replace("127.0.0.1", "::ffff:192.0.2.1"))
-    assert ClientTable(found.clients).at(ip_address("192.0.2.1")) is found.clients[0]
+    assert ClientTable(found.clients).at(ip_address("192.0.2.1")) == [found.clients[0]]
 
 
 def test_clients_of_ipv6(tmp_path: Path) -> None:
     table = ClientTable(configured(tmp_path, client().replace("127.0.0.1", "2001:db8::/32")).clients)
-    assert table.at(ip_address("2001:db8::1")) is not None
-    assert table.at(ip_address("2001:db9::1")) is None
+    assert table.at(ip_address("2001:db8::1")) != []
+    assert table.at(ip_address("2001:db9::1")) == []
 
 
 @pytest.mark.parametrize(

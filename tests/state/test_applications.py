@@ -275,9 +275,21 @@ def test_the_file_has_exactly_the_changes(changes) -> None:
     desk, expected = Desk().sign_in(), parsed(FILE)
     for name, application in changes:
         if desk.change(name, application) == "ok":
-            expected["applications"].pop(name, None)
+            before = expected["applications"].pop(name, None)
             expected["applications"] |= {name: editable.options_of(name, application)} if application else {}
+            if application and application.kind == "radius" and (before is None or "method_in_password" in before):
+                expected["applications"][name]["method_in_password"] = True
     assert parsed(desk.file) == expected
+    desk.check()
+
+
+def test_only_new_gateways_take_a_method_in_the_password() -> None:
+    desk = Desk(FILE + b"method_in_password=true  # by hand\n").sign_in()
+    for name, address in (("vpn", "203.0.113.1"), ("vpn", "203.0.113.2"), ("berlin", "192.0.2.9")):
+        assert desk.change(name, Application("radius", (address,))) == "ok"
+    assert desk.change("paris", VPN) != "ok", "the change would have lost the option"
+    found = parsed(desk.file)["applications"]
+    assert [name for name, each in found.items() if each.get("method_in_password")] == ["paris", "vpn"]
     desk.check()
 
 

@@ -175,6 +175,7 @@ OF_LDAP_PROXIES: Final = {
 OF_RADIUS_SERVERS: Final = {
     "accounting": "An accounting record was acknowledged. `session` is a digest of its Acct-Session-Id.",
     "answered": "A request was answered.",
+    "address_unreadable": "The attribute holds no IP address, so rules treat the address as unknown. Logged once.",
     "exemption_refused": "A user in `exempt_networks` was not exempted: the certificate lacks the role `exemptions`.",
     "upstream_server_failed": "An upstream or accounting server gave no valid answer, and is now asked last.",
     "upstream_server_recovered": "An upstream or accounting server that had failed has answered.",

@@ -155,7 +155,12 @@ async def ask_gateway(dialog: Dialog, draft: Draft, _host: Host) -> None:
     async def ask() -> None:
         if not (addresses := _networks(dialog.first("gateway.address"))):
             return
-        table = {"kind": "radius", "addresses": addresses, "secret": draft.secret(GATEWAY, changes.new_value(GATEWAY))}
+        table = {
+            "kind": "radius",
+            "addresses": addresses,
+            "secret": draft.secret(GATEWAY, changes.new_value(GATEWAY)),
+            "method_in_password": True,
+        }
         applications = draft.tables.get("applications", {}) | {
             GATEWAY: table | ({"password": "ldap"} if "directory" in draft.tables else {})
         }

@@ -31,7 +31,7 @@ from cluster.state.rules.deciding import Verdict as RuleVerdict
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import OpenForPin
 from cluster.state.sessions.records import Proof
-from cluster.state.sign_in import failure_budget, faultless, one_time_codes, working_factors
+from cluster.state.sign_in import bound_codes, failure_budget, faultless, one_time_codes, working_factors
 from cluster.state.sign_in.commands import Verify, VerifyApart, VerifyHidden, VerifyPinApart, WithPin
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
@@ -84,6 +84,10 @@ class TypedPasscode(Record, frozen=True):
     pin: Pin | None = None  # the user's PIN, if PINs are required
     pin_missing: bool = False  # PINs are required, and the user has none
     whole: bytes = b""  # identifies the whole passcode, to detect repeats; empty if unknown
+
+    @property
+    def code(self) -> str:
+        return self.lettered or max(self.codes.values(), default="")
 
 
 class _Found(Record, frozen=True):
@@ -165,6 +169,11 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
         repeated = is_repeated(lockout, context.now_ms, context.rules.lockout, passcode)
         if repeated and found.reason is Reason.ACCEPTED:
             found = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
+    accepted = found.reason is Reason.ACCEPTED
+    if (accepted or found.reason in _FAILURES) and bound_codes.note(
+        transaction, key, command.application, typed.code, context, accepted=accepted
+    ):
+        found, repeated = _Found(Reason.REPLAYED), True
     locked_now = False
     if found.reason is Reason.ACCEPTED:
         _spend(transaction, command, found, typed, context)

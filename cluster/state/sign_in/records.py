@@ -94,6 +94,7 @@ FAILURES_APART: Final = Table("failures_apart", Failures, later_fields=1, of_use
 FAILED_CONFIRMATIONS: Final = Table("failed_confirmations", Failures, of_user=True)  # by user id: see `second_proof`
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application
 RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=True)  # by user id: see `failure_budget`
+BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=True)  # by user id: see `bound_codes`
 ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=True)  # by user id, oldest first
 PINS: Final = Table("pins", Pin, later_fields=1, of_user=True)  # by user id
 RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=True)  # by user id

@@ -29,6 +29,8 @@ from cluster.state.site.records import (
     CONTENT_BYTES_MAX,
     EDITABLE_KINDS,
     GENERATED,
+    METHOD_LINE,
+    METHOD_LINE_SINCE,
     NEEDS,
     REVISIONS,
     SECRET_NAME,
@@ -76,7 +78,7 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
         _check_peers(name, wanted, index)
         if before is None or command.new_secret:
             version = _generate(transaction, name, (f"applications.{name}.secret",), context)
-    file, index = _edited(contents.content_of(transaction, present.parts), index, name, command.application)
+    file, index = _edited(contents.content_of(transaction, present.parts), index, name, command.application, context)
     if command.application is not None and len(file) > FILE_BYTES_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     _write_need(transaction, wanted.kind, name, index, context)
@@ -155,12 +157,16 @@ def _table(name: str, application: Application) -> bytes:
 
 
 def _edited(
-    file: bytes, index: ApplicationIndex, name: str, application: Application | None
+    file: bytes, index: ApplicationIndex, name: str, application: Application | None, context: Context
 ) -> tuple[bytes, ApplicationIndex]:
     """Return the file with this application's table replaced, added or removed, and the index that describes it."""
     table = b"" if application is None else _table(name, application)
     editable = dict(index.editable)
-    if (before := editable.pop(name, None)) is None:
+    before = editable.pop(name, None)
+    has_line = before is None or METHOD_LINE in file[before.start : before.end].splitlines()
+    if has_line and application and application.kind == "radius" and context.command_version >= METHOD_LINE_SINCE:
+        table += METHOD_LINE + b"\n"
+    if before is None:
         file += b"\n" if file.endswith(b"\n") else b"\n\n"
         comments, start, end = len(file) - 1, len(file), len(file)
     else:

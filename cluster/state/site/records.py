@@ -99,6 +99,12 @@ class Secret(Record, frozen=True):
         return not self.uses or (self.is_fresh and now_ms < self.set_ms + FRESH_MS)
 
 
+# A RADIUS application that the console adds gets this line, and one that it changes keeps it. It is no field of
+# `Application`, because that is part of a released command.
+METHOD_LINE: Final = b"method_in_password = true"
+METHOD_LINE_SINCE: Final = 8  # the command version
+
+
 class Application(Record, frozen=True):
     """All that the console may write of an application. `peers`: see EDITABLE_KINDS. Its secret has its name."""
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 import sansldap
 from sansldap import asn1
 
-from frontends.ldap_proxy import frames, requests
+from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.frames import Malformed, Operation
 from frontends.ldap_proxy.requests import Action, Bind, Refusal
 from tests.ldap_proxy import messages
@@ -26,7 +26,8 @@ def handle(frame: bytes) -> None:
     request = frames.message_of(frame)
     assert frames.message_of(request.encode()) == request
     with suppress(Malformed):
-        frames.bind_result(request, frame)
+        responses.filtered(frame, referrals=False)
+        responses.bind_result(request, frame)
     match requests.decide(request, is_private=True, is_bound=False):
         case Bind(name, password):
             assert bool(name) == bool(password)
