@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Final
 
 from datastore.private_files import replace_file
-from tools.volumes import is_new_volume
 from tools.prompt import interruptible
+from tools.volumes import is_new_volume
 from watchword.errors import FailedPrecondition, NotAllowed
 
 NODE: Final = "watchword.service"
