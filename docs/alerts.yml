@@ -149,6 +149,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} problems."
           action: watchword status names them, with what to do.
+      - alert: WatchwordSiteProblem
+        expr: max by (job, name, machine) (watchword_site_problems{severity!="notice"}) > 0
+        for: 3m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The site has the problem {{ $labels.name }} {{ $labels.machine }}"
+          action: watchword status says what to do.
       - alert: WatchwordKeyRotationWaits
         expr: watchword_key_rotation_waits > 0
         for: 10m

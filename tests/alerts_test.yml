@@ -42,6 +42,7 @@ tests:
       - { series: 'watchword_archive_failing{job="watchword",instance="a"}', values: "1x60" }
       - { series: 'watchword_backup_failing{job="watchword",instance="a"}', values: "1x60" }
       - { series: 'watchword_key_rotation_waits{job="watchword",instance="a"}', values: "1x60" }
+      - { series: 'watchword_site_problems{job="watchword",name="drill_failed",severity="warning"}', values: "1x400" }
       - { series: 'watchword_problems{job="watchword",instance="a"}', values: "1x400" }
       - { series: 'watchword_damaged_files{job="watchword",instance="a"}', values: "1x400" }
       - { series: 'watchword_damage_found_total{job="watchword",instance="a",file="journal"}', values: "0x20 1x380" }
@@ -82,6 +83,7 @@ tests:
           - { labels: '{alertname="WatchwordQueue"}', value: 1 }
           - { labels: '{alertname="WatchwordRecoveryPoint"}', value: 1 }
           - { labels: '{alertname="WatchwordRequestMemory"}', value: 1 }
+          - { labels: '{alertname="WatchwordSiteProblem"}', value: 1 }
           - { labels: '{alertname="WatchwordSlowCommit"}', value: 1 }
           - { labels: '{alertname="WatchwordSlowDisk"}', value: 1 }
           - { labels: '{alertname="WatchwordUnanswered"}', value: 1 }

@@ -30,9 +30,7 @@ class ProblemCalls(Calls):
         """
         statuses = await self.get_statuses() if statuses is None else statuses
         known = await self._known_problems(statuses)
-        # The statuses of all nodes say better than one node's list which nodes are available.
-        others = (each for each in known.problems if each.name not in {problems.NO_QUORUM, problems.NODE_AWAY})
-        return problems.listed((*problems.of_cluster(statuses), *others), known.acknowledgments)
+        return problems.listed(problems.completed(statuses, known.problems), known.acknowledgments)
 
     async def _known_problems(self, statuses: problems.Answers) -> messages.ListProblemsResponse:
         """The list of the best informed node that gives one."""

@@ -76,6 +76,15 @@ def current_statuses(answers: Answers) -> dict[str, GetStatusResponse]:
     return {at: statuses[at] for at in ordered if statuses[at].incarnation.counter == newest}
 
 
+def completed(answers: Answers, known: Iterable[SiteProblem]) -> Iterator[SiteProblem]:
+    """The problems in the answers, and those from another source on which the answers have no news."""
+    yield from of_cluster(answers)
+    answered = {each.node.id for each in current_statuses(answers).values()}
+    for each in known:
+        if each.name not in {NO_QUORUM, NODE_AWAY} and not (each.of_node and each.machine in answered):
+            yield each
+
+
 def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
     """The problems in the nodes' answers, and the nodes that gave none."""
     statuses = current_statuses(answers)
@@ -122,7 +131,7 @@ def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
 
 def of_node(node: NodeStatus) -> Iterator[SiteProblem]:
     def own(name: str, text: str, since_ms: int = 0) -> SiteProblem:
-        return warning(name, f"{node.id}: {text}", machine=node.id, since_ms=since_ms)
+        return warning(name, f"{node.id}: {text}", machine=node.id, since_ms=since_ms, of_node=True)
 
     for each in node.problems:
         yield own(each.name, each.text, each.since)

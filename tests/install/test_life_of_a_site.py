@@ -134,15 +134,21 @@ class Site:
 @pytest.fixture(scope="module")
 def site(lab: Lab) -> Site:
     (lab.share / "backups").mkdir()
+    return new_site(lab, {})
+
+
+def new_site(lab: Lab, other_answers: dict[str, str]) -> Site:
     site = Site(lab, domain.start(lab))
     site.install_new_machines(12)
-    answers = {QUESTIONS[key]: answer for key, answer in ANSWERS.items()} | {CONFIRM: ""}
+    answers = {QUESTIONS[key]: answer for key, answer in (ANSWERS | other_answers).items()} | {CONFIRM: ""}
     screen = site.follow(site.machines[0], from_manual("install.md", "setup"), answers)
     assert "warning" not in screen, screen
+    site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
+    site.machines[0].run(f"cp {KIT} /share")
+    typed(site.machines[0], f"watchword kit verify /share/{KIT}", {"": site.passphrase})
     site.join(screen)
     secret = re.search(r"Shared secret: +(\S+)", screen)[1]
     site.gateway = Gateway(site.dc, secret, [each.address for each in site.machines])
-    site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
     site.link = re.search(LINK, screen)[0]
     return site
 
@@ -210,11 +216,8 @@ def test_the_timers_work(site: Site) -> None:
     assert json.loads(first.run("journalctl -u watchword-drill.service -t watchword -n 1 -o cat"))
 
 
-def test_the_stored_kit_opens(site: Site) -> None:
-    first = site.machines[0]
-    first.run(f"cp {KIT} /share")
-    typed(first, f"watchword kit verify /share/{KIT}", {"": site.passphrase})
-    first.run(f"test ! -e {KIT}")
+def test_the_verified_kit_has_left_the_machine(site: Site) -> None:
+    site.machines[0].run(f"test ! -e {KIT}")
 
 
 def test_sign_ins_come_back_after_a_power_cut_with_dns_two_minutes_late(site: Site) -> None:

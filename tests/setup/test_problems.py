@@ -32,7 +32,7 @@ def until_failing(host, *expected):
 
 
 def drill(host, *words):
-    return host.run("drill", *words, "--kek", f"file:{host.etc}/kek.key")
+    return host.run("drill", *words, "--kek", host.etc / "kek.key")
 
 
 async def test_a_mount_point_that_is_not_mounted_is_left_alone(new_host, tmp_path):

@@ -91,7 +91,8 @@ def test_machines_join_restart_and_leave(new_host, tmp_path):
     add_bob(third)
     assert is_accepted(second, made["gateway"]["secret"], CODES[0])
 
-    assert "Healthy: 3 of 3" in first.run("status").stdout
+    assert first.run("acknowledge", "kit_unverified").code == 0
+    wait_for(lambda: "Healthy: 3 of 3" in first.run("status").stdout, "the nodes to find each other in the share")
     machines = first.run("machine", "list", "--json").document["machines"]
     assert [each["location"] for each in machines] == ["east", "west", None]
     assert first.run("restart", "--json").document["restarted"] == [NODE, AGENT]

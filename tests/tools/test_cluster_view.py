@@ -4,6 +4,7 @@ import pytest
 
 from tools.cluster.view import not_asked, view_of
 from watchword.errors import NoConnection
+from watchword.problems import id_of, of_cluster
 from watchword.v1 import cluster_pb2 as cluster
 
 LEADER, FOLLOWER = cluster.NODE_ROLE_LEADER, cluster.NODE_ROLE_FOLLOWER
@@ -131,7 +132,7 @@ def test_nodes_of_an_older_incarnation_do_not_count() -> None:
         response.incarnation.counter = 2
     view = view_of({**answers, "h3:1": old})
     assert view.leader == "node-1"
-    assert view.left_out == ("h3:1",)
+    assert "node_before_restore:h3:1" in map(id_of, of_cluster({**answers, "h3:1": old}))
 
 
 @pytest.mark.parametrize(("role", "word"), [(cluster.NODE_ROLE_NON_VOTER, "non-voter"), (0, "unreachable")])

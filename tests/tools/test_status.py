@@ -6,10 +6,13 @@ from pathlib import Path
 import pytest
 
 from tests.client.fake_cluster import FakeCluster, FakeNode
+from tools import output
 from tools.cluster import status
 from tools.main import run
+from watchword.problems import notice
 from watchword.v1 import cluster_pb2 as cluster
 from watchword.v1.problems_pb2 import ListProblemsResponse
+from watchword.v1.site_pb2 import ListMachinesResponse
 
 
 def answer(own: cluster.NodeStatus, *peers: cluster.NodeStatus) -> cluster.GetStatusResponse:
@@ -111,3 +114,27 @@ def test_monitoring_gets_one_line_and_its_own_exit_codes(
     monkeypatch.setenv("WATCHWORD_PROFILE", str(tmp_path / "none"))
     code, line = check()
     assert (code, line.startswith("UNKNOWN: there is no profile")) == (3, True)
+
+
+def test_a_healthy_status_fits_24_lines(
+    fake_cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    nodes, site = fake_cluster.start(3), ListMachinesResponse()
+    monkeypatch.setenv("WATCHWORD_PROFILE", str(fake_cluster.profile_path()))
+    monkeypatch.setattr(output, "terminal_width", lambda _: 80)
+    for stream in ("stdout", "stderr"):
+        monkeypatch.setattr(f"sys.{stream}.isatty", lambda: True)
+    monkeypatch.setenv("TERM", "xterm")
+    members = [member(number, node, serving=True) for number, node in enumerate(nodes, 1)]
+    services = [f"service-{number}" for number in range(12)]
+    notices = [notice(f"advice_{number}", "word " * 45) for number in range(8)]
+    for node, own in zip(nodes, members, strict=True):
+        site.machines.add(name=own.id, services=services).report.programs.add(services=services)
+        node.answers["GetStatus"] = [answer(own, *(each for each in members if each is not own))]
+        node.answers |= {"ListMachines": [site], "ListProblems": [ListProblemsResponse(problems=notices)]}
+    assert run(["status"]) == 0
+    screen = "".join(capsys.readouterr())
+    assert (screen.startswith("Healthy"), "36 of 36 running" in screen, screen.count("\n") < 24) == (True,) * 3, screen
+    assert run(["status", "--verbose"]) == 0
+    screen = "".join(capsys.readouterr())
+    assert (screen.count("service-11"), screen.count("advice_")) == (3, 8)

@@ -48,7 +48,6 @@ class ClusterView:
     keys: KeyStatus | None = None  # the keys that encrypt the nodes' files
     last_backup: dict[str, Any] | None = None  # `age_ms` is by the clock of the node that reported it
     leader_answered: bool = True
-    left_out: tuple[str, ...] = ()  # endpoints of nodes from before a restore, whose responses are ignored
     unsafe_settings: tuple[dict[str, str], ...] = ()  # each has a name, and a text with the command that fixes it
     waiting_changes: int = 0  # the number of staff members with a directory change awaiting approval
     failed_servers: tuple[dict[str, Any], ...] = ()  # external servers, as front ends and connectors report them
@@ -85,6 +84,8 @@ class ClusterView:
         if self.failure_tolerance == 0 and not self.leader_answered:
             leader = f", {self.leader}," if self.leader else ""
             return f"the cluster tolerates no further failure, as seen from here: its leader{leader} does not answer"
+        if len(self.nodes) == 1:
+            return "the cluster tolerates no further failure: users can sign in only while its one node is running"
         if self.failure_tolerance == 0:
             return "the cluster tolerates no further failure: if another node fails, users cannot sign in"
         failures = "failure" if self.failure_tolerance == 1 else "failures"
@@ -130,7 +131,6 @@ def view_of(answers: Mapping[str, Answer]) -> ClusterView:
         locations=_locations(best or _best(believed)),
         preferred_location=(best or _best(believed)).preferred_location or None,
         leader_answered=leads,
-        left_out=left_out,
         failed_servers=_failed_servers(believed),
         waiting_changes=_best(believed).waiting_changes,
         unsafe_settings=tuple({"name": each.name, "text": each.text} for each in _best(believed).unsafe_settings),

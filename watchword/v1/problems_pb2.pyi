@@ -57,6 +57,7 @@ class SiteProblem(_message.Message):
     TEXT_FIELD_NUMBER: _builtins.int
     SINCE_MS_FIELD_NUMBER: _builtins.int
     ACKNOWLEDGED_FIELD_NUMBER: _builtins.int
+    OF_NODE_FIELD_NUMBER: _builtins.int
     CAUSE_FIELD_NUMBER: _builtins.int
     UNTIL_MS_FIELD_NUMBER: _builtins.int
     COUNT_FIELD_NUMBER: _builtins.int
@@ -73,6 +74,8 @@ class SiteProblem(_message.Message):
     since_ms: _builtins.int
     """Unix time in milliseconds; 0 if not known."""
     acknowledged: _builtins.bool
+    of_node: _builtins.bool
+    """It follows from the status of the machine's node, so a newer status replaces it."""
     cause: _builtins.str
     """The remaining fields repeat parts of the text, for translations. This one is another program's error message."""
     until_ms: _builtins.int
@@ -89,6 +92,7 @@ class SiteProblem(_message.Message):
         text: _builtins.str = ...,
         since_ms: _builtins.int = ...,
         acknowledged: _builtins.bool = ...,
+        of_node: _builtins.bool = ...,
         cause: _builtins.str = ...,
         until_ms: _builtins.int = ...,
         count: _builtins.int = ...,
@@ -96,7 +100,7 @@ class SiteProblem(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["acknowledged", b"acknowledged", "cause", b"cause", "count", b"count", "machine", b"machine", "name", b"name", "run", b"run", "severity", b"severity", "since_ms", b"since_ms", "subject", b"subject", "text", b"text", "until_ms", b"until_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["acknowledged", b"acknowledged", "cause", b"cause", "count", b"count", "machine", b"machine", "name", b"name", "of_node", b"of_node", "run", b"run", "severity", b"severity", "since_ms", b"since_ms", "subject", b"subject", "text", b"text", "until_ms", b"until_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -221,7 +225,7 @@ class ReportProblemsRequest(_message.Message):
     PROBLEMS_FIELD_NUMBER: _builtins.int
     @_builtins.property
     def problems(self) -> _containers.RepeatedCompositeFieldContainer[Global___SiteProblem]:
-        """At most 32. Only name, severity, text and since_ms are used."""
+        """At most 32. Only name, severity, text, since_ms and of_node are used."""
 
     def __init__(
         self,

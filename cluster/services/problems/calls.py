@@ -74,5 +74,5 @@ def _checked(given: messages.SiteProblem, machine: str) -> messages.SiteProblem:
     text = fields.shown_text("problems.text", given.text, PROBLEM_BYTES_MAX)
     since_ms = fields.within("problems.since_ms", given.since_ms, 0, 1 << 43)
     return (notice if given.severity == messages.SEVERITY_NOTICE else warning)(
-        name, text, machine=machine, since_ms=since_ms
+        name, text, machine=machine, since_ms=since_ms, of_node=given.of_node
     )

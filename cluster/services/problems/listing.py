@@ -10,7 +10,7 @@ from cluster.services.problems import nodes, services, site
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.site.acknowledgments import in_effect
-from watchword.problems import listed, of_cluster
+from watchword.problems import completed, listed
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.problems_pb2 import Acknowledgment, ListProblemsResponse, SiteProblem
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -28,8 +28,7 @@ def all_problems(
     """`reported` has what the machines' agents have told this node."""
     created_ms = state.identity.created_ms
     found = [
-        *of_cluster({status.node.address: status}),
-        *reported,
+        *completed({status.node.address: status}, reported),
         *nodes.of_status(status, created_ms, now_ms),
         *site.of_site(machines),
         *site.of_kit(machines, status.keys.kek_id, now_ms),

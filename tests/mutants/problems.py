@@ -1,0 +1,59 @@
+"""Mutants for the list of problems, and for what counts as a backup."""
+
+from cluster.node.backup.idle_entries import IdleEntries
+from cluster.node.backup.mounts import Mounts
+from cluster.node.backup.sharing import has_mark
+from cluster.node.view import surviving_point_ms
+from cluster.services.problems import calls
+from cluster.state import apply
+from cluster.state.site.acknowledgments import in_effect
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+from tools.restore.drill_stored import recovered_from, stored_in
+from watchword.problems import listed
+
+_LIST, _SHARING, _DRILL = "services/test_problems", "node/test_sharing", "tools/test_drill_stored"
+_EXPIRES = "an_acknowledgment_expires_and_covers_no_later_failure"
+_IDLE = "an_idle_site_writes_few_files_and_a_change_is_archived_at_once"
+_RAISES = "DID NOT RAISE"
+
+# The name, the function with the text to replace, and the test's file, name and complaint.
+_ROWS = (
+    (("hide_for_good", in_effect, "now_ms < found.until_ms", "found.until_ms"), (_LIST, _EXPIRES, "lasts for good")),
+    (("hide_a_later_one", listed, "each.since_ms <= at_ms[key]", "True"), (_LIST, _EXPIRES, "later failure is hidden")),
+    (
+        ("hide_a_critical_one", listed, "each.severity != SEVERITY_CRITICAL", "True"),
+        (_LIST, "an_acknowledgment_hides_neither_a_critical_problem_nor_another_machine", "too much is hidden"),
+    ),
+    (
+        ("of_another_machine", calls._checked, "machine=machine", "machine=given.machine"),
+        (_LIST, "an_agent_reports_only_warnings_about_its_own_machine", "speaks for another"),
+    ),
+    (
+        ("trust_an_old_mark", has_mark, "< within_ms", ">= 0"),
+        (_SHARING, "only_a_recent_mark_of_another_member_proves_a_shared_folder", "an old mark counts"),
+    ),
+    (
+        ("count_a_local_copy", surviving_point_ms, "folder is Folder.SHARED", "True"),
+        (_SHARING, "the_recovery_point_counts_only_copies_that_survive", "on the machine counts"),
+    ),
+    (("archive_each_renewal", IdleEntries.note, "+ WAIT_MS", ""), (_SHARING, _IDLE, "keeps writing")),
+    (("delay_a_change", apply._changes_data, "return ", "return False  # "), (_SHARING, _IDLE, "a change waits")),
+    (
+        ("take_a_mount_point", Mounts.missing_for, "self.expected", "()"),
+        ("setup/test_problems", "a_mount_point_that_is_not_mounted_is_left_alone", _RAISES),
+    ),
+    (
+        ("drill_skips_damage", recovered_from, "if found.passed_over", "if False"),
+        (_DRILL, "damaged_incomplete_and_foreign_copies_fail", _RAISES),
+    ),
+    (
+        ("drill_a_local_copy", stored_in, "not is_shared", "False"),
+        (_DRILL, "a_local_folder_does_not_stand_in_for_the_share", _RAISES),
+    ),
+)
+
+PROBLEMS = tuple(
+    Mutant(f"problems_{name}", "OK can be trusted", editing(*edit), Test(f"tests/{file}.py::test_{test}"), complaint)
+    for (name, *edit), (file, test, complaint) in _ROWS
+)

@@ -1,0 +1,44 @@
+"""The drill of stored copies passes only if they are intact, complete, and in the folder that would survive."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from cluster.node.backup.sharing import check_folder
+from tests.node.stopped import stopped_node
+from tests.node.test_restore_source import KEYS, recover
+from tools.restore.drill_steps import RestoreDiffers
+from tools.restore.drill_stored import Stored, recovered_from, stored_in
+from watchword.errors import FailedPrecondition
+from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, NodeStatus
+
+
+def test_damaged_incomplete_and_foreign_copies_fail(tmp_path: Path) -> None:
+    node = stopped_node(tmp_path)
+    node.append(9)
+    (share := tmp_path / "share").mkdir()
+    node.backup(share / "1.backup", 3)
+    node.backup(newest := share / "2.backup", 6)
+    node.archive(share, 2, 9)
+    stored = Stored(share, recover(share).identity.incarnation_id, 9)
+    assert recovered_from(stored, KEYS).state.position.index == 9
+    for wrong in (replace(stored, index=10), replace(stored, incarnation_id="other")):
+        with pytest.raises(RestoreDiffers):
+            recovered_from(wrong, KEYS)
+    newest.write_bytes(newest.read_bytes()[:-40] + bytes(40))
+    with pytest.raises(RestoreDiffers, match=newest.name):
+        recovered_from(stored, KEYS)
+
+
+def test_a_local_folder_does_not_stand_in_for_the_share(tmp_path: Path) -> None:
+    statuses = []
+    for name, index in (("local", 9), ("shared", 7)):
+        (tmp_path / name).mkdir()
+        check_folder(str(tmp_path / name), name, [], 0)
+        node = NodeStatus(member_id=name, archive=ArchiveStatus(folder=name, archived_index=index))
+        statuses.append(GetStatusResponse(node=node))
+    assert stored_in(tmp_path / "shared", statuses).index == 7
+    assert not stored_in(tmp_path / "local", statuses[:1]).is_shared
+    with pytest.raises(FailedPrecondition):
+        stored_in(tmp_path / "local", statuses)
