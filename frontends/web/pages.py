@@ -62,6 +62,10 @@ class Pages:
         self._templates = templates()
         self._shared = shared
 
+    def share(self, **values: Any) -> None:
+        """Change values that all templates get."""
+        self._shared |= values
+
     def answer(
         self, template: str, status: int = 200, *, form_action: Iterable[str] = (), **values: Any
     ) -> HTMLResponse:

@@ -3,7 +3,7 @@
 import asyncio
 import socket
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from pathlib import Path
 
 import uvicorn
@@ -32,6 +32,7 @@ STOPPING_S_MAX = 15  # for requests that are being answered
 GOODBYE_S = 1.0
 KEEP_ALIVE_S = 60  # longer than load balancers keep idle connections: otherwise they may use one that is closing
 HEALTH_KEPT_S = 2.0
+PIN_SETTING_S = 5.0
 
 
 async def run(
@@ -51,6 +52,7 @@ async def run(
         sockets += [listen_for_proxy(configuration.socket)] if configuration.socket else []
         server = server_of(app, configuration)
         background = [asyncio.create_task(work()) for service in services for work in service.background]
+        background.append(asyncio.create_task(follow_pin_setting(client, site.pages)))
         serving = asyncio.create_task(server.serve(sockets))
         log.info("listening", addresses=list(configuration.options.listen))
         ready()
@@ -110,6 +112,16 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
 def pages_of(configuration: Configuration) -> Pages:
     options = configuration.options
     return Pages(**template_values(configuration.look), pins=options.pins, has_home=options.app is not None)
+
+
+async def follow_pin_setting(client: Client, pages: Pages) -> None:
+    """Let the pages ask for a PIN whenever the cluster requires one. Without an answer, they stay as they are."""
+    while True:
+        with suppress(WatchwordError):
+            status = await client.get_status()
+            if status.quorum and status.HasField("pins_required"):
+                pages.share(pins=status.pins_required)
+        await asyncio.sleep(PIN_SETTING_S)
 
 
 class Server(uvicorn.Server):

@@ -33,7 +33,9 @@ class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministratio
         self, _request: cluster_pb2.GetStatusRequest, _context: aio.ServicerContext[Any, Any]
     ) -> cluster_pb2.GetStatusResponse:
         roles = self._gateway.state.roles_of(current_caller().identity)
-        return shown_to(roles, self._source.cluster_status())
+        status = self._source.cluster_status()
+        status.pins_required = bool(self._gateway.state.settings.oath_pin)
+        return shown_to(roles, status)
 
     async def ReportFailedServers(  # noqa: N802 - named as in the contract
         self, request: cluster_pb2.ReportFailedServersRequest, _context: aio.ServicerContext[Any, Any]
