@@ -27,6 +27,9 @@ MAILS: Final = {
 }
 TROUBLES: Final = {
     "no_id": said("was skipped, because it has no permanent ID"),
+    "hidden_state": said("has an account state that Watchword may not read"),
+    "hidden_members": said("has members that Watchword may not read"),
+    "other_domain": said("was skipped, because it belongs to another domain"),
     "no_name": said("has no name"),
     "name_taken": said("has the same name as another entry"),
     "no_number": said("has no valid phone number"),

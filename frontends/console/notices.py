@@ -53,6 +53,10 @@ WRONG: Final[Mapping[str, str]] = {
     "no_role": said("You have no role in this console. Ask an operator to assign one."),
     "not_approved": said("An operator must approve this device before you can use it here."),
     "code_alone": said("A code alone is not enough here. Sign in with a passkey, or enter your PIN before the code."),
+    "account_restricted": said(
+        "The directory does not accept a password for this account, as for members of Protected Users. "
+        "Sign in with a passkey."
+    ),
     "password_wrong": said("The password is incorrect. Try again."),
     "no_directory": said("Your password can’t be checked at the moment. Try again in a minute."),
     "session_over": said("Your session has expired. Sign in again."),

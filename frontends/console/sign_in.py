@@ -109,11 +109,14 @@ class SignIn:
         password = form.get("password", "")
         request_id = self.console.request_id(form, visit.session.hex(), password)
         try:
-            is_right = await self.console.passwords.check(password, request_id, session=visit.session)
+            refusal = await self.console.passwords.refusal(password, request_id, session=visit.session)
         except NoDecision as error:
             self.console.site.log.warning("no_directory", why=str(error))
             return self.console.go(PASSWORD, visit.but(notice="no_directory"))
-        return self.arrived(visit) if is_right else self.console.go(PASSWORD, visit.but(notice="password_wrong"))
+        if refusal is None:
+            return self.arrived(visit)
+        notice = "account_restricted" if refusal.because == "account_restricted" else "password_wrong"
+        return self.console.go(PASSWORD, visit.but(notice=notice))
 
     async def console_sign_out(self, _: Request, visit: Visit) -> Response:
         if visit.session:

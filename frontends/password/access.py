@@ -5,12 +5,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from connectors.configuration import read_secret, trusting
-from connectors.ldap import endpoint_of
+from connectors.ldap import GLOBAL_CATALOG_PORTS, endpoint_of
 from frontends.errors import ConfigurationError
 from frontends.password.options import LdapOptions, LdapTables, tables_of
 
 MANUAL = "docs/site-reference.md"
-GLOBAL_CATALOG_PORTS = frozenset({3268, 3269})
 
 
 @dataclass(frozen=True, slots=True)

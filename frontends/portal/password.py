@@ -9,7 +9,7 @@ from frontends.errors import NoDecision
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
-from frontends.password.results import RightPassword
+from frontends.password.results import RefusedPassword
 from watchword.names import normalised_name
 from watchword.self_service_calls import SelfServiceCalls
 
@@ -29,24 +29,32 @@ class Passwords:
         return cls(Directories(tables_of(option), ldap_accesses(option, place), log), cluster)
 
     async def check(self, password: str, request_id: str, *, session: bytes = b"", user: str = "") -> bool:
-        """Check the password of the user of `session`, or of `user` if there is no session yet.
+        """Whether `refusal` finds nothing wrong."""
+        return await self.refusal(password, request_id, session=session, user=user) is None
+
+    async def refusal(
+        self, password: str, request_id: str, *, session: bytes = b"", user: str = ""
+    ) -> RefusedPassword | None:
+        """Check the password of the user of `session`, or of `user` if there is no session yet. None means correct.
 
         Raises NoDecision if no directory responds.
         """
         if not 0 < len(password) <= PASSWORD_MAX:
-            return False
+            return RefusedPassword()
         begun = await self._cluster.begin_password(session=session, user_id=user, request_id=request_id)
         if not begun.allowed:
-            return False
+            return RefusedPassword()
         try:
             found = await self._directory.check(begun.user_id, password)
         except NoDecision:
             await self._cluster.finish_password(request_id, session=session, user_id=user, asked=False)
             raise
-        if not isinstance(found, RightPassword) or not _is_name(begun.user_id, found.name):
-            return False
+        if isinstance(found, RefusedPassword):
+            return found
+        if not _is_name(begun.user_id, found.name):
+            return RefusedPassword()
         await self._cluster.finish_password(request_id, session=session, user_id=user)
-        return True
+        return None
 
     async def confirm(self, session: bytes) -> bool:
         """Confirm a session whose user entered the correct password before a phone method. Returns True on success."""

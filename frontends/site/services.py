@@ -12,12 +12,12 @@ from cluster.state.core.records import Role
 from cluster.state.site.declarations import BY_COMMAND, CONNECTORS, LOOK, ROUTES, SERVICE_OF
 from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS
 from connectors.directory import options as directory
+from connectors.ldap import GLOBAL_CATALOG_PORTS
 from connectors.look import check_accent
 from frontends.addresses import parse_network
 from frontends.api.options import PRIVATE
 from frontends.errors import ConfigurationError
 from frontends.ldap_proxy import options as ldap
-from frontends.password.access import GLOBAL_CATALOG_PORTS
 from frontends.radius.options import can_share_address
 from frontends.site import offsite, schema
 from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, entrances_of, haproxy_options

@@ -28,6 +28,15 @@ DAY_MS: Final = 24 * 3600 * 1000
 ENDS_SOON_MS: Final = 30 * DAY_MS
 # Connectors and certificates that have been offline or expired for this long are considered retired.
 FORGOTTEN_MS: Final = 7 * DAY_MS
+# The troubles of a directory that affect who may sign in.
+_TROUBLES: Final = {
+    "hidden_state": (
+        "hides whether users are disabled, so they are neither added nor disabled: let Watchword's account read "
+        'userAccountControl and accountExpires ("Read all properties" on user objects)'
+    ),
+    "hidden_members": "hides members of a group, so it keeps its last ones: let Watchword's account read all of them",
+    "other_domain": "has a group whose members from other domains are skipped: use one group for each domain",
+}
 
 
 class _Run(msgspec.Struct):
@@ -40,6 +49,7 @@ class _Run(msgspec.Struct):
 class _Memory(msgspec.Struct):
     waiting: _Run | None = None
     error: str = ""
+    troubles: tuple[str, ...] = ()
     begun_ms: int = 0
 
 
@@ -95,6 +105,9 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
         if memory.error:
             text = f"the directory {name} can't be synchronized: {memory.error}"
             yield warning("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
+        for trouble in sorted(_TROUBLES.keys() & memory.troubles):
+            text = f"the directory {name} {_TROUBLES[trouble]}; `watchword directory status` has details"
+            yield warning(f"directory_{trouble}", text, subject=name)
 
 
 def _of_helpdesk_groups(state: State, now_ms: int) -> Iterator[SiteProblem]:

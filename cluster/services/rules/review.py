@@ -67,7 +67,7 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
     for lease, report in revisions.directories(state, now_ms).items():
         for group in report.groups:
             if group.problem:
-                text = f'{lease} can\'t read the group "{group.name}", which keeps its last members: {group.problem}'
+                text = f'{lease} can\'t read all members of the group "{group.name}": {group.problem}'
                 yield RuleWarning(kind="group_unreadable", subject=group.name, text=text)
     if (waiting := state.read(RULE_LISTS, WAITING)) is not None:
         index, begin = revisions.index_of(state, waiting), f"revision {waiting.revision} of the rules is not in effect"

@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from cluster.services.problems.services import of_state
 from connectors.directory.active_directory import entry_of
 from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
@@ -49,8 +50,8 @@ class Connector:
     async def members(self):
         return {name.partition("@")[0] for name in await self.org.role("connector").list_memberships("directory")}
 
-    async def warnings(self):
-        return " ".join(each.text for each in (await self.org.operator.get_rules(only_warnings=True)).warnings)
+    def status(self):
+        return " ".join(each.text for each in of_state(self.org.node.state, self.org.node.now_ms))
 
 
 @pytest.fixture
@@ -77,6 +78,7 @@ async def test_a_hardened_domain_enables_no_user_and_empties_no_group(domain, tm
         assert await connector.enabled() <= enabled, "an account with a hidden state was enabled"
         assert await connector.members() == members | {"user1", "dora"}, "a group lost its members"
         assert done(hardened) == {}, "a user with a hidden state was changed"
+        assert "Read all properties" in connector.status(), "the missing right is not named"
         options = LdapOptions((domain.url,), bind_name=samba.READER, base=samba.BASE, timeout_s=30)
         passwords = Directory(options, LdapAccess(domain.ca_file, samba.READER_PASSWORD))
         domain.change(binary(f"CN=Carl,{STAFF}", "unicodePwd", '"Password-1"'.encode("utf-16-le")))
@@ -85,6 +87,7 @@ async def test_a_hardened_domain_enables_no_user_and_empties_no_group(domain, tm
         domain.change(modification(COMPATIBLE, "member", f"CN=watchword,CN=Users,{samba.BASE}"))
         await connector.sync(full=False)
         assert await connector.enabled() == enabled | {"user1", "dora"}, "the new right was not noticed"
+        assert "hides" not in connector.status()
 
 
 async def test_hidden_and_foreign_members_are_reported(domain, tmp_path):
@@ -95,7 +98,7 @@ async def test_hidden_and_foreign_members_are_reported(domain, tmp_path):
         domain.change(ldif(f"CN=Forest,{STAFF}", "group", groupType="-2147483644", member=members))
         await org.apply(rule('groups = ["Forest"]'))
         await connector.sync()
-        assert "members from other domains" in await connector.warnings(), "foreign members were not reported"
+        assert "members from other domains" in connector.status(), "foreign members were not reported"
         members = await connector.members()
         assert members - await connector.enabled() == {"carl", "user7"}
 
@@ -103,7 +106,7 @@ async def test_hidden_and_foreign_members_are_reported(domain, tmp_path):
         domain.change(modification(f"CN=user0,{STAFF}", "userAccountControl", DISABLED))
         assert done(await connector.sync()) == {"disable": ["user0"]}, "exactly the disabled member leaves"
         assert await connector.members() == members, "a group lost its members"
-        assert "hides members" in await connector.warnings()
+        assert "hides members" in connector.status()
 
         connector.text = text.replace("(!cn=user7)", "(cn=a")
         with pytest.raises(DirectoryRefused, match="items VPN: the filter is not valid"):
