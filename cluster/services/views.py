@@ -94,6 +94,7 @@ def token_message(token: TokenView) -> administration_pb2.Token:
         name=token.name,
         passkey_domain=token.domain,
         synced=token.synced,
+        syncable=token.syncable,
         app=app_message(token.app),
         added_by=accounts_pb2.AddedBy.ValueType(token.added_by),
         approved=token.approved,

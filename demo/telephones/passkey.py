@@ -24,6 +24,7 @@ class Browser:
     handle: bytes = b""
     domain: str = ""
     key: ec.EllipticCurvePrivateKey = field(default_factory=lambda: ec.generate_private_key(ec.SECP256R1()))
+    backup_flags: int = FLAG.BE | FLAG.BS
 
     def create(self, options: str) -> str:
         """Register the passkey, and return the equivalent of `navigator.credentials.create(…).toJSON()`."""
@@ -31,7 +32,7 @@ class Browser:
         self.domain, self.handle = asked["rp"]["id"], websafe_decode(asked["user"]["id"])
         public = ES256.from_cryptography_key(self.key.public_key())  # type: ignore[no-untyped-call]
         made = AttestedCredentialData.create(Aaguid(bytes(16)), self.credential_id, public)
-        data = AuthenticatorData.create(self._domain_hash, self._flags | FLAG.AT | FLAG.BE | FLAG.BS, 0, made)
+        data = AuthenticatorData.create(self._domain_hash, self._flags | FLAG.AT | self.backup_flags, 0, made)
         attestation = AttestationObject.create("none", data, {})
         client_data = self._client_data("webauthn.create", asked["challenge"])
         return self._answer({"clientDataJSON": client_data, "attestationObject": bytes(attestation)})

@@ -1,6 +1,12 @@
 """Mutants for the guards of sealed pages, of devices that users add, and against wrong API keys."""
 
+from cluster.state.app import app_devices, approvals
 from cluster.state.browsers import forgetting, rechecking
+from cluster.state.challenges import challenges
+from cluster.state.rules import enforcement
+from cluster.state.sessions import own_details, own_devices
+from cluster.state.sign_in import authentication
+from cluster.state.tokens import provenance
 from frontends.api.service import Api
 from frontends.web.questions import Question
 from frontends.web.second_factor import SecondFactor
@@ -11,6 +17,7 @@ from tools import short_names
 
 SEALED = "a sealed page proves a time, not a permission", "tests/rules/test_sealed_pages.py"
 NAMES = "a command changes only the user that was meant", "tests/rules/test_short_names.py"
+DEVICES = "a device is no stronger than the proof that added it", "tests/rules/test_devices.py"
 KEYS = "the HTTP API does little for a wrong key", "tests/api/test_wrong_keys.py"
 
 
@@ -21,6 +28,11 @@ def _row(name, group, function, old, new, test):
 
 _HELD = "a_page_that_was_held_back_gives_no_token_after_a_change"
 _REVIVED = "a_later_sign_in_does_not_revive_a_page"
+_PASSKEY = "a_phished_code_adds_no_passkey_for_a_rule_without_codes"
+_APP = "an_app_counts_only_if_its_activation_did"
+_PHONE = "a_phone_number_counts_like_a_device"
+_CODES = "recovery_codes_and_what_they_add_count_like_their_session"
+_OF_SESSION = "provenance.of_session(transaction, session)"
 _BODY = "the_body_is_parsed_only_for_a_valid_key"
 
 # fmt: off
@@ -41,5 +53,15 @@ MUTANTS = (
          "no_button_extends_the_proof_of_the_password"),
     _row("unconfirmed_short_name", NAMES, short_names._chosen, ", False)", ", True)",
          "a_change_takes_a_short_name_only_after_a_confirmation"),
+    _row("any_token", DEVICES, enforcement.counts_for, "token.added_with", "()", _PASSKEY),
+    _row("second_device", DEVICES, provenance.of_session, ", *session.added_with", "", _PASSKEY),
+    _row("any_activation", DEVICES, app_devices.issue_own_activation, _OF_SESSION, "()", _APP),
+    _row("any_app_answers", DEVICES, approvals.take, "device=given.token_id", 'device=""', _APP),
+    _row("any_number", DEVICES, own_details.confirm_own_phone, _OF_SESSION, "()", _PHONE),
+    _row("any_phone_rings", DEVICES, challenges._begun, "raise Rejected(Reason.RULE_METHOD)", "pass", _PHONE),
+    _row("any_typed_code", DEVICES, authentication._decide_by_rule, "transaction, rule,", "transaction, None,", _PHONE),
+    _row("any_recovery_code", DEVICES, own_devices.issue_own_recovery_codes, _OF_SESSION, "()", _CODES),
+    _row("any_authenticator", DEVICES, own_devices.add_own_app, _OF_SESSION, "()",
+         "an_authenticator_app_counts_like_its_session"),
 )
 # fmt: on

@@ -11,7 +11,7 @@ from cluster.state.challenges import challenges
 from cluster.state.rules import deciding, enforcement, memberships, requirements, revisions
 from cluster.state.sessions import portal_sign_ins
 from cluster.state.sign_in import authentication, exemptions
-from cluster.state.tokens import passkeys
+from cluster.state.tokens import device_trust, passkeys
 from connectors.directory import rule_groups
 from frontends.plugins.service import Calls
 from frontends.radius.attempt import Attempt
@@ -197,12 +197,12 @@ RULES = (
     ),
     _row("any_calling_station", EXEMPTS, _always(Attempt.origin, "options.trust_address"), _TRUST),
     _row("any_plugin_address", EXEMPTS, _always(Calls._answer, "client.options.trust_address"), _TRUST),
-    _row("phished_passkey", PASSKEYS, _always(enforcement.counts_for, "not passkey.unvouched"), _PASSKEYS),
+    _row("phished_passkey", PASSKEYS, _always(enforcement.counts_for, "token.approved"), _PASSKEYS),
     _row(
         "passkey_by_a_phished_one",
         PASSKEYS,
-        _always(passkeys.add_passkey, "not session.by_unvouched_passkey"),
-        _PASSKEYS,
+        _always(device_trust.vouches_for_passkeys, "not session.by_unvouched_passkey"),
+        "devices:a_password_alone",
     ),
     _row(
         "replace_any_revision",

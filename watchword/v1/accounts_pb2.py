@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/accounts.proto\x12\x0cwatchword.v1\"K\n\x11ReportLostRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x0c\n\x04keep\x18\x03 \x03(\t\"\x14\n\x12ReportLostResponse\"@\n\x14ReleasePhonesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x17\n\x15ReleasePhonesResponse\"N\n\x0fShowLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tfor_staff\x18\x03 \x01(\x08\"9\n\x10ShowLinkResponse\x12\x13\n\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08until_ms\x18\x02 \x01(\x03\"\x8d\x01\n\rWaitingChange\x12<\n\x06values\x18\x01 \x03(\x0b\x32\'.watchword.v1.WaitingChange.ValuesEntryB\x03\x80\x01\x01\x12\x0f\n\x07renamed\x18\x02 \x01(\x08\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"a\n\tApprovals\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x11\n\ttoken_ids\x18\x02 \x03(\t\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\",\n\x14ListApprovalsRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"?\n\x15ListApprovalsResponse\x12&\n\x05users\x18\x01 \x03(\x0b\x32\x17.watchword.v1.Approvals\"T\n\x15\x41pproveDevicesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x11\n\ttoken_ids\x18\x03 \x03(\t\"\x18\n\x16\x41pproveDevicesResponse\"}\n\x13\x44\x65\x63ideChangeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\x12\x0f\n\x07\x61pprove\x18\x04 \x01(\x08\"\x16\n\x14\x44\x65\x63ideChangeResponse*\xb1\x01\n\x07\x41\x64\x64\x65\x64\x42y\x12\x18\n\x14\x41\x44\x44\x45\x44_BY_UNSPECIFIED\x10\x00\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_OPERATOR\x10\x01\x12\x11\n\rADDED_BY_LINK\x10\x02\x12\x17\n\x13\x41\x44\x44\x45\x44_BY_TWO_PROOFS\x10\x03\x12\x16\n\x12\x41\x44\x44\x45\x44_BY_ONE_PROOF\x10\x04\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_HELPDESK\x10\x05\x12\x1a\n\x16\x41\x44\x44\x45\x44_BY_SELF_ENROLLED\x10\x06\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/accounts.proto\x12\x0cwatchword.v1\"K\n\x11ReportLostRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x0c\n\x04keep\x18\x03 \x03(\t\"\x14\n\x12ReportLostResponse\"@\n\x14ReleasePhonesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x17\n\x15ReleasePhonesResponse\"N\n\x0fShowLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tfor_staff\x18\x03 \x01(\x08\"9\n\x10ShowLinkResponse\x12\x13\n\x06secret\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08until_ms\x18\x02 \x01(\x03\"\x8d\x01\n\rWaitingChange\x12<\n\x06values\x18\x01 \x03(\x0b\x32\'.watchword.v1.WaitingChange.ValuesEntryB\x03\x80\x01\x01\x12\x0f\n\x07renamed\x18\x02 \x01(\x08\x1a-\n\x0bValuesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"f\n\tApprovals\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x16\n\ttoken_ids\x18\x02 \x03(\tB\x03\x80\x01\x01\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\",\n\x14ListApprovalsRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"?\n\x15ListApprovalsResponse\x12&\n\x05users\x18\x01 \x03(\x0b\x32\x17.watchword.v1.Approvals\"Y\n\x15\x41pproveDevicesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x16\n\ttoken_ids\x18\x03 \x03(\tB\x03\x80\x01\x01\"\x18\n\x16\x41pproveDevicesResponse\"}\n\x13\x44\x65\x63ideChangeRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12+\n\x06\x63hange\x18\x03 \x01(\x0b\x32\x1b.watchword.v1.WaitingChange\x12\x0f\n\x07\x61pprove\x18\x04 \x01(\x08\"\x16\n\x14\x44\x65\x63ideChangeResponse*\xb1\x01\n\x07\x41\x64\x64\x65\x64\x42y\x12\x18\n\x14\x41\x44\x44\x45\x44_BY_UNSPECIFIED\x10\x00\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_OPERATOR\x10\x01\x12\x11\n\rADDED_BY_LINK\x10\x02\x12\x17\n\x13\x41\x44\x44\x45\x44_BY_TWO_PROOFS\x10\x03\x12\x16\n\x12\x41\x44\x44\x45\x44_BY_ONE_PROOF\x10\x04\x12\x15\n\x11\x41\x44\x44\x45\x44_BY_HELPDESK\x10\x05\x12\x1a\n\x16\x41\x44\x44\x45\x44_BY_SELF_ENROLLED\x10\x06\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -45,14 +45,18 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_WAITINGCHANGE'].fields_by_name['values']._serialized_options = b'\200\001\001'
   _globals['_APPROVALS'].fields_by_name['user_id']._loaded_options = None
   _globals['_APPROVALS'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_APPROVALS'].fields_by_name['token_ids']._loaded_options = None
+  _globals['_APPROVALS'].fields_by_name['token_ids']._serialized_options = b'\200\001\001'
   _globals['_LISTAPPROVALSREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_LISTAPPROVALSREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_APPROVEDEVICESREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_APPROVEDEVICESREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_APPROVEDEVICESREQUEST'].fields_by_name['token_ids']._loaded_options = None
+  _globals['_APPROVEDEVICESREQUEST'].fields_by_name['token_ids']._serialized_options = b'\200\001\001'
   _globals['_DECIDECHANGEREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_DECIDECHANGEREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
-  _globals['_ADDEDBY']._serialized_start=992
-  _globals['_ADDEDBY']._serialized_end=1169
+  _globals['_ADDEDBY']._serialized_start=1002
+  _globals['_ADDEDBY']._serialized_end=1179
   _globals['_REPORTLOSTREQUEST']._serialized_start=45
   _globals['_REPORTLOSTREQUEST']._serialized_end=120
   _globals['_REPORTLOSTRESPONSE']._serialized_start=122
@@ -70,17 +74,17 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_WAITINGCHANGE_VALUESENTRY']._serialized_start=471
   _globals['_WAITINGCHANGE_VALUESENTRY']._serialized_end=516
   _globals['_APPROVALS']._serialized_start=518
-  _globals['_APPROVALS']._serialized_end=615
-  _globals['_LISTAPPROVALSREQUEST']._serialized_start=617
-  _globals['_LISTAPPROVALSREQUEST']._serialized_end=661
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=663
-  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=726
-  _globals['_APPROVEDEVICESREQUEST']._serialized_start=728
-  _globals['_APPROVEDEVICESREQUEST']._serialized_end=812
-  _globals['_APPROVEDEVICESRESPONSE']._serialized_start=814
-  _globals['_APPROVEDEVICESRESPONSE']._serialized_end=838
-  _globals['_DECIDECHANGEREQUEST']._serialized_start=840
-  _globals['_DECIDECHANGEREQUEST']._serialized_end=965
-  _globals['_DECIDECHANGERESPONSE']._serialized_start=967
-  _globals['_DECIDECHANGERESPONSE']._serialized_end=989
+  _globals['_APPROVALS']._serialized_end=620
+  _globals['_LISTAPPROVALSREQUEST']._serialized_start=622
+  _globals['_LISTAPPROVALSREQUEST']._serialized_end=666
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_start=668
+  _globals['_LISTAPPROVALSRESPONSE']._serialized_end=731
+  _globals['_APPROVEDEVICESREQUEST']._serialized_start=733
+  _globals['_APPROVEDEVICESREQUEST']._serialized_end=822
+  _globals['_APPROVEDEVICESRESPONSE']._serialized_start=824
+  _globals['_APPROVEDEVICESRESPONSE']._serialized_end=848
+  _globals['_DECIDECHANGEREQUEST']._serialized_start=850
+  _globals['_DECIDECHANGEREQUEST']._serialized_end=975
+  _globals['_DECIDECHANGERESPONSE']._serialized_start=977
+  _globals['_DECIDECHANGERESPONSE']._serialized_end=999
 # @@protoc_insertion_point(module_scope)

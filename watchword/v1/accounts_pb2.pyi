@@ -249,7 +249,7 @@ class Approvals(_message.Message):
     user_id: _builtins.str
     @_builtins.property
     def token_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The devices that the console does not accept yet."""
+        """The devices that the console or an access rule does not accept yet. The id of a phone is its number."""
 
     @_builtins.property
     def change(self) -> Global___WaitingChange:

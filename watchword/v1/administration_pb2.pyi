@@ -424,6 +424,7 @@ class Token(_message.Message):
     APP_FIELD_NUMBER: _builtins.int
     ADDED_BY_FIELD_NUMBER: _builtins.int
     APPROVED_FIELD_NUMBER: _builtins.int
+    SYNCABLE_FIELD_NUMBER: _builtins.int
     token_id: _builtins.str
     user_id: _builtins.str
     """Empty if the token is unassigned."""
@@ -450,7 +451,9 @@ class Token(_message.Message):
     synced: _builtins.bool
     added_by: _accounts_pb2.AddedBy.ValueType
     approved: _builtins.bool
-    """Whether it was approved for the console with an operator's certificate."""
+    """Whether it was approved with an operator's certificate, for the console and for rules."""
+    syncable: _builtins.bool
+    """Whether a passkey can be synced (WebAuthn's "backup eligible"). Absent for passkeys from before release 0.4.0."""
     @_builtins.property
     def app(self) -> _app_pb2.AppDevice:
         """Present only for the passkey of the Watchword app."""
@@ -476,12 +479,15 @@ class Token(_message.Message):
         app: _app_pb2.AppDevice | None = ...,
         added_by: _accounts_pb2.AddedBy.ValueType = ...,
         approved: _builtins.bool = ...,
+        syncable: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_syncable", b"_syncable", "app", b"app", "syncable", b"syncable"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["added_by", b"added_by", "algorithm", b"algorithm", "app", b"app", "approved", b"approved", "counter", b"counter", "created_ms", b"created_ms", "digits", b"digits", "drift_steps", b"drift_steps", "last_used_ms", b"last_used_ms", "name", b"name", "passkey_domain", b"passkey_domain", "period", b"period", "serial", b"serial", "state", b"state", "synced", b"synced", "token_id", b"token_id", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_syncable", b"_syncable", "added_by", b"added_by", "algorithm", b"algorithm", "app", b"app", "approved", b"approved", "counter", b"counter", "created_ms", b"created_ms", "digits", b"digits", "drift_steps", b"drift_steps", "last_used_ms", b"last_used_ms", "name", b"name", "passkey_domain", b"passkey_domain", "period", b"period", "serial", b"serial", "state", b"state", "syncable", b"syncable", "synced", b"synced", "token_id", b"token_id", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__syncable: _TypeAlias = _typing.Literal["syncable"]  # noqa: Y015
+    _WhichOneofArgType__syncable: _TypeAlias = _typing.Literal["_syncable", b"_syncable"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__syncable) -> _WhichOneofReturnType__syncable | None: ...
 
 Global___Token: _TypeAlias = Token  # noqa: Y015
 

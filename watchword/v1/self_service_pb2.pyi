@@ -605,6 +605,7 @@ class Device(_message.Message):
     SYNCED_FIELD_NUMBER: _builtins.int
     SERIAL_FIELD_NUMBER: _builtins.int
     APP_FIELD_NUMBER: _builtins.int
+    NEEDS_APPROVAL_FIELD_NUMBER: _builtins.int
     token_id: _builtins.str
     type: Global___DeviceType.ValueType
     name: _builtins.str
@@ -619,6 +620,8 @@ class Device(_message.Message):
     """Whether the passkey is synced to the user's other devices."""
     serial: _builtins.str
     """The serial number that the vendor printed on it; often empty."""
+    needs_approval: _builtins.bool
+    """An access rule refuses it until an operator approves it, because of the method with which it was added."""
     @_builtins.property
     def app(self) -> _app_pb2.AppDevice:
         """Present only for the passkey of the Watchword app, which approves sign-ins."""
@@ -635,10 +638,11 @@ class Device(_message.Message):
         synced: _builtins.bool = ...,
         serial: _builtins.str = ...,
         app: _app_pb2.AppDevice | None = ...,
+        needs_approval: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["app", b"app"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "created_ms", b"created_ms", "enabled", b"enabled", "last_used_ms", b"last_used_ms", "name", b"name", "serial", b"serial", "synced", b"synced", "token_id", b"token_id", "type", b"type"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["app", b"app", "created_ms", b"created_ms", "enabled", b"enabled", "last_used_ms", b"last_used_ms", "name", b"name", "needs_approval", b"needs_approval", "serial", b"serial", "synced", b"synced", "token_id", b"token_id", "type", b"type"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -758,6 +762,7 @@ class Self(_message.Message):
     NEEDS_PORTAL_PIN_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     BROWSERS_FIELD_NUMBER: _builtins.int
+    APPROVAL_NEEDED_FOR_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     until_ms: _builtins.int
     """The end of the session, Unix time in milliseconds."""
@@ -810,6 +815,10 @@ class Self(_message.Message):
     def browsers(self) -> _containers.RepeatedCompositeFieldContainer[_browsers_pb2.RememberedBrowser]:
         """Newest first."""
 
+    @_builtins.property
+    def approval_needed_for(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
+        """What this session adds for one of these methods would be refused by an access rule, as in Device.needs_approval."""
+
     def __init__(
         self,
         *,
@@ -837,10 +846,11 @@ class Self(_message.Message):
         needs_portal_pin: _builtins.bool = ...,
         display_name: _builtins.str = ...,
         browsers: _abc.Iterable[_browsers_pb2.RememberedBrowser] | None = ...,
+        approval_needed_for: _abc.Iterable[_authentication_pb2.Proof.ValueType] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["may", b"may"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval_needed_for", b"approval_needed_for", "backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

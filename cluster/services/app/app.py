@@ -88,7 +88,7 @@ class AppService(app_pb2_grpc.AppServicer):
             return messages.ActivateResponse(outcome=messages.ActivateResponse.OUTCOME_PASSKEY)
         command = Activate(digest, made.credential, made.domain, made.synced, name)
         left_s = origin.deadline - asyncio.get_running_loop().time()
-        result = await self._gateway.answer(command, origin.request_id, origin.client, left_s)
+        result = await self._gateway.answer(command, origin.request_id, origin.client, left_s, made.facts)
         if (result.code, result.field) == (Code.FAILED_PRECONDITION, "tokens_per_user"):
             return messages.ActivateResponse(outcome=messages.ActivateResponse.OUTCOME_FULL)
         check(result)

@@ -11,11 +11,13 @@ from typing import Final, TypeAlias
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
+from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, MEMBERSHIPS
 from cluster.state.sign_in import attempts
 from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
+from cluster.state.tokens import provenance
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import blocks
 from cluster.state.users.records import BLOCKS, USERS, User, UserDetails
@@ -37,12 +39,13 @@ def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Trait
         *(user.enabled, user.had_token, tokens, state.packed(RECOVERY_CODES, key) is not None),
         *(details.method, details.allowed, bool(details.phones), after, before != after and details.phones_changed_ms),
         *(details.group, details.further_groups, details.source, state.packed(MEMBERSHIPS, key)),
+        *(provenance.of(state, key, each) for each in (PHONE_CALL, RECOVERY_CODE)),
     )
 
 
 def of_token(record: bytes) -> Traits:
     token = TOKENS.decode(record)
-    return token.type, token.status, token.unvouched and not token.approved
+    return token.type, token.status, not token.approved and (token.unvouched, token.added_with)
 
 
 def is_held_up(state: State, key: bytes, now_ms: int) -> bool:

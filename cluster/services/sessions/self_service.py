@@ -280,13 +280,14 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             made = await self._passkeys.check_new(request.passkey, key, origin_of(request.request_id, context))
             if made is None:
                 return messages.ConfirmDeviceResponse(outcome=messages.ConfirmDeviceResponse.OUTCOME_WRONG)
+            facts = made.facts
             command: AddPasskey | ConfirmOwnApp = AddPasskey(
                 key, made.credential, made.domain, made.challenge, made.synced, name
             )
         else:
             code = fields.passcode("code", request.code)
-            command = ConfirmOwnApp(key, fields.token_id(request.token_id), code, name)
-        result = await self._gateway.change(command, request.request_id, context)
+            command, facts = ConfirmOwnApp(key, fields.token_id(request.token_id), code, name), b""
+        result = await self._gateway.change(command, request.request_id, context, facts)
         outcome = _CONFIRMED.get(result.reason, messages.ConfirmDeviceResponse.OUTCOME_WRONG)
         return messages.ConfirmDeviceResponse(outcome=outcome, token_id=result.token_id)
 

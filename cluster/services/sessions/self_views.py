@@ -4,6 +4,8 @@ from cluster.services.challenges.phones import last_digits
 from cluster.services.views import app_message, browser_messages
 from cluster.state.apply import State
 from cluster.state.core.results import REMEMBERED_BROWSER, Decision
+from cluster.state.rules import enforcement
+from cluster.state.rules.devices import needs_approval, would_need_approval
 from cluster.state.sessions import links, own_details, own_rights, second_proof
 from cluster.state.sessions.own_rights import Right
 from cluster.state.sessions.records import Session
@@ -33,6 +35,7 @@ def self_message(state: State, session: Session) -> messages.Self:
     ]
     pin_required = bool(state.settings.oath_pin)
     rules, second_proofs = OwnRules.of(state.settings), second_proof.available(state, session.user_id)
+    limiting = enforcement.rules_for(state, state.access_rules, session.user_id, now_ms)
     return messages.Self(
         user_id=session.user_id,
         display_name=details.display_name,
@@ -40,7 +43,8 @@ def self_message(state: State, session: Session) -> messages.Self:
         proof=authentication.Proof.ValueType(session.proof),
         confirmed=session.confirmed,
         may=_permissions(state, session, has_factor=working_factors.has_any(state, key, now_ms)),
-        devices=map(device_message, devices),
+        devices=(device_message(each, waits=needs_approval(state, limiting, key, each.token_id)) for each in devices),
+        approval_needed_for=map(authentication.Proof.ValueType, sorted(would_need_approval(state, limiting, session))),
         recovery_codes=user.recovery_codes,
         has_pin=user.pin_changed_ms is not None and not (session.for_pin and links.may_choose_pin(state, key)),
         needs_pin=pin_required or details.pin_mode,
@@ -79,7 +83,7 @@ def _permissions(state: State, session: Session, *, has_factor: bool) -> message
     )
 
 
-def device_message(token: TokenView) -> messages.Device:
+def device_message(token: TokenView, *, waits: bool = False) -> messages.Device:
     if token.type is TokenType.PASSKEY:
         type_ = messages.DEVICE_TYPE_PASSKEY
     else:
@@ -93,6 +97,7 @@ def device_message(token: TokenView) -> messages.Device:
         created_ms=token.created_ms,
         last_used_ms=token.last_used_ms,
         synced=token.synced,
+        needs_approval=waits,
         serial=token.serial,
         app=app_message(token.app),
     )

@@ -30,7 +30,7 @@ from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import attempts, working_factors
 from cluster.state.sign_in.records import ATTEMPTS, FAILURES, PINS, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
-from cluster.state.tokens.records import TOKENS, TokenStatus
+from cluster.state.tokens.records import ADDED_WITH, TOKENS, TokenStatus
 from cluster.state.users import blocks, former_users
 from cluster.state.users.group_methods import groups_of, methods_of
 from cluster.state.users.records import (
@@ -513,6 +513,7 @@ _OWNERS: Final[Mapping[Table[Any], Callable[[Mapping[bytes, bytes], Mapping[byte
     PINS: _keys,
     MEMBERSHIPS: _keys,
     RECOVERY_CODES: _keys,
+    ADDED_WITH: _keys,
     TOKENS: _of_tokens,
     LINKS: _of_links,
 }

@@ -81,6 +81,7 @@ class NewPasskey:
     domain: str
     challenge: bytes
     synced: bool
+    facts: bytes  # the `generated` part: whether the passkey can be synced
 
 
 class Passkeys:
@@ -208,7 +209,8 @@ class Passkeys:
             if made.credential_data is None or not self._is_own(challenge, session):
                 return None
             synced = bool(made.flags & AuthenticatorData.FLAG.BS)
-            return NewPasskey(bytes(made.credential_data), domain, expiring.key_of(challenge), synced)
+            facts = bytes([bool(made.flags & AuthenticatorData.FLAG.BE)])
+            return NewPasskey(bytes(made.credential_data), domain, expiring.key_of(challenge), synced, facts)
 
         return await self._run(work, origin)
 

@@ -15,6 +15,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.apply import State
 from cluster.state.browsers.commands import ForgetBrowser
 from cluster.state.core import expiring
+from cluster.state.rules import enforcement
 from cluster.state.sessions import links
 from cluster.state.sessions.commands import ShowLink
 from cluster.state.sessions.records import LINKS
@@ -100,7 +101,8 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
 def _approvals(state: State, keys: list[bytes]) -> Generator[None, None, list[messages.Approvals]]:
     found: list[messages.Approvals] = []
     for key in keys:
-        token_ids, waiting = staff_approvals.unapproved(state, key), state.read(WAITING_CHANGES, key)
+        rules = enforcement.rules_for(state, state.access_rules, key.decode(), state.position.stamp_ms)
+        token_ids, waiting = staff_approvals.unapproved(state, key, rules), state.read(WAITING_CHANGES, key)
         if token_ids or waiting is not None:
             found.append(messages.Approvals(user_id=key.decode(), token_ids=token_ids))
         if waiting is not None:

@@ -36,11 +36,11 @@ from cluster.state.core.results import ChangeEvent, Code, Event, Reason, Refused
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights, sessions
-from cluster.state.sessions.records import HANDLE_BYTES
+from cluster.state.sessions.records import HANDLE_BYTES, Proofs
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.commands import PasskeyFacts
-from cluster.state.tokens import device_trust, passkeys
+from cluster.state.tokens import device_trust, passkeys, provenance
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES
 from cluster.state.tokens.records import TOKENS, AddedBy, Token, TokenStatus
 from cluster.state.users import blocks
@@ -105,10 +105,13 @@ def issue_activation(transaction: Transaction, command: IssueActivation, context
 @handles(IssueOwnActivation)
 def issue_own_activation(transaction: Transaction, command: IssueOwnActivation, context: Context) -> Result:
     session = own_rights.check(transaction, command.session, "devices", context)
-    return _issued(transaction, session.user_id, device_trust.added_by(context, session), context)
+    added_with = provenance.of_session(transaction, session)
+    return _issued(transaction, session.user_id, device_trust.added_by(context, session), context, added_with)
 
 
-def _issued(transaction: Transaction, user_id: str, added_by: AddedBy, context: Context) -> Result:
+def _issued(
+    transaction: Transaction, user_id: str, added_by: AddedBy, context: Context, added_with: Proofs = ()
+) -> Result:
     if len(context.generated) != expiring.DIGEST_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     if not _settings(transaction).app_address:
@@ -121,7 +124,7 @@ def _issued(transaction: Transaction, user_id: str, added_by: AddedBy, context: 
         raise Refused(Code.FAILED_PRECONDITION, "activations_max")
     until_ms = context.now_ms + ACTIVATION_MS
     key = expiring.minute_after(until_ms) + context.generated
-    transaction.write(ACTIVATIONS, key, Activation(user_id, until_ms, added_by=added_by))
+    transaction.write(ACTIVATIONS, key, Activation(user_id, until_ms, added_by=added_by, added_with=added_with))
     own = sessions.access_of(transaction, user_id)
     kept = (*own.activations, key)
     for each in kept[:-ACTIVATIONS_OF_A_USER_MAX]:
@@ -170,7 +173,8 @@ def activate(transaction: Transaction, command: Activate, context: Context) -> R
     settings = _settings(transaction)
     if not settings.app_address or command.domain != settings.passkey_domain:
         return Result(Code.OK, Reason.WRONG)
-    made = passkeys.Made(command.credential, command.domain, command.synced, own_rights.device_name(command.name))
+    name = own_rights.device_name(command.name)
+    made = passkeys.Made(command.credential, command.domain, command.synced, name, added_with=activation.added_with)
     token_id = passkeys.add(transaction, activation.user_id, made, activation.added_by, context)
     device = AppDevice(
         visit_digest(visit_of(transaction, context.client, context.request_id, token_id)),

@@ -72,8 +72,8 @@ def take(transaction: Transaction, given: Given, token: Token, context: Context)
     if given.copied:
         return refused(Answered.NOT_SIGNED, token, given, Reason.REPLAYED, context)
     if given.answer is Answer.APPROVE:
-        barred = challenges.objection(transaction, challenge, context)
-        if barred is not Reason.NONE:  # the user's state has changed since the challenge began
+        barred = challenges.objection(transaction, replace(challenge, device=given.token_id), context)
+        if barred is not Reason.NONE:  # the user's state has changed, or the rule refuses this device
             ended = challenge_ends.end(transaction, given.challenge_id, challenge, barred, context)
             return _told(Answered.OVER, ended)
     return _decided(transaction, given, challenge, token, context)

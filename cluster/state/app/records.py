@@ -6,6 +6,7 @@ from typing import Final
 
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
+from cluster.state.sessions.records import Proofs
 from cluster.state.tokens.records import AddedBy
 
 ACTIVATION_MS: Final = 10 * 60 * 1000
@@ -38,7 +39,8 @@ class Activation(Record, frozen=True):
     user_id: str
     until_ms: int
     device: str = ""  # the token id of the device that used the code
-    added_by: AddedBy = AddedBy.UNKNOWN  # what the device will record
+    added_by: AddedBy = AddedBy.UNKNOWN  # this and the next field are what the device will record
+    added_with: Proofs = ()
 
 
 class Answer(IntEnum):
@@ -71,5 +73,5 @@ def is_listed(address: str, services: str) -> bool:
 APP_DEVICES: Final = Table("app_devices", AppDevice)  # by token id
 STORE_APP_KEY: Final = Table("store_app_key", bytes)  # at most one, under SINGLE: see `store_app`
 ACTIVATIONS: Final = Table(
-    "activations", Activation, later_fields=1, in_order=True
+    "activations", Activation, later_fields=2, in_order=True
 )  # by expiry minute and `app_devices.digest_of`

@@ -67,6 +67,7 @@ def enroll(transaction: Transaction, command: EnrollStoreApp, context: Context) 
         secret=command.public_key,
         created_ms=context.now_ms,
         name=NAME,
+        added_with=activation.added_with,
     )
     give(transaction, activation.user_id, token_id, token, context, activation.added_by)
     transaction.write(APP_DEVICES, token_id.encode(), AppDevice(_NO_VISIT, b"", context.now_ms))

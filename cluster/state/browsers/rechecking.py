@@ -9,7 +9,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Code, Reason, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules import enforcement, requirements
+from cluster.state.rules import devices, enforcement, requirements
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import method_used, proof_of
@@ -44,7 +44,8 @@ def _is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, creat
     for each in recent:
         # A change of the PIN is a sign-in and a revocation at once, whichever method came before it.
         is_meant = _method_of(reads, each) is command.method or each.at_ms == revoked_ms
-        if is_meant and each.reason in ACCEPTANCES and each.application == command.application:
+        counts = each.reason in ACCEPTANCES and devices.counts(reads, rule, key, each.token_id)
+        if is_meant and counts and each.application == command.application:
             return True
     # A stranger's attempts can push it off the list, which must not keep the user out.
     is_usable = command.method in requirements.usable_methods(reads, rule, key, now_ms)

@@ -64,7 +64,7 @@ from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail.lockouts import locked_out
-from cluster.state.rules import enforcement
+from cluster.state.rules import devices, enforcement
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import Rule
 from cluster.state.sessions import links, sessions
@@ -224,6 +224,8 @@ def _begun(
     # After the PIN, because the advice to use another method reveals that the user exists.
     if method in LEASE_OF and (reason := enforcement.refusal(verdict.rule, PROOF_OF[method])):
         raise Rejected(reason)
+    if method in LEASE_OF and PROOF_OF[method] in devices.refused_methods(transaction, verdict.rule, key):
+        raise Rejected(Reason.RULE_METHOD)
     if method is Method.APP:
         if not working_factors.has_app(transaction, key):
             raise Rejected(Reason.NO_PHONE)
@@ -273,17 +275,21 @@ def allowed_instead(
     reads: Reads, key: bytes, preferred: Method, rule: Rule | None, now_ms: int, *, passkeys: bool = False
 ) -> Method:
     """The preferred method, or if the access rule does not allow it, another that the user has and the rule allows."""
-    if rule is None or rule.allows(PROOF_OF[preferred or Method.OATH_TOKEN]):
+    if rule is None:
+        return preferred
+    allowed = set(filter(rule.allows, Proof)) - devices.refused_methods(reads, rule, key)
+    if PROOF_OF[preferred or Method.OATH_TOKEN] in allowed:
         return preferred
     others = (working_factors.choices if passkeys else working_factors.methods)(reads, key, now_ms)
-    return next((each for each in others if rule.allows(PROOF_OF[each])), preferred)
+    return next((each for each in others if PROOF_OF[each] in allowed), preferred)
 
 
 def objection(reads: Reads, challenge: Challenge, context: Context) -> Reason:
     """Why a confirmation no longer signs the user in, since the account or the access rules have changed; or NONE."""
-    return barred(reads, challenge.user_id.encode(), context) or enforcement.refusal(
-        verdict_of(reads, challenge, context).rule, PROOF_OF[challenge.method]
-    )
+    key, rule = challenge.user_id.encode(), verdict_of(reads, challenge, context).rule
+    if reason := barred(reads, key, context) or enforcement.refusal(rule, PROOF_OF[challenge.method]):
+        return reason
+    return Reason.NONE if devices.counts(reads, rule, key, challenge.token_id) else Reason.RULE_METHOD
 
 
 def _contest(

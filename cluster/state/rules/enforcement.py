@@ -92,21 +92,19 @@ def refusal(rule: Rule | None, *methods: Proof) -> Reason:
     return Reason.RULE_METHOD if rule.methods and methods and not any(map(rule.allows, methods)) else Reason.NONE
 
 
-def counts_for(rule: Rule | None, passkey: Token) -> bool:
-    """Whether the rule accepts this passkey: see `limits_to_passkeys`."""
-    return rule is None or not rule.is_passkeys_only or not passkey.unvouched or passkey.approved
+def counts_for(rule: Rule | None, token: Token) -> bool:
+    """Whether the rule accepts how this token was added: see `tokens.provenance` and `Token.unvouched`."""
+    if rule is None or not rule.methods or token.approved:
+        return True
+    return all(map(rule.allows, token.added_with)) and (not rule.is_passkeys_only or not token.unvouched)
 
 
-def limits_to_passkeys(reads: Reads, user_id: str, context: Context) -> bool:
-    """Whether a rule limits the user to passkeys anywhere.
-
-    An attacker who has phished a password and a code must not be able to add a passkey that satisfies such a rule.
-    """
-    index = context.access_rules
+def rules_for(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> list[Rule]:
+    """The rules that limit the user's methods, at any application and from any network."""
     if not index.rules:
-        return False
-    own = facts_of(reads, index, user_id, context.now_ms).possible & index.for_time(context.now_ms) & ~index.reporting
-    return any(rule.is_passkeys_only for rule in index.rules_of(own))
+        return []
+    own = facts_of(reads, index, user_id, now_ms).possible & index.for_time(now_ms) & ~index.reporting
+    return [rule for rule in index.rules_of(own) if rule.methods]
 
 
 def note_of(verdict: Verdict) -> str:

@@ -18,7 +18,7 @@ from cluster.state.core.records import AccessContext
 from cluster.state.core.results import RESULT_OK, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules import enforcement
+from cluster.state.rules import devices, enforcement
 from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import (
@@ -251,7 +251,7 @@ def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> 
     details, bypass = reads.read(USER_DETAILS, key) or NOBODY, reads.read(BYPASSES, key)
     has = {
         Proof.CODE: working_factors.has_device(reads, key, with_codes=True),
-        Proof.PASSKEY: any(enforcement.counts_for(rule, each) for each in working_factors.passkeys(reads, key)),
+        Proof.PASSKEY: working_factors.has_passkey(reads, key),
         Proof.APP: working_factors.has_app(reads, key),
         Proof.RECOVERY_CODE: reads.packed(RECOVERY_CODES, key) is not None,
         Proof.BYPASS: bypass is not None and now_ms < bypass.expires_ms,
@@ -259,7 +259,8 @@ def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> 
     if details.phones_at(now_ms):
         for method in methods_of(reads, details) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}:
             has[PROOF_OF[method]] = reads.packed(LEASES, LEASE_OF[method].encode()) is not None
-    return frozenset(method for method, is_had in has.items() if is_had and (rule is None or rule.allows(method)))
+    allowed = frozenset(method for method, is_had in has.items() if is_had and (rule is None or rule.allows(method)))
+    return allowed - devices.refused_methods(reads, rule, key)
 
 
 @handles(Assess, AssessAccount)

@@ -226,8 +226,7 @@ def _operators(reads: Reads) -> Iterator[tuple[str, list[Token]]]:
 
 def _opens(rule: Rule | None, devices: Sequence[Token]) -> bool:
     return rule is None or any(
-        rule.allows(Proof.PASSKEY) and enforcement.counts_for(rule, each)
-        if each.type is TokenType.PASSKEY
-        else rule.allows(Proof.CODE)
+        rule.allows(Proof.PASSKEY if each.type is TokenType.PASSKEY else Proof.CODE)
+        and enforcement.counts_for(rule, each)
         for each in devices
     )

@@ -27,6 +27,7 @@ from cluster.state.sessions.commands import (
 from cluster.state.sessions.records import PHONE_TESTS, TEXT_TRIES, Session
 from cluster.state.sign_in import attempts, pins, working_factors
 from cluster.state.sign_in.records import ATTEMPTS, FAILED_CONFIRMATIONS, FAILURES_APART, PINS, Attempt
+from cluster.state.tokens import provenance
 from cluster.state.users import details as user_details
 from cluster.state.users import fraud_reports
 from cluster.state.users.fields import FIELDS, PHONES
@@ -141,6 +142,9 @@ def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, contex
     if is_only_method and context.is_strict:
         values["method"] = challenge.method  # otherwise sign-ins would ask for a code that the user can't have
     changed = user_details.change_own(transaction, session.user_id, values, context)
+    key, number = session.user_id.encode(), challenge.phone.number
+    if number not in details.phones_at(context.now_ms) or number in provenance.listed(transaction, key):
+        provenance.record(transaction, key, number, provenance.of_session(transaction, session))
     return replace(changed, reason=Reason.ACCEPTED)
 
 

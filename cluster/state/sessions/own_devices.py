@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from cluster.state.core.context import Context
-from cluster.state.core.results import Code, Reason, Refused, Result
+from cluster.state.core.results import RECOVERY_CODE, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights, sessions
@@ -11,7 +11,7 @@ from cluster.state.sessions.commands import AddOwnApp, ConfirmOwnApp, IssueOwnRe
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import IssueRecoveryCodes
 from cluster.state.sign_in.one_time_codes import issue_recovery_codes
-from cluster.state.tokens import code_search, deleted_tokens, device_trust, lifecycle
+from cluster.state.tokens import code_search, deleted_tokens, device_trust, lifecycle, provenance
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from factors.otp import Verdict
@@ -32,6 +32,7 @@ def add_own_app(transaction: Transaction, command: AddOwnApp, context: Context) 
             return Result(Code.OK, value=own.pending)
         lifecycle.remove_token(transaction, own.pending, pending)
     token_id, token = lifecycle.new_token(transaction, AddToken(session.user_id, TokenType.TOTP, pending=True), context)
+    token = replace(token, added_with=provenance.of_session(transaction, session))
     lifecycle.give(transaction, session.user_id, token_id, token, context, device_trust.added_by(context, session))
     own = replace(own, pending=token_id, pending_in=command.session)
     sessions.write_access(transaction, session.user_id, own)
@@ -101,6 +102,7 @@ def issue_own_recovery_codes(transaction: Transaction, command: IssueOwnRecovery
     if not working_factors.has_any(transaction, session.user_id.encode(), context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "no_factor")
     issued = issue_recovery_codes(transaction, IssueRecoveryCodes(session.user_id), context)
+    provenance.record(transaction, session.user_id.encode(), RECOVERY_CODE, provenance.of_session(transaction, session))
     return replace(
         issued, events=(*issued.events, *own_rights.tell(transaction, session.user_id, "recovery_codes", context))
     )

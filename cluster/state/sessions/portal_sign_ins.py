@@ -42,7 +42,7 @@ from cluster.state.sign_in import authentication, pins, working_factors
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.staff import console as staff_console
 from cluster.state.staff.records import WAITING_CHANGES
-from cluster.state.tokens import device_trust, passkeys
+from cluster.state.tokens import device_trust, passkeys, provenance
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import Method
 
@@ -172,6 +172,7 @@ def _opened(
         confirmed=confirmed,
         for_pin=for_pin,
         by_earlier_passkey=by_earlier_passkey,
+        added_with=provenance.of(transaction, user_id.encode(), result.token_id),
     )
     return replace(result, value=OpenByCode.ANSWER.encode(key), events=(*result.events, event))
 

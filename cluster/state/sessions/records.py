@@ -38,6 +38,9 @@ class Proof(IntEnum):
     APP = 8
 
 
+Proofs = tuple[Proof, ...]  # in order, each once
+
+
 class Session(Record, frozen=True):
     """The session of an authenticated user. `client` is the certificate through which it was opened.
 
@@ -56,6 +59,7 @@ class Session(Record, frozen=True):
     mailed: bytes = b""  # the digest of the code that was emailed for this session
     by_unvouched_passkey: bool = False  # it was opened with a passkey that rules for passkeys refuse
     self_enrolled: bool = False  # its user is in SELF_ENROLLED
+    added_with: Proofs = ()  # of the device that opened it: see `tokens.provenance`
 
 
 class Link(Record, frozen=True):
@@ -84,7 +88,7 @@ class OwnAccess(Record, frozen=True):
 
 
 SESSIONS: Final = Table(
-    "sessions", Session, later_fields=4, in_order=True
+    "sessions", Session, later_fields=5, in_order=True
 )  # in portals and the console, by `expiring.key_of`
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`

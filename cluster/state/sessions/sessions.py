@@ -30,6 +30,7 @@ from cluster.state.sessions.records import (
     SPENT_MAX,
     OwnAccess,
     Proof,
+    Proofs,
     Session,
 )
 from cluster.state.staff import records as staff_records
@@ -50,6 +51,7 @@ def begin(
     in_console: bool = False,
     for_pin: bool = False,
     by_earlier_passkey: bool = False,
+    added_with: Proofs = (),
 ) -> tuple[bytes, Event]:
     """Open a session. Returns its key, and an event. FAILED_PRECONDITION: `sessions_max`."""
     if transaction.count(SESSIONS) >= SESSIONS_MAX:
@@ -65,8 +67,8 @@ def begin(
     session = Session(
         user_id, context.client_short, proof, until_ms, confirmed, in_console, used_ms, for_pin, by_earlier_passkey
     )
-    if transaction.packed(SELF_ENROLLED, user_id.encode()) is not None:
-        session = replace(session, self_enrolled=True)
+    is_self_enrolled = transaction.packed(SELF_ENROLLED, user_id.encode()) is not None
+    session = replace(session, self_enrolled=is_self_enrolled, added_with=added_with)
     transaction.write(SESSIONS, key, session)
     write_access(transaction, user_id, replace(own, sessions=(*open_, key)))
     kind = "console_opened" if in_console else "session_opened"

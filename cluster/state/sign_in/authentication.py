@@ -26,7 +26,7 @@ from cluster.state.core.results import (
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail.lockouts import locked_out
-from cluster.state.rules import enforcement
+from cluster.state.rules import devices, enforcement
 from cluster.state.rules.deciding import Verdict as RuleVerdict
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import OpenForPin
@@ -285,7 +285,10 @@ def _decide_by_rule(
         _spend_equal_time(context)
         return _Found(refused)
     found = _decide(transaction, user, lockout, command, typed, context)
-    if found.reason is Reason.ACCEPTED and not rule.allows(_METHODS.get(found.token_id, Proof.CODE)):
+    if found.reason is Reason.ACCEPTED and not (
+        rule.allows(_METHODS.get(found.token_id, Proof.CODE))
+        and devices.counts(transaction, rule, command.user_id.encode(), found.token_id)
+    ):
         return _Found(Reason.RULE_METHOD, found.token_id)
     return found
 

@@ -25,6 +25,7 @@ from cluster.state.sign_in.records import (
     Bypass,
     RecoveryCodes,
 )
+from cluster.state.tokens import provenance
 from cluster.state.users.records import USERS
 from factors import recovery
 
@@ -89,6 +90,7 @@ def issue_recovery_codes(transaction: Transaction, command: IssueRecoveryCodes, 
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     salt, fingerprints = issued(context.generated)
     transaction.write(RECOVERY_CODES, key, RecoveryCodes(salt, fingerprints, context.now_ms))
+    provenance.record(transaction, key, results.RECOVERY_CODE, ())
     return context.done("recovery_codes_issued", command.user_id)
 
 

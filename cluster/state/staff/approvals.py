@@ -1,43 +1,67 @@
-"""Lets an operator's certificate approve a staff member's devices, and a directory's changes to a staff account.
+"""Lets an operator's certificate approve devices, and a directory's changes to a staff account.
 
 Both commands name what the operator was shown, so that nothing is approved that appeared afterward.
 """
+
+from collections.abc import Sequence
 
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.rules import devices
+from cluster.state.rules.records import Rule
 from cluster.state.staff.commands import ApproveDevices, DecideChange
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
-from cluster.state.tokens import device_trust
+from cluster.state.tokens import device_trust, provenance
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users import details as user_details
 from cluster.state.users.records import USERS
 
 
-def unapproved(reads: Reads, key: bytes) -> list[str]:
-    """The ids of a user's devices that need approval: for the console, which the app never opens, or for a rule."""
+def unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str]:
+    """The ids of a user's devices that need approval: for the console, which the app never opens, or for a rule.
+
+    The id of a phone is its number. Recovery codes are not approved, but replaced.
+    """
     staff, user = reads.read(STAFF, key), reads.read(USERS, key)
     if user is None:
         return []
-    return [
+    token_ids = [
         token_id
         for token_id in user.token_ids
         if (token := reads.read(TOKENS, token_id.encode())) is not None
         and token.status is not TokenStatus.PENDING
-        and reads.packed(APP_DEVICES, token_id.encode()) is None
         and not token.approved
-        and (token.unvouched or (staff is not None and not device_trust.opens_console(token, staff)))
+        and (
+            token.unvouched
+            or devices.needs_approval(reads, rules, key, token_id)
+            or (
+                staff is not None
+                and reads.packed(APP_DEVICES, token_id.encode()) is None
+                and not device_trust.opens_console(token, staff)
+            )
+        )
     ]
+    has_phones = any(devices.needs_approval(reads, rules, key, each) for each in (PHONE_CALL, TEXT_MESSAGE))
+    return token_ids + (_own_numbers(reads, key) if has_phones else [])
+
+
+def _own_numbers(reads: Reads, key: bytes) -> list[str]:
+    return sorted(provenance.listed(reads, key).keys() - {RECOVERY_CODE})
 
 
 @handles(ApproveDevices)
 def approve_devices(transaction: Transaction, command: ApproveDevices, context: Context) -> Result:
     events = []
     for token_id in command.token_ids:
+        if token_id in _own_numbers(transaction, command.user_id.encode()):
+            provenance.record(transaction, command.user_id.encode(), token_id, ())
+            events.append(context.event("token_approved", command.user_id, PHONE_CALL))
+            continue
         token = transaction.read(TOKENS, token_id.encode())
         if token is None or not token.user_id or token.user_id != command.user_id:
             raise Refused(Code.NOT_FOUND, "token_id")

@@ -29,6 +29,13 @@ def added_by(context: Context, session: Session | None = None) -> AddedBy:
     return AddedBy.UNKNOWN if session.by_earlier_passkey else AddedBy.TWO_PROOFS
 
 
+def vouches_for_passkeys(session: Session) -> bool:
+    """Whether a rule for passkeys alone trusts the session: a link from staff or an accepted passkey opened it."""
+    if session.proof is Proof.LINK:
+        return not session.self_enrolled
+    return session.proof is Proof.PASSKEY and not session.by_unvouched_passkey
+
+
 def is_trusted(token: Token) -> bool:
     """Whether the device was added with two proofs or a link, or an operator's certificate vouches for it."""
     return token.approved or token.added_by in _TRUSTED

@@ -25,12 +25,12 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement
 from cluster.state.sessions import own_rights, sessions
 from cluster.state.sessions.commands import AddPasskey
-from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES, Proof
+from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES, Proof, Proofs
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, Attempt
-from cluster.state.tokens import device_trust
+from cluster.state.tokens import device_trust, provenance
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, DeletePasskeys
 from cluster.state.tokens.lifecycle import give, remove_token
 from cluster.state.tokens.records import PASSKEYS, TOKENS, AddedBy, Token, TokenStatus, TokenType
@@ -40,6 +40,8 @@ from factors.otp import Algorithm
 
 CREDENTIAL_DIGEST_BYTES: Final = 16
 DELETED_MAX: Final = 200  # by one command, which takes some 10 ms
+SYNCABLE_SINCE: Final = 8  # the command version
+_SYNCABLE: Final = {bytes([each]): each for each in (False, True)}  # by the `generated` part of the command
 _facts: Final = msgspec.msgpack.Decoder(PasskeyFacts)
 
 
@@ -152,9 +154,11 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     if is_over or command.domain != settings.passkey_domain or not sessions.spend(transaction, command.challenge):
         return Result(Code.OK, Reason.WRONG)
     added_by = device_trust.added_by(context, session)
-    is_vouched = added_by is AddedBy.LINK or (session.proof is Proof.PASSKEY and not session.by_unvouched_passkey)
+    is_vouched = device_trust.vouches_for_passkeys(session)
+    rules = enforcement.rules_for(transaction, context.access_rules, session.user_id, context.now_ms)
     made = made._replace(
-        unvouched=not is_vouched and enforcement.limits_to_passkeys(transaction, session.user_id, context)
+        unvouched=not is_vouched and any(rule.is_passkeys_only for rule in rules),
+        added_with=provenance.of_session(transaction, session),
     )
     token_id = add(transaction, session.user_id, made, added_by, context)
     user = transaction.read(USERS, session.user_id.encode())
@@ -172,6 +176,7 @@ class Made(NamedTuple):
     synced: bool
     name: str
     unvouched: bool = False
+    added_with: Proofs = ()
 
 
 def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, context: Context) -> str:
@@ -194,6 +199,8 @@ def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, c
         domain=made.domain,
         synced=made.synced,
         unvouched=made.unvouched,
+        added_with=made.added_with,
+        syncable=_SYNCABLE.get(context.generated) if context.command_version >= SYNCABLE_SINCE else None,
     )
     give(transaction, user_id, token_id, token, context, added_by)
     transaction.write(PASSKEYS, token_id.encode(), True)

@@ -35,6 +35,7 @@ class TokenView:
     app: AppDevice | None = None  # additional data, if the token belongs to an app
     added_by: AddedBy = AddedBy.UNKNOWN
     approved: bool = False
+    syncable: bool | None = None
 
 
 def list_tokens(state: State, user_id: str) -> tuple[TokenView, ...] | None:
@@ -94,6 +95,7 @@ def get_token(state: State, token_id: str) -> TokenView | None:
         None if token.type.has_codes else state.read(APP_DEVICES, token_id.encode()),
         token.added_by,
         token.approved,
+        token.syncable,
     )
 
 

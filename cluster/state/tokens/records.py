@@ -5,6 +5,7 @@ from typing import Final
 
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
+from cluster.state.sessions.records import Proofs
 from factors.otp import STEP_NONE, Algorithm, Otp
 
 PERIOD_S_MIN: Final = 15
@@ -76,13 +77,16 @@ class Token(Record, frozen=True):
     approved: bool = False  # by an operator's certificate, for the console and for access rules
     # A passkey that was added with weaker proofs while a rule limited its user to passkeys. Such rules refuse it.
     unvouched: bool = False
+    added_with: Proofs = ()  # see `provenance`
+    syncable: bool | None = None  # of a passkey: WebAuthn's "backup eligible"; unknown before command version 8
 
     @property
     def otp(self) -> Otp:
         return Otp(self.secret, self.algorithm, self.digits)
 
 
-TOKENS: Final = Table("tokens", Token, later_fields=9)  # by token id
+TOKENS: Final = Table("tokens", Token, later_fields=11)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 DELETED_TOKENS: Final = Table("deleted_tokens", bool)  # by a hash of the secret: see `deleted_tokens`
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
+ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=True)  # see `provenance.listed`

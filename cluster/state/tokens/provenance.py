@@ -1,0 +1,55 @@
+"""Records the methods with which users have added their own devices, phone numbers and recovery codes.
+
+Each gets the method that opened the session, and the methods with which the session's own device was added. Otherwise a
+phished code could add one passkey, and that passkey a second one that looks strong. Nothing is recorded for what came
+from staff, a directory, an enrollment link or an earlier command version. `rules.devices` uses these records.
+"""
+
+from typing import Final
+
+from cluster.state.core.context import Reads, command_version_of
+from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE
+from cluster.state.core.store import Transaction
+from cluster.state.sessions.records import Proof, Proofs, Session
+from cluster.state.tokens.records import ADDED_WITH, TOKENS
+from cluster.state.users.records import NOBODY, USER_DETAILS
+
+SINCE: Final = 8  # the command version
+
+
+def of_session(reads: Reads, session: Session) -> Proofs:
+    """What to record for anything that this session adds."""
+    is_recorded = command_version_of(reads) >= SINCE
+    return tuple(sorted({session.proof, *session.added_with} - {Proof.LINK})) if is_recorded else ()
+
+
+def of(reads: Reads, key: bytes, token_id: str) -> Proofs:
+    """The methods behind the token id of a sign-in, unless an operator has approved the device.
+
+    A user's numbers count as one device, because a call moves on to the backup phone.
+    """
+    if token_id in (PHONE_CALL, TEXT_MESSAGE):
+        numbers = (proofs for name, proofs in listed(reads, key).items() if name != RECOVERY_CODE)
+        return tuple(sorted({each for proofs in numbers for each in proofs}))
+    if token_id == RECOVERY_CODE:
+        return listed(reads, key).get(RECOVERY_CODE, ())
+    token = reads.read(TOKENS, token_id.encode())
+    return () if token is None or token.approved else token.added_with
+
+
+def listed(reads: Reads, key: bytes) -> dict[str, Proofs]:
+    """The records of what is no token: each of the user's present phone numbers, and RECOVERY_CODE."""
+    if not (records := reads.read(ADDED_WITH, key)):
+        return {}
+    details = reads.read(USER_DETAILS, key) or NOBODY
+    present = {RECOVERY_CODE, *details.phones, *details.phones_before}
+    return {name: proofs for name, proofs in records if name in present}
+
+
+def record(transaction: Transaction, key: bytes, name: str, proofs: Proofs) -> None:
+    """Replace the record of a phone number or of RECOVERY_CODE. Without proofs, it is removed."""
+    records = tuple(sorted(each for each in (listed(transaction, key) | {name: proofs}).items() if each[1]))
+    if records:
+        transaction.write(ADDED_WITH, key, records)
+    elif transaction.packed(ADDED_WITH, key) is not None:
+        transaction.delete(ADDED_WITH, key)
