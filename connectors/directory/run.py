@@ -189,8 +189,6 @@ class Run:
                     await self._remember(msgspec.structs.replace(memory, waiting=waiting, error="", refusals=0))
                     return compared
             refused = await self._apply(compared.changes, memory)
-            if any(each.former_user_id or each.former_id or each.action is Action.REMOVE for each in compared.changes):
-                await follow_groups(self._client, self._configuration, self._lease)  # a name may have a new holder
         except WatchwordError as error:
             refusals = memory.refusals + 1 if isinstance(error, DirectoryRefused) else 0
             await self._remember(msgspec.structs.replace(memory, error=str(error)[:ERROR_MAX], refusals=refusals))
@@ -200,13 +198,19 @@ class Run:
         return compared
 
     async def _apply(self, changes: tuple[Change, ...], memory: Memory) -> list[Problem]:
-        async def progress(done: int) -> None:
+        async def progress(before: int, done: int) -> None:
+            done += before
             self._progress(done, len(changes))
             if time.monotonic() - self._recorded_s > PROGRESS_EVERY_S:
                 self._recorded_s = time.monotonic()
                 await self._remember(msgspec.structs.replace(memory, done=done, changes=len(changes), error=""))
 
-        return await apply(self._client, self._lease, changes, progress)
+        first = [each for each in changes if each.action is not Action.ADD]
+        refused = await apply(self._client, self._lease, first, partial(progress, 0))
+        if any(each.former_user_id or each.former_id or each.action is Action.REMOVE for each in first):
+            await follow_groups(self._client, self._configuration, self._lease)  # a freed name's next holder has theirs
+        added = [each for each in changes if each.action is Action.ADD]
+        return refused + await apply(self._client, self._lease, added, partial(progress, len(first)))
 
     def _after(self, memory: Memory, compared: Comparison) -> Memory:
         memory = msgspec.structs.replace(

@@ -10,6 +10,7 @@ from tests.mutants import (
     browsers,
     console,
     credentials,
+    directory,
     failover,
     gateways,
     hazards,
@@ -57,5 +58,6 @@ MUTANTS: tuple[Mutant, ...] = (
     *pages.MUTANTS,
     *failover.MUTANTS,
     *authority.MUTANTS,
+    *directory.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

@@ -137,6 +137,22 @@ async def test_an_ldap_group_with_hidden_members_is_not_empty(tmp_path):
             assert [each.known for each in reported if each.name == staff] == [False], "an unread group is known"
 
 
+async def test_the_next_holder_of_a_name_has_groups_after_one_run(tmp_path):
+    entries = [
+        *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
+        examples.entry("anna"),
+        *(ldif(f"cn={name},{GROUPS}", "posixGroup", gidNumber="1", memberUid="anna") for name in ("staff", "unix")),
+    ]
+    with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
+        async with organization(tmp_path) as org:
+            connector = Connector(org, tmp_path, openldap.READER_PASSWORD, examples.ldap(slapd))
+            await connector.sync()
+            await org.apply(rule('groups = ["staff"]'))
+            slapd.change(f"dn: uid=anna,{PEOPLE}\nchangetype: delete\n\n{examples.entry('anna')}")
+            assert done(await connector.sync()) == {"remove": ["anna"], "add": ["anna"]}
+            assert await connector.members() == {"anna"}, "the new user has no groups"
+
+
 def test_a_global_catalog_has_no_expiry_dates():
     entry = LdapEntry("CN=Anna", {"useraccountcontrol": (b"512",)})
     assert [entry_of(entry, 0, is_catalog=each).enabled for each in (True, False)] == [True, None]

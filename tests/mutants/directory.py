@@ -1,0 +1,47 @@
+"""Mutants for what a directory hides, and for the commands that set up and check its connection."""
+
+from cluster.state.site import directories
+from connectors.directory import active_directory, domain_groups, groups, plan, reading, rule_groups, run, run_state
+from connectors.mail import configuration
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+from tools.install import ask_mail
+from tools.site import local
+
+UNKNOWN = "what a directory hides enables no user, empties no group, and is reported"
+HIDDEN = "connectors/directory/test_hidden.py::test_"
+FROM_SITE = "site/test_commands_from_site.py::test_"
+
+
+def _of(guards, test, *rows):
+    caught_by = Test(f"tests/{test}")
+    return [Mutant(name, guards, editing(*edit), caught_by, complaint) for name, *edit, complaint in rows]
+
+
+# fmt: off
+MUTANTS = (
+    *_of(UNKNOWN, f"{HIDDEN}a_hardened_domain_enables_no_user_and_empties_no_group",
+         ("hidden-state", active_directory._is_enabled, "return None", "return True", "hidden state was enabled"),
+         ("hidden-returns", plan.plan, "each.active is None", "False", "with a hidden state was"),
+         ("hidden-member-of", domain_groups.missed_members, "tuple(readable)", "()", "lost its members"),
+         ("hidden-unreported", run_state.Memory.with_problems, "tuple(troubles)", "()", "right is not named")),
+    *_of(UNKNOWN, f"{HIDDEN}hidden_and_foreign_members_are_reported",
+         ("hidden-foreign", domain_groups.missed_members, "group not in only_own", "False", "were not reported"),
+         ("hidden-nested", domain_groups.missed_members, "sorted(hidden)", "()", "exactly the disabled"),
+         ("hidden-keeps-disabled", reading._Items._note_possible, "is not False", "or True", "exactly the disabled")),
+    *_of(UNKNOWN, f"{HIDDEN}an_ldap_group_with_hidden_members_is_not_empty",
+         ("hidden-ldap", groups._is_empty, "not absent", "True", "lost its members"),
+         ("hidden-leaves", run.compare, "each.id not in undecided", "True", "hidden member has left"),
+         ("hidden-known", rule_groups._report, "last.known and not is_new", "True", "unread group is known")),
+    *_of("a new user has groups at once", f"{HIDDEN}the_next_holder_of_a_name_has_groups_after_one_run",
+         ("next-holder-groups", run.Run._apply, "each.action is Action.REMOVE", "False", "has no groups")),
+    *_of("rules wait for every directory in use", f"{FROM_SITE}new_rules_do_not_wait_for_a_removed_directory",
+         ("retire-by-hand", directories.retire_others, "lease.holder.startswith(SERVICE)", "True", "wrong director")),
+    *_of("a command works on the profile's cluster", f"{FROM_SITE}mail_and_entra_commands_need_no_file",
+         ("foreign-agent", local._agent_directory, "roots is None", "True", "agent of another cluster")),
+    *_of("email without TLS needs consent, and has no login",
+         "setup/test_mistakes.py::test_a_relay_without_tls_needs_consent_and_gets_no_password",
+         ("relay-consent", ask_mail._ask_server, 'not dialog.flag("mail.allow_plain")', "False", "without consent"),
+         ("relay-login", configuration._server, "is_exposed and options.user", "False", "sent without TLS")),
+)
+# fmt: on
