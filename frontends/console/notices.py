@@ -96,6 +96,7 @@ WRONG: Final[Mapping[str, str]] = {
     "device_gone": said("The user no longer has this device."),
     "check_input": said("Check your entries."),
     "user_exists": said("A user with this name already exists."),
+    "similar_user": said("This may be another spelling of an existing user’s name. Add it on the command line."),
     "import_too_large": said("This file is too large for the console. Import it on the command line."),
     "import_refused": said(
         "This file can’t be imported. Check that its first row has column headings, as in the example."

@@ -110,6 +110,8 @@ class UserChange:
                 return self.console.go(address(USER, user=user.value), staff.visit.but(next="", notice="person_added"))
             if isinstance(refusal, errors.AlreadyExists):
                 notice = "user_exists"
+            elif refusal.reason == "SIMILAR_USER":
+                notice = "similar_user"
             elif not isinstance(refusal, errors.InvalidArgument):
                 raise refusal
         return self.console.page("change-user", staff.noting(notice), found=None, entries=entries, welcome=welcome)

@@ -216,6 +216,7 @@ async def test_an_import_asks_before_it_uses_a_guessed_column(desk: Desk) -> Non
 async def test_a_user_is_added_and_gets_a_token_from_the_stock(desk: Desk) -> None:
     await desk.operator.add_token("", administration.TOKEN_TYPE_TOTP, secret=b"s" * 20, serial="GALT1002")
     assert alert(await desk.post("/person/add", user="Anna")) == WRONG["user_exists"]
+    assert alert(await desk.post("/person/add", user="CORP\\anna")) == WRONG["similar_user"]
     added = await desk.post("/person/add", user="bert", display_name="Bert Müller", mail="b@example.org", welcome="on")
     assert "Bert Müller" in title(added)
     assert [each.user_id for each in (await desk.operator.list_mail()).mails] == ["bert"]
