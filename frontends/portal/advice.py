@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from watchword.v1.authentication_pb2 import Proof
 from watchword.v1.self_service_pb2 import DEVICE_TYPE_PASSKEY, Self
 
 
@@ -34,3 +35,8 @@ def advice_for(own: Self, *, phones_open_portal: bool) -> Advice:
         has_only_passkeys=own.may.devices and only_passkeys,
         cannot_return=may_add and bool(by_phone) and not (direct or own.recovery_codes or phones_open_portal),
     )
+
+
+def needs_approval(own: Self, *methods: str) -> bool:
+    """Whether an access rule would refuse what this session adds for one of the methods."""
+    return any(Proof.Value(f"PROOF_{each}") in own.approval_needed_for for each in methods)

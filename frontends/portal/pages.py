@@ -8,7 +8,7 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from frontends.portal.advice import Advice, advice_for
+from frontends.portal.advice import Advice, advice_for, needs_approval
 from frontends.portal.notices import DONE, WRONG
 from frontends.portal.password import Passwords
 from frontends.portal.visit import Visit
@@ -50,7 +50,9 @@ class Portal(FormPages[Visit]):
         return advice_for(own, phones_open_portal=self.phones and (self.passwords is not None or own.has_pin))
 
     def show(self, page: str, visit: Visit, **values: Any) -> Response:
-        return FormPages.show(self, page, visit, time=shown_time, kind_of=kind_of, **values)
+        return FormPages.show(
+            self, page, visit, time=shown_time, kind_of=kind_of, needs_approval=needs_approval, **values
+        )
 
     def refused(self, error: errors.WatchwordError, visit: Visit) -> Response:
         match error.reason:

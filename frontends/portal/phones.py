@@ -38,7 +38,7 @@ class Phones:
             for way in (people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE)
             if way in own.phone_methods and not (is_backup and way == people.METHOD_TEXT_MESSAGE)
         ]
-        return self.portal.show("phone", visit, is_backup=is_backup, ways=ways)
+        return self.portal.show("phone", visit, own=own, is_backup=is_backup, ways=ways)
 
     @signed_in
     async def portal_phone_sent(self, request: Request, visit: Visit) -> Response:

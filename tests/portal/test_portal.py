@@ -559,3 +559,17 @@ def test_all_permissions_are_known() -> None:
     assert {each.name for each in ALL.DESCRIPTOR.fields} == {
         "devices", "passkeys", "recovery_codes", "pin", "phones", "method", "app",
     }  # fmt: skip
+
+
+def test_the_portal_says_beforehand_what_needs_approval_and_which_keys_work(
+    site: Web, cluster: FakePortalCluster
+) -> None:
+    cluster.own = settled_user()
+    visitor = signed_in(site)
+    assert "U2F" in re.search('data-failed="([^"]*)"', visitor.get("/add").text)[1]
+    pages = ("/add", "/add/phone", "/me")
+    assert not any("Some applications" in visitor.get(each).text for each in pages)
+    cluster.own.approval_needed_for.extend(["PROOF_PASSKEY", "PROOF_PHONE_CALL", "PROOF_RECOVERY_CODE"])
+    cluster.own.devices[0].needs_approval = True
+    assert all("Some applications" in visitor.get(each).text for each in pages)
+    assert visitor.get("/me").text.count("Needs approval") == 1

@@ -218,7 +218,7 @@ async def tighten(
     return ExitCode.OK if changes or dry_run else ExitCode.REJECTED
 
 
-@command(rules, "explain")
+@command(rules, "explain", short_names="accept")
 async def explain(
     session: Session,
     user: Annotated[str, typer.Argument(metavar="USER", help="The user's name.", show_default=False)],

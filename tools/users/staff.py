@@ -94,11 +94,11 @@ async def approve(
         bool, typer.Option("--yes", help="Do not ask for a confirmation. Required without a terminal.")
     ] = False,
 ) -> ExitCode:
-    """Approve a staff member's devices, or a directory's change.
+    """Approve a user's devices, or a directory's change.
 
     The console accepts a device that a single proof or the helpdesk added only after approval. A directory's change of
     a staff member's email address, phones, methods or name waits for it too. This needs an operator's certificate.
-    With a user's name, it also approves a passkey that an access rule for passkeys refuses (docs/rules.md).
+    With a user's name, it also approves devices and phone numbers that an access rule refuses (docs/rules.md).
 
     Exit codes: 1 if you did not confirm.
 
@@ -135,6 +135,7 @@ async def approve(
 async def _lines(client: "Client", waiting: "Approvals") -> list[str]:
     tokens = (await client.get_user(waiting.user_id)).tokens
     lines = [f"device {token_view.description(each)}" for each in tokens if each.token_id in waiting.token_ids]
+    lines += [f"phone {each}" for each in waiting.token_ids if each.startswith("+")]
     lines += [f"the directory sets {name} to {text or 'nothing'}" for name, text in _values(waiting).items()]
     lines += ["the directory has given this user another name"] if waiting.change.renamed else []
     return [f"{waiting.user_id}: {line}" for line in lines]

@@ -30,6 +30,7 @@ ADDED = {
     "two_proofs": "with two proofs",
     "one_proof": "with a single proof",
     "helpdesk": "by the helpdesk",
+    "self_enrolled": "after only a password",
 }
 
 
