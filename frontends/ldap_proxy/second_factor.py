@@ -11,7 +11,7 @@ import secrets
 from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from frontends import sign_in_steps as steps
@@ -74,7 +74,11 @@ class SecondFactor:
         user, others = attempt.account.name, attempt.account.others[:OTHER_NAMES_MAX]
         by_phone = BY_PHONE | {TEXT} if attempt.application.method_in_password else BY_PHONE
         assess = steps.Assess(TYPED | by_phone if attempt.application.phones else TYPED)
-        step = next_step(assess, await self._cluster.assess(user, other_names=others, **attempt.origin))
+        required = await self._cluster.assess(
+            user, other_names=others, directory_id=attempt.account.directory_id, **attempt.origin
+        )
+        user, step = required.user_id or user, next_step(assess, required)
+        attempt = replace(attempt, account=replace(attempt.account, name=user))
         if isinstance(step, steps.Tell):
             return Outcome(False, step.obstacle.name.lower())
         if not isinstance(step, steps.Choose):

@@ -34,14 +34,14 @@ class Directories:
             return RefusedPassword("name_outside_domains")
         return found
 
-    async def name_of(self, user: str, typed: str = "") -> str:
+    async def look_up(self, user: str, typed: str = "") -> RightPassword:
         index = responsible(self._tables, user)
         if index is None:
-            return ""
-        name = await self._directories[index].name_of(user, typed)
-        if not self._owns(index, name):
+            return RightPassword()
+        found = await self._directories[index].look_up(user, typed)
+        if not self._owns(index, found.name):
             raise AmbiguousName
-        return name
+        return found
 
     def _owns(self, index: int, name: str) -> bool:
         return not name or responsible(self._tables, name) == index

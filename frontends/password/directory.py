@@ -23,6 +23,7 @@ from watchword.names import normalised_name
 
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
 _PREFIXES = {"proxyaddresses": "smtp:"}  # the prefix that Exchange adds to each value
+_UUID, _GUID = "entryUUID", "objectGUID"  # an entry's permanent ID: the standard one, and Active Directory's
 _NO_ACCOUNTS = frozenset({b"contact", b"group"})  # Active Directory's entries with an email address and no password
 
 T = TypeVar("T")
@@ -39,6 +40,7 @@ class Directory:
         self._logged: dict[str, str] = {}
         named = (*options.login_attributes, *options.name_attributes)
         self._attributes = tuple(dict.fromkeys(filter(None, named)))
+        self._wanted = (*self._attributes, "objectClass", _UUID, _GUID)
         self._binds = asyncio.Semaphore(options.binds_max)
         self._domain = domain_of(options.base)
         self._listed = {each.casefold() for each in options.domains}
@@ -56,22 +58,22 @@ class Directory:
             return await self._ask(lambda server: self._find_and_bind(server, (typed, user), password))
         return await self._ask(lambda server: self._bind(server, user, password))
 
-    async def name_of(self, user: str, typed: str = "") -> str:
-        """Look up the name in the cluster, without a password. The result is empty if no account matches.
+    async def look_up(self, user: str, typed: str = "") -> RightPassword:
+        """Look up an account's names and ID, without a password. They are empty if no account matches.
 
         Raises NoDecision if no server answers, and AmbiguousName if `user` and `typed` match more than one account:
         a gateway or an upstream server may have checked the password of any of them.
         """
 
-        async def find(server: str) -> str:
+        async def find(server: str) -> RightPassword:
             async with self._service_session(server) as session:
                 names = _searchable((typed, user))
                 found = {each.name: each for name in names for each in (await self._matches(session, name))[0]}
             if len(found) > 1:
                 raise AmbiguousName
-            return next(map(self._name_in, found.values()), "")
+            return next(map(self._right, found.values()), RightPassword())
 
-        return await self._ask(find) if user.isprintable() and self._options.bind_name else ""
+        return await self._ask(find) if user.isprintable() and self._options.bind_name else RightPassword()
 
     async def find_account(self, name: str) -> tuple[str, RightPassword] | None:
         """Find the entry for the name in a bind, which may be a DN. Returns its DN, and the user's names.
@@ -102,7 +104,7 @@ class Directory:
 
     async def _read(self, session: Session, name: str) -> LdapEntry | None:
         try:
-            return next(iter(await session.find(name, Scope.BASE, "(objectClass=*)", self._attributes)), None)
+            return next(iter(await session.find(name, Scope.BASE, "(objectClass=*)", self._wanted)), None)
         except LdapError as error:
             if error.code in {Code.BUSY, Code.UNAVAILABLE}:
                 raise
@@ -204,7 +206,8 @@ class Directory:
         own = self._domain or domain_of(entry.name)
         domains = {own, *(name.rpartition("@")[2] for name in names if "@" in name)} - {""}
         names += [f"{name}@{domain}" for name in names if "@" not in name for domain in sorted(domains)]
-        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names))))
+        directory_id = entry.text(_UUID) or entry.value(_GUID).hex()
+        return RightPassword(self._name_in(entry), tuple(filter(None, dict.fromkeys(names))), directory_id)
 
     def _name_in(self, entry: LdapEntry) -> str:
         """The user's name in the cluster, as the directory connector reads it; empty if the entry has none.
@@ -225,8 +228,7 @@ class Directory:
         )
         if not conditions:
             return []
-        wanted = [*self._attributes, "objectClass"]
-        entries = await session.find(self._options.base, Scope.SUBTREE, f"(|{conditions})", wanted)
+        entries = await session.find(self._options.base, Scope.SUBTREE, f"(|{conditions})", self._wanted)
         return [each for each in entries if _NO_ACCOUNTS.isdisjoint(each.values.get("objectclass", ()))]
 
     @asynccontextmanager

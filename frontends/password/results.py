@@ -7,11 +7,13 @@ from dataclasses import dataclass, field
 class RightPassword:
     """A correct password. `name` is the user's cluster name as the directory spells it, or empty if not looked up.
 
-    `others` holds the user's other names in the directory, one of which the cluster may still use.
+    `others` holds the user's other names in the directory, one of which the cluster may still use. `directory_id` is
+    the entry's permanent ID, in the form that the directory connector stores.
     """
 
     name: str = ""
     others: tuple[str, ...] = field(default=(), compare=False)
+    directory_id: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True, slots=True)

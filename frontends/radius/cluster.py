@@ -49,6 +49,7 @@ class Cluster(Protocol):
         /,
         *,
         other_names: Iterable[str],
+        directory_id: str = "",
         can_forward: bool = False,
         in_directory: bool = False,
         forward_unknown: bool = False,

@@ -14,12 +14,13 @@ class Authenticated:
     """A user whose password is correct.
 
     `name` is the name as the directory or upstream server spells it, or empty if unknown. `attributes` are added to an
-    Access-Accept. `others` are the user's other names in the directory.
+    Access-Accept. `others` are the user's other names in the directory, and `directory_id` is the permanent ID there.
     """
 
     name: str = ""
     attributes: tuple[Attribute, ...] = ()
     others: tuple[str, ...] = field(default=(), compare=False)
+    directory_id: str = field(default="", compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,8 +58,8 @@ class FirstFactor(Protocol):
 class UserLookup(Protocol):
     """A directory in which a user's name in the cluster can be looked up."""
 
-    async def name_of(self, user: str, typed: str) -> str:
-        """Return the name in the cluster, or an empty one for an unknown user. `typed` is `user` before `[domains]`.
+    async def look_up(self, user: str, typed: str) -> RightPassword:
+        """Return the account, whose name is empty for an unknown user. `typed` is `user` before `[domains]`.
 
         Raises NoDecision if no server answers, and AmbiguousName if several accounts match.
         """
@@ -70,7 +71,7 @@ class DirectoryCheck:
 
     def __init__(self, directory: Directories) -> None:
         self._directory = directory
-        self.name_of = directory.name_of
+        self.look_up = directory.look_up
 
     async def check(
         self, user: str, password: Typed, request: Request, _challenge: UpstreamChallenge | None = None
@@ -78,7 +79,7 @@ class DirectoryCheck:
         typed = name_of(request.value(Type.USER_NAME) or b"", password.encoding)
         found = await self._directory.check(user, password.text, typed)
         return (
-            Authenticated(found.name, others=found.others)
+            Authenticated(found.name, others=found.others, directory_id=found.directory_id)
             if isinstance(found, RightPassword)
             else Refused(found.because)
         )

@@ -10,6 +10,7 @@ from dataclasses import replace
 from functools import partial
 
 from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
+from frontends.password.results import RightPassword
 from frontends.radius.answers import Answer, Rejected, accept, groups_of, pass_on
 from frontends.radius.attempt import Attempt
 from frontends.radius.cluster import Cluster, await_until
@@ -77,12 +78,13 @@ class Forwarding:
             until = asyncio.get_running_loop().time() + attempt.client.options.timeout_s / 4
             attempt = replace(attempt, deadline=min(attempt.deadline, until))
         try:
-            found = await self._sign_in.looked_up(attempt, name) if name else ""
+            found = await self._sign_in.looked_up(attempt, name) if name else RightPassword()
             call = self._cluster.assess(
-                found or self._sign_in.domains.full_name(name),
-                other_names=self._sign_in.spellings_of(name, found),
+                found.name or self._sign_in.domains.full_name(name),
+                other_names=self._sign_in.spellings_of(name, found.name, *found.others),
+                directory_id=found.directory_id,
                 can_forward=True,
-                in_directory=bool(found),
+                in_directory=bool(found.name),
                 forward_unknown=self._unknown_names,
                 **attempt.origin(purpose, password_checked=False),
             )

@@ -21,6 +21,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
 from frontends.names import Domains, spellings
+from frontends.password.results import RightPassword
 from frontends.radius import ms_chap
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, groups_of, pass_on
 from frontends.radius.attempt import Attempt
@@ -159,36 +160,45 @@ class SignIn:
         code = None if fields.code is None else replace(typed, raw=fields.code)
         attempt = replace(attempt, typed=replace(typed, raw=fields.password), code=code, method=fields.method)
         if options.password == "ignored":  # noqa: S105  # the option's value
-            return await self._ask_for_code(await self._named(attempt), Authenticated())
+            account, name = await self._identified(attempt, Authenticated())
+            return await self._ask_for_code(replace(attempt, user=name or attempt.user), account)
         return await self._check_once(attempt)
 
     async def _named(self, attempt: Attempt) -> Attempt:
         """Return the attempt with the user's name in the cluster, if a directory knows it."""
-        return replace(attempt, user=await self.looked_up(attempt, attempt.name) or attempt.user)
+        found = await self.looked_up(attempt, attempt.name)
+        user = found.name or attempt.user
+        if found.directory_id:
+            origin = attempt.origin("resolve", password_checked=False)
+            call = self._cluster.assess(user, other_names=(), directory_id=found.directory_id, **origin)
+            user = (await self._await(attempt, call)).user_id or user
+        return replace(attempt, user=user)
 
-    async def looked_up(self, attempt: Attempt, name: str) -> str:
-        """The directory's name for a user whose password Watchword has not checked there; empty if it has none.
+    async def looked_up(self, attempt: Attempt, name: str) -> RightPassword:
+        """The directory's account for a user whose password Watchword has not checked there; empty if it has none.
 
         Raises AmbiguousDomain if the name has an ambiguous domain, unless the directory knows it with that domain.
         """
 
-        async def find(user: str) -> str:
-            return "" if self._lookup is None else await self._await(attempt, self._lookup.name_of(user, name))
+        async def find(user: str) -> RightPassword:
+            return await self._await(attempt, self._lookup.look_up(user, name)) if self._lookup else RightPassword()
 
-        if self.domains.is_ambiguous(name) and not await find(name):
+        if self.domains.is_ambiguous(name) and not (await find(name)).name:
             raise AmbiguousDomain
         return await find(self.domains.full_name(name))
 
-    async def _name_in_cluster(self, attempt: Attempt, account: Authenticated) -> str:
-        """Return the cluster's name for a user whose password is correct; empty if only the typed name is known.
+    async def _identified(self, attempt: Attempt, account: Authenticated) -> tuple[Authenticated, str]:
+        """Return the account with the directory's details, and its name; that is empty if only the typed one is known.
 
         If users are looked up, the directory's name is used unchanged, because the directory connector imports the same
         name. Any other name is treated like a typed one.
         """
         name = self.domains.full_name(account.name) if account.name else ""
         if attempt.client.options.password == "ldap":  # noqa: S105  # the option's value
-            return name if self._lookup is None else account.name
-        return await self.looked_up(attempt, account.name or attempt.name) or name
+            return account, name if self._lookup is None else account.name
+        found = await self.looked_up(attempt, account.name or attempt.name)
+        others = (*account.others, *found.others)
+        return replace(account, others=others, directory_id=found.directory_id), found.name or name
 
     def _first_progress(self, attempt: Attempt, attributes: bytes = b"") -> Progress:
         """The progress before the second factor. It stores the name in the cluster only if the typed name differs."""
@@ -212,7 +222,7 @@ class SignIn:
             case Refused() as refused:
                 return Rejected(refused.because, refused.attributes)
             case Authenticated() as account:
-                return await self._ask_for_code(attempt, account, await self._name_in_cluster(attempt, account))
+                return await self._ask_for_code(attempt, *await self._identified(attempt, account))
             case UpstreamChallenge() as further:
                 return await self._pass_on(attempt, further)
 
@@ -225,7 +235,7 @@ class SignIn:
     async def _ask_for_code(self, attempt: Attempt, account: Authenticated, name: str = "") -> Answer:
         """Ask for the second factor after a correct password, unless its code was in the same field.
 
-        `name`: see `_name_in_cluster`.
+        `name`: see `_identified`.
         """
         options = attempt.client.options
         # If the password check took nearly all the time, a timeout now does not mean that the cluster is unavailable.
@@ -237,7 +247,11 @@ class SignIn:
             return accepted  # reject now, before the user wastes a code
         because = await self._exemption(attempt, account, name)
         required = await self._required(attempt, account, exempt=bool(because))
-        if because and required is not None and not required.rule:
+        if required is not None and required.user_id:  # the user's rename is not synchronized yet
+            attempt = replace(attempt, user=required.user_id)
+            progress = self._first_progress(attempt, progress.attributes)
+            because = because and await self._exemption(attempt, account, required.user_id)
+        if because and required is not None and not required.rule and not required.ambiguous:
             return replace(accepted, because=because)
         match next_step(Assess(ALL - {PASSKEY}), required or Requirement()):
             case Accept(result):
@@ -268,6 +282,7 @@ class SignIn:
         call = self._cluster.assess(
             attempt.user,
             other_names=self.spellings_of(account.name, attempt.name, *account.others),
+            directory_id=account.directory_id,
             without_passkeys=True,
             only_by_rule=exempt or attempt.is_in_exempt_network,
             **attempt.origin("assess", password_checked=True),

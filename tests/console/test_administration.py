@@ -177,6 +177,18 @@ async def test_rules_are_edited_moved_and_explained_and_keep_their_comments(desk
     assert re.findall("#.*", file.decode()) == re.findall("#.*", RULES)
 
 
+async def test_the_form_for_a_rule_keeps_its_hours(desk: Desk) -> None:
+    text = '[[rules]]\nname = "Day"\nweekdays = ["mon-fri", "sun"]\nhours = ["08:00 - 18:00"]\ntime_zone = "Asia/Tokyo"'
+    await desk.cluster.apply(text)
+    form = await desk.get("/rules/edit?rule=1")
+    shown = re.findall(r'<textarea id="(\w+)"[^>]*>([^<]*)', form.text)
+    shown += re.findall(r'<input id="(\w+)"[^>]* value="([^"]*)', form.text)
+    assert "Asia/Tokyo" in text_of(await desk.send(await desk.send(form, "/rules/edit", **dict(shown)), "/rules/save"))
+    found = await desk.operator.get_rules()
+    assert (found.revision, parsed(found.file)) == (2, parsed(text.encode()))
+    assert "sun 08:00-18:00 Asia/Tokyo" in text_of(await desk.get("/rules/explain?user=anna&application=campus"))
+
+
 async def test_limiting_an_application_names_the_rules_that_come_first(desk: Desk) -> None:
     await desk.cluster.apply(RULES)
     assert alert(await desk.post("/rules/limit", application="vpn", groups=" ")) == WRONG["check_input"]

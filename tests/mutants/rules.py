@@ -8,16 +8,18 @@ from pathlib import Path
 
 from cluster.services.rules import assessing
 from cluster.state.challenges import challenges
-from cluster.state.rules import deciding, enforcement, memberships, requirements, revisions
+from cluster.state.rules import deciding, enforcement, memberships, named_users, requirements, revisions, worst_case
 from cluster.state.sessions import portal_sign_ins
 from cluster.state.sign_in import authentication, exemptions
+from cluster.state.staff import protection
 from cluster.state.tokens import device_trust, passkeys
+from cluster.state.users import accounts, details, resolver
 from connectors.directory import rule_groups
 from frontends.plugins.service import Calls
 from frontends.radius.attempt import Attempt
 from frontends.radius.forwarding import Forwarding
 from frontends.radius.sign_in import SignIn
-from tests.mutants.credentials import editing
+from tests.mutants.credentials import both, editing
 from tests.mutants.mutant import Mutant, Scenario, Simulation, Test
 
 BINDS = "deny and methods bind every front end"
@@ -25,6 +27,8 @@ EXEMPTS = "an exemption reaches only those whom the rule means"
 CLAIMS = "a client names only its own applications"
 PASSKEYS = "a rule for passkeys accepts none that weaker proofs have added"
 LIST = "a change of the rules is neither lost nor harmful"
+IDENTITY = "rules and exemptions apply to the user, whatever the name"
+UNKNOWN = "an unknown fact is the worst case"
 SILENT = "before a first factor, nothing tells who exists"
 
 
@@ -81,6 +85,9 @@ _OPTIONS = "enforcement:the_options_of_a_front_end"
 _PASSKEYS = "enforcement:a_rule_for_passkeys"
 _ADDRESS = "enforcement:an_unknown_address"
 _TRUST = "front_ends:an_address_counts"
+_RENAMED, _DELETED, _GROUPS = "identity:a_rule_follows", "identity:a_deleted", "identity:groups_follow"
+_BY_ID, _SIMILAR, _GATEWAYS = "identity:the_directory_id", "identity:a_name_that_may", "identity:gateways"
+_HIDDEN = ("properties:what_passes", 30)
 _SKIP, _FORWARD = 'action = "skip"', 'unenrolled = "forward"'
 _admitted, _required = requirements._of_admitted_user, requirements.requirement_of
 
@@ -192,7 +199,10 @@ RULES = (
     _row(
         "another_spelling_at_a_plugin",
         EXEMPTS,
-        editing(Calls._answer, "spellings(user, self._domains.table)", "()"),
+        both(
+            editing(Calls._answer, "spellings(user, self._domains.table)", "()"),
+            editing(resolver.namesakes, "spelled_like(reads, name)", "()"),
+        ),
         "front_ends:another_spelling",
     ),
     _row("any_calling_station", EXEMPTS, _always(Attempt.origin, "options.trust_address"), _TRUST),
@@ -234,6 +244,49 @@ RULES = (
         editing(rule_groups.memberships_of, "own & unread", "()"),
         "groups:groups_are_followed",
     ),
+    _row(
+        "follow_the_name",
+        IDENTITY,
+        _never(named_users.follow_rename, "(moved := _listed(transaction, revision, packed, former)) != Entries()"),
+        _RENAMED,
+    ),
+    _row("inherit_a_grant", IDENTITY, editing(named_users.rules_for, " & index.denying", ""), _DELETED),
+    _row("delete_a_denial", IDENTITY, editing(named_users.rules_for, "index.denying", "0"), _DELETED),
+    _row("claim_a_deleted_entry", IDENTITY, _never(named_users._as_written, "name.startswith(DELETED)"), _DELETED),
+    _row("groups_stay_behind", IDENTITY, editing(details._renamed, "memberships.follow_rename", ""), _GROUPS),
+    _row("inherit_groups", IDENTITY, _never(accounts.remove_user, "Role.CONNECTOR in context.roles"), _GROUPS),
+    _row("id_of_any_domain", IDENTITY, _always(resolver.resolve, "_domain(owners[0]) == _domain(name)"), _BY_ID),
+    _row("skip_for_a_newcomer", IDENTITY, _never(_admitted, "who.is_disputed"), _BY_ID),
+    _row("ambiguous_is_nobody", IDENTITY, editing(resolver.resolve, "Match.AMBIGUOUS", "Match.NOBODY"), _SIMILAR),
+    _row("forward_a_former_name", IDENTITY, editing(resolver.resolve, "_renamed_from(reads, name)", "()"), _SIMILAR),
+    _row("forward_a_deleted_spelling", IDENTITY, _never(resolver.was_deleted, "may_be_same(each, key)"), _SIMILAR),
+    _row(
+        "enroll_a_namesake",
+        IDENTITY,
+        editing(requirements.is_in_doubt, "resolver.namesakes(reads, who.user_id)", "()"),
+        "identity:another_spelling",
+    ),
+    _row("forward_without_the_id", IDENTITY, editing(Forwarding._required, "found.directory_id", '""'), _GATEWAYS),
+    _row("admit_the_ambiguous", IDENTITY, _never(SignIn._ask_for_code, "required.ambiguous"), _GATEWAYS),
+    Mutant(
+        "rules_add_any_spelling",
+        IDENTITY,
+        _always(resolver.check_new_name, "context.is_operator_certificate"),
+        Test("tests/state/test_spellings.py::test_a_key_adds_no_other_spelling_of_a_user"),
+        "a key added another spelling",
+    ),
+    Mutant(
+        "rules_staff_by_one_spelling",
+        IDENTITY,
+        editing(protection.is_staff, "resolver.namesakes(reads, user_id)", "()"),
+        Test("tests/state/test_spellings.py::test_an_existing_spelling_of_a_staff_member_is_protected"),
+        "a key changed another spelling",
+    ),
+    _row("hidden_address", UNKNOWN, _always(enforcement.verdict_at, "is_lenient(reads)"), *_HIDDEN),
+    _row("hidden_group", UNKNOWN, editing(enforcement.facts_of, "~groups", "0"), *_HIDDEN),
+    _row("hidden_longest_remember", UNKNOWN, editing(worst_case.strictest, "min(", "max("), *_HIDDEN),
+    _row("hidden_first_unenrolled", UNKNOWN, _always(worst_case._unenrolled, "len(choices) == 1"), *_HIDDEN),
+    _row("at_any_hour", BINDS, editing(deciding.decide, " & holds[5]", ""), "schedules:a_rule_applies_only"),
     _process(
         "token_option_wins",
         EXEMPTS,

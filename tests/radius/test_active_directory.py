@@ -128,8 +128,9 @@ async def test_names_and_refusals_of_active_directory(directory: DirectoryCheck)
     found = await directory.check(JMUELLER, Typed(PASSWORD.encode()), request)
     assert isinstance(found, Authenticated)
     assert {"jmueller", "jmueller@example.test", "jm@mail.test"} <= {*found.others}
-    assert await directory.name_of("EXAMPLE\\jmueller") == JMUELLER
-    assert await directory.name_of("jmueller@example.test") == JMUELLER, "a contact is no second account"
+    found = await directory.look_up("EXAMPLE\\jmueller")
+    assert (found.name, len(bytes.fromhex(found.directory_id))) == (JMUELLER, 16)
+    assert (await directory.look_up("jmueller@example.test")).name == JMUELLER, "a contact is no second account"
 
 
 @pytest.mark.parametrize(("data", "because"), [("532", "password_expired"), ("775", "account_locked")])

@@ -9,6 +9,7 @@ import pytest
 
 from frontends.errors import ConfigurationError
 from frontends.names import Domains
+from frontends.password.results import RightPassword
 from frontends.radius import packets
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
 from frontends.radius.configuration_warnings import warnings_about
@@ -34,8 +35,8 @@ class Finding:
 
     name: str
 
-    async def name_of(self, _user: str, _typed: str) -> str:
-        return self.name
+    async def look_up(self, _user: str, _typed: str) -> RightPassword:
+        return RightPassword(self.name)
 
 
 async def answer_to(
@@ -133,8 +134,8 @@ MERGED = '[domains]\nCORP = ""\nLAB = ""\n'
 class Corp:
     """A directory of the domain CORP, which tries the typed name first."""
 
-    async def name_of(self, user: str, typed: str) -> str:
-        return "alice" if {user, typed} & {"alice", "CORP\\alice"} else ""
+    async def look_up(self, user: str, typed: str) -> RightPassword:
+        return RightPassword("alice" if {user, typed} & {"alice", "CORP\\alice"} else "")
 
 
 async def merged_answer(

@@ -9,12 +9,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
+from cluster.services.rules.current_file import with_names
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
 from cluster.state.core.store import SINGLE
 from cluster.state.members.records import FAILOVER
+from cluster.state.rules.named_users import current_names
 from cluster.state.rules.records import ACTIVE, RULE_LISTS, WAITING, RuleList
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
@@ -201,7 +203,7 @@ def _documents(sides: _Sides) -> Iterator[Revocation]:
     rules, there = _rules_of(sides.new), _rules_of(sides.old)
     is_changed_here = rules is not None and rules.at_ms > sides.parted_ms
     if there and (rules is None or rules.file != there.file) and (there.at_ms > sides.parted_ms or not is_changed_here):
-        file = content_of(sides.old, there.file)
+        file = with_names(content_of(sides.old, there.file), current_names(sides.old, there.revision))
         repeat = partial(Client.replace_rules, file=file, replaces=rules.revision if rules else 0)
         text = f"the rules were changed{' on both sides' * is_changed_here}"
         yield Revocation("rules_changed", "rules", text, None if is_changed_here else repeat, ("rules.toml", file))

@@ -14,7 +14,7 @@ from cluster.state.core.store import OF_A_USER, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.rules import named_users
-from cluster.state.rules.records import FORWARDED
+from cluster.state.rules.records import FORWARDED, MEMBERSHIPS
 from cluster.state.sessions import sessions
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.records import FAILED_CONFIRMATIONS, FAILURES, FAILURES_APART
@@ -93,6 +93,9 @@ def remove_user(transaction: Transaction, user_id: str, user: User, context: Con
     identities.release(transaction, user_id)
     if context.command_version >= resolver.SINCE:
         named_users.follow_deletion(transaction, user_id)
+        # Memberships belong to the directory account. If that is gone too, they must not pass to the name's next user.
+        if Role.CONNECTOR in context.roles or (transaction.read(USER_DETAILS, user_id.encode()) or NOBODY).left_ms:
+            transaction.delete(MEMBERSHIPS, user_id.encode())
     challenge_ends.drop(transaction, user_id.encode())
     sessions.drop(transaction, user_id)
     for token_id in user.token_ids:
