@@ -42,6 +42,6 @@ MUTANTS = (
     *_of("email without TLS needs consent, and has no login",
          "setup/test_mistakes.py::test_a_relay_without_tls_needs_consent_and_gets_no_password",
          ("relay-consent", ask_mail._ask_server, 'not dialog.flag("mail.allow_plain")', "False", "without consent"),
-         ("relay-login", configuration._server, "is_exposed and options.user", "False", "sent without TLS")),
+         ("relay-login", configuration.server_of, "is_exposed and options.user", "False", "sent without TLS")),
 )
 # fmt: on
