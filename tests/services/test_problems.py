@@ -83,6 +83,11 @@ def test_a_site_with_backups_needs_a_recent_drill() -> None:
     assert names(2, 0, "backups") == names(9, 8, "backups") == names(9, 0) == []
 
 
+def test_an_installed_site_needs_scheduled_backups() -> None:
+    found = ListMachinesResponse(kit={"verified": True})
+    assert [len([*site.of_schedule(found, has_archive=each)]) for each in (False, True)] == [1, 0]
+
+
 def test_a_node_that_is_cut_off_is_the_problem_and_not_the_cluster() -> None:
     first = cluster.NodeStatus(id="a", address="a:1", role=cluster.NODE_ROLE_UNREACHABLE)
     second = cluster.NodeStatus(id="b", address="b:1", archive=cluster.ArchiveStatus(folder="unmounted"))

@@ -32,6 +32,7 @@ def all_problems(
         *nodes.of_status(status, created_ms, now_ms),
         *site.of_site(machines),
         *site.of_kit(machines, status.keys.kek_id, now_ms),
+        *site.of_schedule(machines, has_archive=status.node.HasField("archive")),
         *site.of_drill(machines, created_ms, now_ms),
     ]
     yield

@@ -19,6 +19,8 @@ def of_status(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterat
         yield notice("unsafe_setting", each.text, subject=each.name)
     archive = status.node.archive
     scheduled_ms = now_ms - archive.backup_age_ms if archive.HasField("backup_age_ms") else 0
+    if not status.node.HasField("archive"):  # another node may make the backups, and reports its own failures
+        scheduled_ms = max((each.until_ms for each in status.leases if each.name == "node:backups"), default=0)
     made_ms = max(status.last_backup.made_ms, scheduled_ms)
     if max(made_ms, created_ms) < now_ms - BACKUP_OLD_MS:
         text = "no backup was made in the last week: run `watchword backup create`, or check the scheduled backups"

@@ -94,6 +94,12 @@ def of_kit(found: ListMachinesResponse, kek_id: str, now_ms: int) -> Iterator[Si
         yield warning("kit_unverified", text)
 
 
+def of_schedule(found: ListMachinesResponse, *, has_archive: bool) -> Iterator[SiteProblem]:
+    """A recovery kit restores nothing without backups. `has_archive`: this node's own configuration may have them."""
+    if found.HasField("kit") and "backups" not in found.services and not has_archive:
+        yield warning("backups_off", "the site has no scheduled backups: run `watchword setup backups`")
+
+
 def of_drill(found: ListMachinesResponse, created_ms: int, now_ms: int) -> Iterator[SiteProblem]:
     """`created_ms` is when the cluster was created."""
     drill = found.last_drill
