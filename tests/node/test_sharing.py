@@ -55,7 +55,8 @@ def test_the_only_node_needs_a_mounted_network_share(tmp_path: Path, mounted: st
 
 def test_the_recovery_point_counts_only_copies_that_survive() -> None:
     current = OffsiteCopy(age_ms=9, confirmed=True)
-    assert (surviving_point_ms(Folder.SHARED, 0, current), surviving_point_ms(Folder.LOCAL, 0, current)) == (0, 9)
+    assert surviving_point_ms(Folder.SHARED, 0, current) == 0
+    assert surviving_point_ms(Folder.LOCAL, 0, current) == 9, "a copy on the machine counts"
     for copy in (None, OffsiteCopy(age_ms=9), OffsiteCopy(confirmed=True, overdue=True)):
         points = {surviving_point_ms(each, 0, copy) for each in Folder if each is not Folder.SHARED}
         assert points == {None}, "a copy on the machine counts"
