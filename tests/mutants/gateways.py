@@ -10,13 +10,17 @@ from frontends.names import Domains
 from frontends.plugins import service
 from frontends.plugins.transactions import Transactions
 from frontends.radius import fail_open, second_factor
+from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import CallEnded
+from frontends.radius.user_address import user_address
+from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import replacing
 
 ONE_CALL = "one call confirms one sign-in"
 ONE_USER = "one user's password never meets another's factor"
 OUTAGE = "fail-open needs an outage"
+OWN_RULES = "a sign-in gets the rules and options of its own application and address"
 _finish = Transactions.finish
 
 
@@ -33,6 +37,27 @@ def _row(name: str, guards: str, patch: Any, test: str, complaint: str) -> Mutan
 
 
 GATEWAYS: tuple[Mutant, ...] = (
+    _row(
+        "take_any_nas_identifier",
+        OWN_RULES,
+        replacing(RadiusClient, "has_identifier", lambda *_: True),
+        "radius/test_gateways.py::test_the_nas_identifier_selects_the_application",
+        "no identifier needed",
+    ),
+    _row(
+        "take_one_of_two_addresses",
+        OWN_RULES,
+        editing(user_address, "addresses or", "addresses[:1] or"),
+        "radius/test_gateways.py::test_only_the_named_attribute_gives_the_address",
+        "another address",
+    ),
+    _row(
+        "take_any_method_word",
+        OWN_RULES,
+        editing(second_factor.SecondFactor._begin_chosen, "if is_offered and", "if"),
+        "radius/test_gateways.py::test_a_word_starts_only_a_method_that_is_offered",
+        "not offered",
+    ),
     _row(
         "join_calls_at_clients_that_ask",
         ONE_CALL,

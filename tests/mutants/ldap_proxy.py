@@ -1,6 +1,7 @@
 """Mutants for the LDAP proxy."""
 
-from frontends.ldap_proxy import connection, frames, requests, running
+from cluster.state.sign_in import bound_codes
+from frontends.ldap_proxy import connection, frames, password_changes, requests, responses, running
 from frontends.ldap_proxy.configuration import Application, Configuration
 from frontends.ldap_proxy.connection import Connection
 from frontends.ldap_proxy.second_factor import SecondFactor
@@ -10,10 +11,11 @@ from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
 GUARDS = "no LDAP bind succeeds without the user's password and second factor, and the proxy has limits"
+HABITS, BOUND_CODES = "ldap_proxy/test_habits", "state/test_bound_codes"
 
 
-def _of(test, *rows):
-    caught_by = Test(f"tests/ldap_proxy/test_proxy.py::test_{test}")
+def _of(test, *rows, file="ldap_proxy/test_proxy"):
+    caught_by = Test(f"tests/{file}.py::test_{test}")
     return [Mutant(f"ldap-{name}", GUARDS, editing(*edit), caught_by, complaint) for name, *edit, complaint in rows]
 
 
@@ -62,8 +64,26 @@ LDAP_PROXY = (
          ("remember-field", SecondFactor._memory_id, " + attempt.typed", "", "another password field"),
          ("remember-application", SecondFactor._memory_id, "{attempt.application.name}", "", "another application"),
          ("remember-refused", _check, "if outcome.accepted", "if True", "a refused bind was remembered"),
-         ("remember-long", SecondFactor._is_remembered, "at and abs", "at or at and abs", "for too long")),
+         ("remember-long", SecondFactor._is_remembered, "at and abs", "at or at and abs", "for too long"),
+         ("share-long", SecondFactor._sign_in_of, "abs(now_s - began_s) < seconds", "True", "for too long")),
     *_of("a_call_follows_the_right_password_and_ends_with_its_bind",
          ("call-goes-on", SecondFactor._wait, "attempt.is_waiting()", "True", "outlasted its bind")),
+    *_of("simultaneous_binds_share_a_call_only_within_remember_s",
+         ("share-one-period", SecondFactor._sign_in_of, "(-1, 0, 1)", "(0,)", "did not share"), file=HABITS),
+    *_of("a_password_change_accepts_the_text_of_the_bind",
+         ("any-old-password", password_changes._replaced, "compare_digest(value, bound.typed)", "True",
+          "any old password"), file=HABITS),
+    *_of("a_critical_control_and_a_malformed_request_get_the_responses_of_the_standard",
+         ("critical", requests._extended, "each.is_critical", "False", "was ignored"), file=HABITS),
+    *_of("unknown_and_known_users_are_refused_alike",
+         ("known-name", responses.bind_result, 'why == "wrong_password"', "False", "told apart"), file=HABITS),
+    *_of("the_port_selects_the_application",
+         ("any-port", Configuration.application_at, "each.options.port in ports", "True", "another port"), file=HABITS),
+    *_of("other_repetitions_count",
+         ("repeat-in-version-7", bound_codes.note, "< SINCE", "< 0", "not counted"),
+         ("repeat-elsewhere", bound_codes.note, "(application, code)", "code", "not counted"), file=BOUND_CODES),
+    *_of("a_repeated_code_stays_refused_when_it_becomes_valid_again",
+         ("free-guess", bound_codes.note, "return digest", "return not accepted and digest", "a free guess"),
+         file=BOUND_CODES),
 )
 # fmt: on
