@@ -8,7 +8,7 @@ import typer
 
 from cluster.state.site.declarations import SERVICES
 from tools.nodes.commands import LocationOption
-from tools.output import ExitCode, shown_path
+from tools.output import ExitCode, continued, shown_path
 from tools.session import Session, command, group
 from watchword.errors import InvalidArgument
 
@@ -117,7 +117,7 @@ async def code(
     session.output.answer(
         {"code": text, "server": server, "machines": machines, "with_node": not without_node},
         f"Within an hour, run this on {'the' if machines == 1 else 'each'} new machine:",
-        f"  watchword join {server} {text}",
+        *continued(f"watchword join {server} {text}"),
     )
     return ExitCode.OK
 

@@ -136,6 +136,9 @@ async def test_a_killed_or_paused_run_loses_and_doubles_nothing(
 
     # The page's commands, on a cluster that has all people by now.
     for line in dict.fromkeys((*commands_of("examples/ldap.toml")[1:], *commands_of("directory.md"))):
-        await asyncio.to_thread(run, shlex.split(line), tmp_path, cluster)
+        words = shlex.split(line.replace("why anna", "why u1"), comments=True)
+        if words[1] in {"why", "plan", "sync"} and "--config" not in words:  # this connector is not in a site file
+            words += ["--config", "directory.toml"]
+        await asyncio.to_thread(run, words, tmp_path, cluster)
     told = await asyncio.to_thread(run, ["directory", "status"], tmp_path, cluster)
     assert f"{COUNT} users" in told

@@ -117,13 +117,14 @@ async def test_an_ldap_group_with_hidden_members_is_not_empty(tmp_path):
     staff, unix = f"cn=staff,{GROUPS}", f"cn=unix,{GROUPS}"
     entries = [
         *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
-        *map(examples.entry, ("anna", "carl")),
+        *map(examples.entry, ("anna", "berta", "carl")),
         ldif(staff, "groupOfNames", member=f"uid=anna,{PEOPLE}"),
         ldif(unix, "posixGroup", gidNumber="100", memberUid="carl"),
     ]
     with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
         async with organization(tmp_path) as org:
-            connector = Connector(org, tmp_path, openldap.READER_PASSWORD, examples.ldap(slapd))
+            text = examples.ldap(slapd) + '[[items]]\nname = "other"\nfilter = "(uid=berta)"'
+            connector = Connector(org, tmp_path, openldap.READER_PASSWORD, text)
             await org.apply(rule('groups = ["staff", "unix"]'))
             await connector.sync()
             slapd.change(modification(staff, "description", "hidden") + modification(unix, "memberUid"))
