@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import httpx
 import msgspec
@@ -23,6 +23,9 @@ from connectors.outgoing import HttpAccess, ServerFailed, http_client, problem_o
 from connectors.sms import smpp_session
 from connectors.sms.pdus import Command, Status
 from watchword.errors import WatchwordError
+
+if TYPE_CHECKING:
+    from connectors.mail.configuration import Server
 
 PROBE_S: Final = 20.0
 CLOSING_S: Final = 1.0  # with TLS 1.3, a server refuses a client's certificate only after the handshake
@@ -140,9 +143,23 @@ def _password_checks(table: dict[str, Any], base: Path) -> list[Probe]:
 
 def mail(file: Path) -> Iterator[Probe]:
     from connectors.mail.configuration import load_configuration
-    from connectors.mail.delivery import MailServer
 
-    server = load_configuration(file).server
+    yield _mail_server(load_configuration(file).server)
+
+
+def alerts(file: Path) -> Iterator[Probe]:
+    from connectors.alerts.channels import Email
+    from connectors.alerts.configuration import load_configuration
+
+    for name, channel in load_configuration(file).channels.items():
+        if isinstance(channel, Email):
+            yield _mail_server(channel.server)
+        else:
+            yield Probe(name, name, partial(_skip, "only a message can test it; run `watchword alerts test`"))
+
+
+def _mail_server(server: "Server") -> Probe:
+    from connectors.mail.delivery import MailServer
 
     async def log_in() -> str:
         connection = MailServer(server)
@@ -150,7 +167,7 @@ def mail(file: Path) -> Iterator[Probe]:
         await connection.close()
         return ""
 
-    yield Probe("mail", f"{server.host}:{server.port}", log_in)
+    return Probe("mail", f"{server.host}:{server.port}", log_in)
 
 
 def texts(file: Path) -> Iterator[Probe]:

@@ -82,6 +82,7 @@ MODULES: Final = {
     "ldap": {"ldap"},
     "web.commands": {"web"},
     "connectors": {"connector"},
+    "alerts": {"alerts", "connector"},
     "users.directory": {"directory"},
     "users.mail": {"mail", "connector"},
     "users.phones": {"phones", "user", "connector"},
@@ -102,7 +103,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 SECTIONS: Final = {
     "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export", "report", "mail", "phones", "directory"),
     "Cluster": ("status", "acknowledge", "events", "settings", "client", "api-key", "key", "authority", "lease"),
-    "Site": ("site", "application", "rules", "secret", "machine", "agent"),
+    "Site": ("site", "application", "rules", "secret", "alerts", "machine", "agent"),
     "Machines": ("setup", "join", "restart", "leave"),
     "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),
     "Backup and restore": ("backup", "archive", "restore", "drill", "kit", "failover", "rejoin"),

@@ -244,6 +244,10 @@ def _supplied(connector: str, tables: Tables, machine: MachineOptions, kept: Pur
             has_portal = {"portal", "web"} <= tables.keys()
             links = {"enrolment": {"url": f"{tables['web']['address'].rstrip('/')}/enrol"}} if has_portal else {}
             return links | _organization(tables)
+        case "alerts":
+            uses_mail = "mail" in tables and tables["alerts"].get("to")
+            server = {"mail": _only(tables["mail"], ("sender", "server"))} if uses_mail else {}
+            return {"organization": _organization(tables)["organisation"], **server}
         case "calls":
             return {"address": machine.calls_address}
         case "syslog":

@@ -61,6 +61,7 @@ api = {}
 ldap = {}
 oidc = {}
 plugins = {}
+alerts = {to = ["it@example.org"], webhook = "secret:webhook", heartbeat = "secret:beat", ca_file = "secret:ca.pem"}
 push = {contact = "mailto:it@example.org", ca_file = "secret:ca.pem"}
 
 [backups]
@@ -176,6 +177,8 @@ def _value_of(name):
     return {
         "templates": msgspec.msgpack.encode({"en/confirmation.txt": b"Subject: Code\n\n{{ pin }}\n"}),
         "prompts": msgspec.msgpack.encode({"README": b"None yet."}),
+        "webhook": b"https://chat.example/hook",
+        "beat": b"https://monitor.example/beat",
         "logo.svg": b"<svg></svg>",
         "dictionary": b"ATTRIBUTE Site-Attribute 200 string\n",
         "people": ",".join(import_module("frontends.entra.users").HEADER).encode(),

@@ -379,7 +379,7 @@ def test_after_a_failed_change_a_new_password_goes_only_to_its_own_server(host, 
 
 
 def test_a_failed_change_gives_an_application_no_other_secret():
-    failed = delivery(changed({"mail": None, "applications.vpn.secret": "secret:smtp"}))
+    failed = delivery(changed({"mail": None, "alerts": None, "applications.vpn.secret": "secret:smtp"}))
     assert parsed(fallback(delivery(WHOLE), failed).file) == WHOLE
 
 

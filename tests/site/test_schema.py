@@ -39,6 +39,7 @@ PLAIN_TEXTS = (
     "directory.items.name",
     "directory.items.group",
     # Sent to the configured server.
+    "alerts.webhook_body",
     "directory.bind_name",
     "directory.base",
     "directory.name_attribute",
@@ -172,6 +173,7 @@ SECRETS = {
     "calls": {"sip", "prompts", "ca.pem"},
     "push": {"ca.pem"},
     "syslog": {"syslog.pem", "syslog-key.pem", "ca.pem"},
+    "alerts": {"smtp", "webhook", "beat", "ca.pem"},
     "backups": set(),
     "offsite": {"offsite", "ca.pem"},
 }

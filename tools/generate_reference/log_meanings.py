@@ -117,6 +117,8 @@ OF_CONNECTORS: Final = {
     "service_ended": "Agent: a service has ended or could not be started. It will be started again.",
     "service_started": "Agent: a service has started.",
     "events_missing": "The queried node's audit trail has a gap: run `watchword events` against another node.",
+    "alert_sent": "An alert has been delivered by email or to the webhook.",
+    "alert_failed": "An alert or the heartbeat could not be delivered. `watchword alerts test` tries all channels.",
     "syslog_connected": "The syslog server has accepted the connection.",
     "errand_dropped": "A call or text message was abandoned, since another connector now holds the lease.",
     "errand_failed": "A call, text message or push notification failed because of a bug; report it with this line.",

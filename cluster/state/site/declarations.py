@@ -66,6 +66,15 @@ SERVICES: Final[Mapping[str, Service]] = {
         supplied=("checkpoint", "host_name"),
         manual="siem.md",
     ),
+    "alerts": Service(
+        ("alerts", "auditor"),
+        "connector alerts",
+        "connectors.alerts",
+        probe="alerts",
+        supplied=("mail", "organization"),
+        manual="monitoring.md",
+        since=8,
+    ),
     "backups": Service(()),
     "offsite": Service((), "offsite", "frontends.site", "offsite:OffsiteOptions", "offsite"),
 }

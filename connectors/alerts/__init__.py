@@ -1,0 +1,1 @@
+"""Alerts for administrators by email and webhook, and the heartbeat."""

@@ -1,0 +1,85 @@
+"""Delivers alerts. Email goes directly to the mail server, because the cluster's outbox needs a quorum."""
+
+import secrets
+import time
+from dataclasses import dataclass, field
+from email.headerregistry import Address
+from typing import NamedTuple, Protocol
+
+import httpx
+
+from connectors.alerts.messages import Message, webhook_body
+from connectors.mail.configuration import Server
+from connectors.mail.delivery import Fate, MailServer
+from connectors.mail.errors import MailServerUnavailable
+from connectors.mail.message import Letterhead, compose, message_id
+from connectors.mail.refusals import explained
+from connectors.mail.templates import Text
+from connectors.outgoing import HttpAccess, http_client, problem_of
+
+
+class Result(NamedTuple):
+    """A message that has arrived may still have a `problem`, if it has not reached all recipients."""
+
+    has_arrived: bool
+    problem: str = ""
+
+
+class Channel(Protocol):
+    async def send(self, message: Message) -> Result: ...
+
+
+@dataclass(frozen=True, slots=True)
+class Email:
+    server: Server
+    sender: Address
+    recipients: tuple[Address, ...]
+
+    async def send(self, message: Message) -> Result:
+        connection, text = MailServer(self.server), Text(message.subject, message.text)
+        has_arrived, problem = False, ""
+        try:
+            for number, to in enumerate(self.recipients, 1):
+                identifier = message_id(secrets.token_hex(16), "alerts")
+                email = compose(text, to, Letterhead(self.sender), identifier, time.time_ns() // 1_000_000)
+                await connection.open()
+                delivery = await connection.send(email, self.sender, to)
+                if delivery.fate is Fate.ACCEPTED:
+                    has_arrived = True
+                else:
+                    problem = f"the mail server did not accept recipient {number}: {explained(delivery.why)}"
+        except MailServerUnavailable as error:
+            problem = str(error)
+        finally:
+            await connection.close()
+        return Result(has_arrived, problem)
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """A secret URL. No result repeats it, or anything that the server says."""
+
+    url: httpx.URL = field(repr=False)
+    access: HttpAccess
+
+    async def call(self, body: bytes | None = None) -> Result:
+        """POST the JSON in `body`, or GET without one. Any 2xx status is a success."""
+        method, headers = ("GET", {}) if body is None else ("POST", {"Content-Type": "application/json"})
+        try:
+            async with (
+                http_client(self.access) as client,
+                client.stream(method, self.url, content=body, headers=headers) as answer,
+            ):
+                problem = "" if answer.is_success else f"it answers with HTTP {answer.status_code}"
+        except (httpx.HTTPError, OSError, UnicodeError) as error:
+            problem = problem_of(error)
+        return Result(not problem, problem)
+
+
+@dataclass(frozen=True, slots=True)
+class Webhook:
+    endpoint: Endpoint
+    template: str
+
+    async def send(self, message: Message) -> Result:
+        return await self.endpoint.call(webhook_body(message, self.template))

@@ -1,0 +1,104 @@
+"""Which events cause an alert, and how alerts are worded. It is pure.
+
+Names and reasons come from users. They never reach a subject line, and can't add lines or markup to a message.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+import msgspec
+from msgspec import Struct
+
+from watchword.v1.events_pb2 import AuditEvent
+
+PROBLEM, RESOLVED, LOCKOUT, GAP, TEST = "problem", "resolved", "user_locked", "events_missing", "test"
+# The kinds of audit events that cause an alert, with their headings.
+EVENTS: Final = {
+    "sign_in_reported": "Fraud reported",
+    "user_blocked": "User blocked",  # this includes fraud that was reported in a call or in the app
+    "bypass_issued": "Bypass code issued",
+    "role_set": "Console role changed",
+    "client_added": "Client certificate added",
+    "api_key_added": "API key added",
+    "rules_changed": "Access rules changed",
+    "destination_added": "Backup recipient or server added",
+    "destination_removed": "Backup recipient or server removed",
+    "change_waits": "Change waiting for approval",
+    "failure_budget_exhausted": "Too many failed sign-ins",
+    LOCKOUT: "User locked out",
+}
+HEADINGS: Final = {PROBLEM: "Problem", RESOLVED: "Resolved", **EVENTS, GAP: "Events missing", TEST: "Test alert"}
+LINE_CHARACTERS_MAX: Final = 700
+TEXT_CHARACTERS_MAX: Final = 12_000  # chat services refuse long messages
+HEADINGS_IN_SUBJECT: Final = 3
+# What chat services read as HTML, Markdown, a mention or a link. No way of escaping works in all of them.
+_MARKUP: Final = re.compile(r"[<>\[\]*~|&]|(?<![^\W_])[@_]|_(?![^\W_])|:(?=//)")
+_FULL_WIDTH: Final = 0xFEE0  # the distance from an ASCII character to its full-width form
+
+
+class Alert(Struct, frozen=True, omit_defaults=True):
+    """One line of a message, and one entry in the webhook's JSON. `kind` is a key of HEADINGS."""
+
+    kind: str
+    text: str
+    name: str = ""  # of a problem
+    machine: str = ""
+    severity: str = ""
+    user: str = ""
+    count: int = 1  # more if the line stands for events that are not listed
+
+
+class Message(Struct, frozen=True):
+    subject: str
+    text: str
+    alerts: Sequence[Alert]
+
+
+def alert_of(event: AuditEvent) -> Alert:
+    """Describe an event whose kind is in EVENTS."""
+    user = event.user_id or event.pseudonym
+    facts = {"user": user, "details": event.subject, "application": event.application, "IP address": event.address}
+    listed = ", ".join(f'{label} "{value}"' for label, value in (facts | {"by": event.client}).items() if value)
+    at = datetime.fromtimestamp(event.at_ms // 1000, UTC)
+    return Alert(event.kind, f"{at:%Y-%m-%d %H:%M:%S} UTC: {listed}", user=user)
+
+
+def message_of(alerts: Sequence[Alert], organization: str, machine: str) -> Message:
+    """Word the alerts, with the most urgent kind first. `machine` is the one that sends them."""
+    counts = Counter[str]()
+    for each in alerts:
+        counts[each.kind] += each.count
+    titles = {kind: f"{heading} ({counts[kind]:,})" for kind, heading in HEADINGS.items() if counts[kind]}
+    text = "\n\n".join(
+        "\n".join([title, *(f"- {_one_line(each.text)}" for each in alerts if each.kind == kind)])
+        for kind, title in titles.items()
+    )
+    summary = ", ".join([*titles.values()][:HEADINGS_IN_SUBJECT]) + (", …" if len(titles) > HEADINGS_IN_SUBJECT else "")
+    footer = f"Sent by {machine}. For details, run `watchword status` or `watchword events search`."
+    subject = f"Watchword at {organization}: {summary}" if organization else f"Watchword: {summary}"
+    return Message(_one_line(subject), f"{text}\n\n{footer}\n", alerts)
+
+
+def webhook_body(message: Message, template: str) -> bytes:
+    """Build the webhook's JSON. `template` is empty, or JSON with {subject} and {text} inside its strings."""
+    values = {"subject": _inert(message.subject), "text": _inert(_cut(message.text, TEXT_CHARACTERS_MAX))}
+    if not template:
+        return msgspec.json.encode({**values, "alerts": message.alerts})
+    escaped = {name: msgspec.json.encode(value).decode()[1:-1] for name, value in values.items()}
+    return re.sub(r"\{(subject|text)\}", lambda found: escaped[found[1]], template).encode()
+
+
+def _one_line(text: str) -> str:
+    return _cut("".join(each if each.isprintable() else ascii(each)[1:-1] for each in text), LINE_CHARACTERS_MAX)
+
+
+def _cut(text: str, most: int) -> str:
+    return text if len(text) <= most else f"{text[: most - 1]}…"
+
+
+def _inert(text: str) -> str:
+    """Replace markup by characters that look alike and have no effect."""
+    return _MARKUP.sub(lambda found: chr(ord(found[0]) + _FULL_WIDTH), text.replace("`", "'"))

@@ -1,0 +1,243 @@
+"""The alerts of one or two machines, with a simulated cluster and clock."""
+
+import asyncio
+import random
+from types import SimpleNamespace
+
+import pytest
+import structlog
+
+from cluster.state.clients.leases import ALERTS
+from cluster.state.clients.records import CONNECTOR_MEMORY_BYTES_MAX
+from cluster.state.core.results import EVENT_KINDS
+from connectors.alerts.channels import Result
+from connectors.alerts.collecting import HOUR_MS
+from connectors.alerts.configuration import Configuration
+from connectors.alerts.messages import EVENTS
+from connectors.alerts.options import Options
+from connectors.alerts.running import LEASE, Alerter
+from connectors.outgoing import reported_failures
+from watchword.errors import Unavailable
+from watchword.problems import critical, notice, warning
+from watchword.v1.events_pb2 import AuditEvent, ReadEventsResponse
+from watchword.v1.people_pb2 import HeldLease
+
+BACKUPS = warning("share_unmounted", "the backup share is not mounted", machine="vpn-2")
+PER_HOUR = 8
+
+
+class Inbox:
+    def __init__(self, site):
+        self.site, self.messages, self.problem = site, [], ""
+
+    async def send(self, message=None):
+        await self.site.meanwhile()
+        if not self.problem:
+            self.messages.append((self.site.now_ms, message))
+        return Result(not self.problem, self.problem)
+
+    call = send
+
+    def count(self, kind, name=""):
+        alerts = (each for _, message in self.messages for each in message.alerts)
+        return sum(each.count for each in alerts if each.kind == kind and name in ("", each.name))
+
+
+class Site:
+    """The cluster as its client shows it, and two machines that run the connector."""
+
+    def __init__(self):
+        self.now_ms, self.problems, self.events, self.memory, self.has_quorum = 10**12, [], [], b"", True
+        self.email, self.webhook, self.heartbeat = Inbox(self), Inbox(self), Inbox(self)
+        self.machines, self.holding = [self.new_machine(), self.new_machine()], None
+
+    def new_machine(self):
+        options = Options(profile="", webhook="file:url", per_hour=PER_HOUR)
+        configuration = Configuration(options, None, {"email": self.email, "webhook": self.webhook}, self.heartbeat)
+        return Alerter(self, configuration, structlog.wrap_logger(structlog.ReturnLogger(), []), lambda: self.now_ms)
+
+    async def give_lease(self, number):
+        if self.holding:
+            self.holding.cancel()
+            await asyncio.gather(self.holding, return_exceptions=True)
+        if number is not None:
+            self.holding = asyncio.create_task(self.machines[number].hold(HeldLease(name=LEASE)))
+            await asyncio.sleep(0)
+
+    async def meanwhile(self):
+        pass
+
+    async def run(self, seconds):
+        for _ in range(seconds // 10):
+            self.now_ms += 10_000
+            for each in self.machines:
+                await each.check()
+
+    def happens(self, kind, count=1):
+        for _ in range(count):
+            self.events.append(AuditEvent(kind=kind, index=len(self.events) + 1, at_ms=self.now_ms, user_id="anna"))
+
+    async def read_events(self, request):
+        read, until_ms = 0, request.until_ms or 1 << 62
+        while True:
+            new, read = self.events[read:], len(self.events)
+            yield ReadEventsResponse(events=[each for each in new if request.since_ms <= each.at_ms < until_ms])
+            if not request.follow:
+                return
+            await asyncio.sleep(0)
+
+    async def list_problems(self):
+        return self.problems if self.has_quorum else [critical("no_quorum", "no user can sign in")]
+
+    async def get_connector(self, _name):
+        if not self.has_quorum:
+            raise Unavailable("no quorum")
+        return SimpleNamespace(memory=self.memory)
+
+    async def put_connector(self, _lease, memory):
+        assert len(memory) <= CONNECTOR_MEMORY_BYTES_MAX
+        self.memory = memory
+
+
+@pytest.fixture
+async def site():
+    made = Site()
+    await made.give_lease(0)
+    await made.run(10)
+    yield made
+    await made.give_lease(None)
+    for each in made.machines:
+        await each.stop_reading()
+        each._servers.clear()  # other tests of this process would see its failures
+
+
+def test_the_connector_and_the_cluster_use_the_same_names():
+    assert LEASE == ALERTS
+    assert EVENTS.keys() <= {*EVENT_KINDS}
+
+
+async def test_a_problem_is_announced_once_and_another_machine_sends_its_end(site):
+    site.problems = [BACKUPS, notice("intended", "no alert")]
+    await site.run(50)
+    assert site.email.messages == []
+    await site.run(20)
+    assert site.email.count("problem") == 1
+    await site.give_lease(1)
+    await site.run(200)
+    site.problems = []
+    await site.run(200)
+    assert [each.subject for _, each in site.email.messages] == ["Watchword: Problem (1)", "Watchword: Resolved (1)"]
+
+
+async def test_a_problem_that_ends_within_the_minute_sends_nothing(site):
+    site.problems = [BACKUPS]
+    await site.run(40)
+    site.problems = []
+    await site.run(200)
+    assert site.email.messages == []
+
+
+@pytest.mark.parametrize(
+    "listed",
+    [
+        warning("node_away", "it is off", machine="vpn-2"),
+        warning("machine_silent", "it is off", machine="vpn-2"),
+        warning("problems_unknown", "no list"),
+        warning("share_unmounted", "intended", machine="vpn-2", acknowledged=True),
+    ],
+    ids=lambda each: each.name,
+)
+async def test_an_unknown_or_acknowledged_problem_gets_no_all_clear(site, listed):
+    site.problems = [BACKUPS]
+    await site.run(70)
+    site.problems = [listed]
+    await site.run(200)
+    assert site.email.count("resolved") == 0, "a false all-clear"
+
+
+async def test_a_thousand_lockouts_a_minute_keep_the_cap_and_delay_nothing_else(site):
+    for _ in range(PER_HOUR + 2):
+        site.happens("user_locked", 1000)
+        await site.run(70)
+    assert len(site.email.messages) <= PER_HOUR, "more than the cap"
+    site.problems = [BACKUPS]
+    await site.run(70)
+    assert site.email.count("problem") == 1, "lockouts delayed a problem"
+    site.happens("sign_in_reported")
+    await site.run(70)
+    assert (site.email.count("sign_in_reported"), site.email.count("user_locked")) == (1, 10_000)
+    assert max(len(each.text) for _, each in site.email.messages) < 3000
+
+
+@pytest.mark.parametrize("next_holder", [0, 1])
+async def test_without_a_quorum_the_last_machine_sends_and_later_gives_the_all_clear(site, next_holder):
+    site.happens("sign_in_reported")
+    await site.give_lease(None)
+    await site.machines.pop(0).stop_reading()
+    site.has_quorum = False
+    await site.run(70)
+    assert (site.email.count("problem", "no_quorum"), site.email.count("sign_in_reported")) == (1, 1), "silence"
+    site.machines.append(site.new_machine())
+    site.has_quorum = True
+    await site.give_lease(next_holder)
+    await site.run(200)
+    assert site.email.count("resolved", "no_quorum") == 1
+
+
+async def test_a_failing_channel_is_reported_and_catches_up(site):
+    site.webhook.problem = "connection refused"
+    site.happens("bypass_issued")
+    await site.run(200)
+    assert reported_failures()["alerts", "webhook"] == "connection refused"
+    site.webhook.problem = ""
+    await site.give_lease(1)
+    await site.run(90)
+    assert (site.email.count("bypass_issued"), site.webhook.count("bypass_issued")) == (1, 1)
+    assert ("alerts", "webhook") not in reported_failures()
+
+
+async def test_a_machine_that_reaches_no_channel_gives_up_the_lease(site):
+    site.webhook.problem = site.email.problem = "connection refused"
+    site.problems = [BACKUPS]
+    await site.run(200)
+    assert isinstance(site.holding.exception(), Unavailable)
+
+
+async def test_the_heartbeat_is_called_only_while_all_is_well(site):
+    await site.run(120)
+    assert len(site.heartbeat.messages) == 2
+    site.problems = [BACKUPS]
+    await site.run(120)
+    site.problems, site.has_quorum = [], False
+    await site.run(120)
+    assert len(site.heartbeat.messages) == 2, "a heartbeat during a problem"
+
+
+async def test_more_problems_than_the_cluster_can_remember_are_announced_once(site):
+    site.problems = [warning("service_failed", "é " * 200, subject=str(number)) for number in range(200)]
+    await site.run(150)
+    assert site.email.count("problem") == 200
+
+
+@pytest.mark.parametrize("seed", range(3))
+async def test_each_event_arrives_once_and_no_hour_exceeds_the_cap(site, seed):
+    draw = random.Random(seed)
+
+    async def meanwhile():
+        site.happens(draw.choice([*EVENTS, "verify"]), draw.randrange(3))
+        await asyncio.sleep(0)
+
+    site.meanwhile = meanwhile
+    for _ in range(40):
+        await meanwhile()
+        site.problems, site.email.problem = draw.choice([[], [BACKUPS]]), draw.choice(["", "", "down"])
+        await site.give_lease(draw.randrange(2))
+        await site.run(draw.randrange(200))
+    del site.meanwhile
+    site.problems, site.email.problem, site.now_ms = [], "", site.now_ms + HOUR_MS
+    await site.run(200)
+    for inbox in (site.email, site.webhook):
+        assert [inbox.count(kind) for kind in EVENTS] == [sum(e.kind == kind for e in site.events) for kind in EVENTS]
+        assert inbox.count("problem") == inbox.count("resolved")
+        times = [at_ms for at_ms, _ in inbox.messages]
+        assert all(later - first >= HOUR_MS for first, later in zip(times, times[PER_HOUR:], strict=False))
