@@ -129,6 +129,14 @@ def test_a_relay_without_tls_needs_consent_and_gets_no_password(new_host, relay,
     assert draft.load(host).tables["mail"]["server"].items() >= {"tls": "none", "allow_plain": True}.items()
 
 
+def test_the_alert_address_goes_with_the_mail_server(new_host, relay):
+    host = new_host()
+    done = host.run("setup", typed=[*WEB, "", relay[0], "", "", "it@example.org", "", "none", ""])
+    assert (complaints(done), draft.load(host).tables["alerts"]) == ([], {"to": ["it@example.org"]})
+    host.run("setup", typed=["", "3", ""])
+    assert draft.load(host).tables.keys().isdisjoint({"mail", "alerts"})
+
+
 def test_microsoft_365_is_set_up_with_oauth(new_host, relay, monkeypatch):
     async def token(_):
         return "a-token"
