@@ -5,10 +5,14 @@ certbot's library would add a second HTTP client and pyOpenSSL for these few req
 """
 
 import asyncio
+import hmac
 import json
+import re
 import sys
+from base64 import urlsafe_b64decode
+from contextlib import suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import httpx
 import msgspec
@@ -39,11 +43,24 @@ class JobOptions(AcmeOptions, frozen=True, kw_only=True):
     account: str
 
 
+class Binding(NamedTuple):
+    """The credentials that tie a new account to a customer of the CA (RFC 8555, section 7.3.4)."""
+
+    key_id: str
+    key: bytes
+
+    def signed(self, url: str, jwk: dict[str, str]) -> dict[str, str]:
+        header = encoded(json.dumps({"alg": "HS256", "kid": self.key_id, "url": url}).encode())
+        body = encoded(json.dumps(jwk).encode())
+        signature = encoded(hmac.digest(self.key, f"{header}.{body}".encode(), "sha256"))
+        return {"protected": header, "payload": body, "signature": signature}
+
+
 class Account:
     """Sends signed requests. Its methods raise ServerFailed and httpx's errors."""
 
-    def __init__(self, http: httpx.AsyncClient, key: ec.EllipticCurvePrivateKey) -> None:
-        self._http, self._key = http, key
+    def __init__(self, http: httpx.AsyncClient, key: ec.EllipticCurvePrivateKey, binding: Binding | None) -> None:
+        self._http, self._key, self._binding = http, key, binding
         self._signer: dict[str, Any] = {"jwk": jwk_of(key)}
         self._nonce = ""
         self.urls: dict[str, Any] = {}
@@ -51,9 +68,17 @@ class Account:
     async def open(self, directory: str, email: str) -> None:
         """Create the account, or find the one that has this key."""
         self.urls = _accepted(await self._send("GET", directory)).json()
-        contact = {"contact": [f"mailto:{email}"]} if email else {}
-        answer = await self.post(self.urls["newAccount"], {"termsOfServiceAgreed": True, **contact})
-        self._signer = {"kid": answer.headers["location"]}
+        self._signer = {"kid": (await self._registered(self.urls["newAccount"], email)).headers["location"]}
+
+    async def _registered(self, url: str, email: str) -> httpx.Response:
+        request: dict[str, Any] = {"contact": [f"mailto:{email}"]} if email else {}
+        if self._binding or self.urls.get("meta", {}).get("externalAccountRequired"):
+            with suppress(ServerFailed):  # some CAs accept a binding only once
+                return await self.post(url, {"onlyReturnExisting": True})
+            if self._binding is None:
+                raise ServerFailed("it requires external account binding: set acme.eab_key_id and acme.eab_key")
+            request["externalAccountBinding"] = self._binding.signed(url, jwk_of(self._key))
+        return await self.post(url, {"termsOfServiceAgreed": True, **request})
 
     async def post(self, url: str, payload: dict[str, Any] | None = None) -> httpx.Response:
         """Without a payload, this reads the resource. A CA may refuse any nonce, and then sends another."""
@@ -129,11 +154,20 @@ async def _order(account: Account, options: JobOptions) -> Issued:
     return Issued(options.directory, key_pem(key).decode(), (await account.post(order["certificate"])).text)
 
 
+def _binding_of(options: JobOptions, base: Path) -> Binding | None:
+    if options.eab_key is None:
+        return None
+    text = read_secret_bytes(options.eab_key, base, "acme.eab_key").rstrip(b"=")
+    if not re.fullmatch(rb"[\w+/-]+", text) or len(text) % 4 == 1:
+        raise ConfigurationError("acme.eab_key is not in Base64", advice="store the HMAC key as the CA shows it")
+    return Binding(options.eab_key_id, urlsafe_b64decode(text + b"=="))
+
+
 async def _value(file: Path) -> bytes:
     options = load_options(file, JobOptions, "docs/site.md")
     key = account_key(read_secret_bytes(options.account, file.parent, "account"))
     async with http_client(http_access(options, file.parent, "acme.")) as http, asyncio.timeout(ORDER_S):
-        value = msgspec.json.encode(await _order(Account(http, key), options))
+        value = msgspec.json.encode(await _order(Account(http, key, _binding_of(options, file.parent)), options))
     if len(value) > ISSUED_BYTES_MAX or issued_pem(value, options.host, options.directory) is None:
         raise ServerFailed("its certificate is too large, or is not the one that was ordered")
     return value

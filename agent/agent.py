@@ -63,7 +63,7 @@ class Agent:
         self._backups = NodeBackups(options)
         self._offsite = OffsiteWatch(options, self._backups, lambda: self._running.get(offsite.SERVICE))
         self._checks = Checks(lambda: [*self._running.values()], self._backups)
-        self._renewal = Renewal(lambda: self._client, launcher, options, log)
+        self._renewal = Renewal(lambda: self._client, launcher, options, log, self._checks.occasion)
         self._authority = AuthorityFollower(profile, log)
         self._progress: SiteProgress | None = None  # as the nodes last told it
         self._dealt_with: SiteProgress | None = None

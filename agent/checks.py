@@ -19,13 +19,19 @@ class Checks:
     def __init__(self, programs: Callable[[], Iterable[Supervised]], backups: NodeBackups) -> None:
         self._programs, self._backups = programs, backups
         self._begun_ms = self._asked_ms = 0
+        self._web_machines = 0  # the highest number so far, so that a restart is no news
         self._task: asyncio.Task[None] | None = None
         self._results = MachineReport()
 
     def noted(self, progress: SiteProgress) -> SiteProgress:
-        """Take the request out of the progress, since it is no change of the site."""
+        """Take out of the progress what is no change of the site."""
+        self._web_machines, progress.web_machines = max(self._web_machines, progress.web_machines), 0
         self._asked_ms, progress.check_ms = max(self._asked_ms, progress.check_ms), 0
         return progress
+
+    def occasion(self) -> tuple[int, int]:
+        """A value that changes when a check is requested, or another machine begins to serve the pages."""
+        return self._asked_ms, self._web_machines
 
     def add_to(self, report: MachineReport) -> None:
         """Add the latest results, and begin a requested check."""

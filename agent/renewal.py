@@ -2,6 +2,8 @@
 
 One machine at a time orders, under a lease, and stores the result as a secret. That reaches the machines like any other
 change. After a failure it keeps the lease during its pause, since CAs limit failed validations.
+A CA may ask any machine that the name leads to, so the pause ends when another machine begins to serve the pages.
+`watchword site check` ends it too.
 """
 
 import asyncio
@@ -12,6 +14,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
+from cryptography import x509
 from structlog.typing import FilteringBoundLogger
 
 from agent.browser_certificates import issued_pem, report_of, served_chain
@@ -31,8 +34,8 @@ from watchword.v1.site_pb2 import CertificateReport, Delivery
 JOB_S: Final = 240.0
 LOOK_S: Final = 1.0
 OTHERS_S: Final = 10.0  # between two attempts to get the lease
-# The first is short, because another machine may not have been listening on port 80 yet.
-PAUSES_S: Final = (15.0, 600.0, 1800.0, 3600.0)
+PAUSES_S: Final = (60.0, 600.0, 6000.0, 86_400.0)  # as Let's Encrypt asks
+PAUSES_IN_A_LIFETIME: Final = 30  # at least, so that a certificate for a few days gets several attempts too
 WITHOUT_HAPROXY: Final = "ACME needs HAProxy, which this machine does not use"
 
 
@@ -59,14 +62,32 @@ def served_of(delivery: Delivery, machine: MachineOptions) -> list[Served]:
     ]
 
 
+def pause_s(due_for_s: float, chain: bytes | None) -> float:
+    """The pause after a failed order. It follows from the time, because machines don't know each other's attempts."""
+    pause = next((each for each in PAUSES_S if due_for_s < each), PAUSES_S[-1])
+    if chain is None:
+        return pause
+    first = x509.load_pem_x509_certificates(chain)[0]
+    lifetime_s = (first.not_valid_after_utc - first.not_valid_before_utc).total_seconds()
+    return min(pause, max(PAUSES_S[0], lifetime_s / PAUSES_IN_A_LIFETIME))
+
+
 class Renewal:
+    """`occasion` returns another value whenever there is a reason to try again at once."""
+
     def __init__(
-        self, client: Callable[[], Client], launcher: Launcher, machine: MachineOptions, log: FilteringBoundLogger
+        self,
+        client: Callable[[], Client],
+        launcher: Launcher,
+        machine: MachineOptions,
+        log: FilteringBoundLogger,
+        occasion: Callable[[], object],
     ) -> None:
         self._client, self._launcher, self._machine, self._log = client, launcher, machine, log
         self._served: list[Served] = []
         self._changed_ms = 0
-        self._attempts = 0
+        self._occasion = occasion
+        self._due_since_s: float | None = None
         self._problems: dict[str, str] = {}  # by host name
 
     async def take(self, delivery: Delivery, changed_ms: int) -> None:
@@ -75,7 +96,7 @@ class Renewal:
         with suppress(SiteError):
             served = await asyncio.to_thread(served_of, delivery, self._machine)
         if served != self._served:
-            self._served, self._attempts, self._problems = served, 0, {}
+            self._served, self._due_since_s, self._problems = served, None, {}
         self._changed_ms = changed_ms
 
     def reports(self) -> Iterator[CertificateReport]:
@@ -92,27 +113,31 @@ class Renewal:
             if self._due():
                 with suppress(WatchwordError):  # the agent logs that it can't follow the cluster
                     await self._take_turn()
-                if self._attempts or self._due():
-                    await self._pause(OTHERS_S, self._served)
+                if self._due():
+                    await self._pause(OTHERS_S, self._served, self._occasion())
 
     def _due(self) -> list[Served]:
         now = datetime.now(UTC)
         return [each for each in self._served if each.order and (each.chain is None or is_due(each.chain, now))]
 
     async def _take_turn(self) -> None:
+        since_s = self._due_since_s = self._due_since_s or time.monotonic()
+        served = self._served
         async with holding(self._client, RENEWAL, 0) as is_held:
             # Otherwise another machine may just have stored a certificate.
-            if is_held and (await self._client().follow_site()).changed_ms == self._changed_ms:
-                served, pause_s = self._served, PAUSES_S[min(self._attempts, len(PAUSES_S) - 1)]
-                self._attempts += 1
-                for each in self._due():
+            while is_held and (await self._client().follow_site()).changed_ms == self._changed_ms:
+                occasion, due = self._occasion(), self._due()
+                seconds = min((pause_s(time.monotonic() - since_s, each.chain) for each in due), default=0)
+                for each in due:
                     await self._order(each)
-                await self._pause(pause_s, served)
+                await self._pause(seconds, served, occasion)
+                if self._served is not served or self._occasion() == occasion:
+                    return  # the next attempt may be another machine's
 
-    async def _pause(self, seconds: float, served: list[Served]) -> None:
-        """It ends early when the options or certificates change."""
+    async def _pause(self, seconds: float, served: list[Served], occasion: object) -> None:
+        """It ends early when the options, the certificates or the occasion change."""
         deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline and self._served is served:  # noqa: ASYNC110
+        while time.monotonic() < deadline and self._served is served and self._occasion() == occasion:  # noqa: ASYNC110
             await asyncio.sleep(LOOK_S)
 
     async def _order(self, served: Served) -> None:

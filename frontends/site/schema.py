@@ -13,6 +13,7 @@ from msgspec import NODEFAULT, Meta, Struct, field
 
 from cluster.node.configuration.options import BackupOptions
 from cluster.state.site.declarations import CONNECTORS, LOOK, SERVICES, Service
+from connectors.configuration import Secret
 from connectors.directory import options as directory
 from connectors.outgoing import Proxy, TimeoutS
 from frontends.api.options import PRIVATE, ApiOptions
@@ -59,6 +60,12 @@ class AcmeOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True)
     ca_file: str = ""
     proxy: Proxy = ""
     timeout_s: TimeoutS = 20.0
+    eab_key_id: Annotated[str, Meta(pattern=r"^[!-~]{0,255}\Z")] = ""
+    eab_key: Secret | None = None
+
+    def __post_init__(self) -> None:
+        if bool(self.eab_key_id) != bool(self.eab_key):
+            raise ValueError("eab_key_id and eab_key need each other")
 
 
 def _of(

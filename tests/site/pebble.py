@@ -31,13 +31,13 @@ class Pebble:
 
 
 @contextmanager
-def pebble(folder: Path, http_port: int, valid_s: int = 90 * 86_400) -> Iterator[Pebble]:
-    """It validates challenges at `http_port`, and refuses a fifth of all nonces."""
+def pebble(folder: Path, http_port: int, valid_s: int = 90 * 86_400, **more: object) -> Iterator[Pebble]:
+    """It validates challenges at `http_port`, and refuses a fifth of all nonces. `more` are further options."""
     ca_file, port = certified(folder, "127.0.0.1"), free_udp_ports()
     dns, acme, management, unused = (f"127.0.0.1:{port + each}" for each in range(4))
     options = {"listenAddress": acme, "managementListenAddress": management, "httpPort": http_port, "tlsPort": port + 4}
     options |= {"certificate": "cert.pem", "privateKey": "key.pem", "certificateValidityPeriod": valid_s}
-    (folder / "pebble.json").write_text(json.dumps({"pebble": options}))
+    (folder / "pebble.json").write_text(json.dumps({"pebble": options | more}))
     off = [word for each in ("-http01", "-https01", "-tlsalpn01", "-defaultIPv6") for word in (each, "")]
     commands = (
         [program("pebble-challtestsrv", "pebble"), "-dns01", dns, "-management", unused, *off],

@@ -127,14 +127,17 @@ async def _ask_certificate(dialog: Dialog, draft: Draft, name: str) -> dict[str,
 async def _ask_acme(dialog: Dialog, draft: Draft, name: str) -> dict[str, Any]:
     table = {"directory": dialog.text("web.acme_directory", LETS_ENCRYPT, required=True)}
     draft.check(web={"address": f"https://{name}", "acme": table}, portal={})
-    problem = None if dialog.has("web.acme_ca_file") else await _acme_problem(table["directory"], None)
-    if dialog.has("web.acme_ca_file") or is_untrusted(problem):
+    found = b"" if dialog.has("web.acme_ca_file") else await _acme_directory(table["directory"], None)
+    if dialog.has("web.acme_ca_file") or (isinstance(found, Exception) and is_untrusted(found)):
         chain = chain_in(dialog.text("web.acme_ca_file", required=True))
         table["ca_file"] = draft.secret("acme-ca", chain)
-        problem = await _acme_problem(table["directory"], chain)
-    if problem is not None:
-        why = "it is no ACME directory" if isinstance(problem, ValueError) else problem_of(problem)
+        found = await _acme_directory(table["directory"], chain)
+    if isinstance(found, Exception):
+        why = "it is no ACME directory" if isinstance(found, ValueError) else problem_of(found)
         raise Unavailable(f"{table['directory']} can't be used: {why}", advice="check the URL and the firewall")
+    if dialog.has("web.acme_eab_key_id") or re.search(rb'"externalAccountRequired"\s*:\s*true', found):
+        table["eab_key_id"] = dialog.text("web.acme_eab_key_id", required=True)
+        table["eab_key"] = draft.secret("acme-eab", dialog.secret("web.acme_eab_key").encode())
     if email := dialog.text("web.acme_email"):
         table["email"] = email
     draft.check(web={"address": f"https://{name}", "acme": table}, portal={})
@@ -142,11 +145,13 @@ async def _ask_acme(dialog: Dialog, draft: Draft, name: str) -> dict[str, Any]:
     return table
 
 
-async def _acme_problem(url: str, authority: bytes | None) -> Exception | None:
+async def _acme_directory(url: str, authority: bytes | None) -> bytes | Exception:
+    """The CA's directory document, or why there is none."""
     trust = ssl.create_default_context(cadata=authority.decode() if authority else None)
     try:
         async with httpx.AsyncClient(verify=trust, timeout=TIMEOUT_S) as client:
-            return None if b'"newOrder"' in (await client.get(url)).content else ValueError(url)
+            document = (await client.get(url)).content
+            return document if b'"newOrder"' in document else ValueError(url)
     except (OSError, httpx.HTTPError, httpx.InvalidURL) as error:
         return error
 

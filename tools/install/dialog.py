@@ -25,6 +25,8 @@ QUESTIONS: Final = {
     "web.key": "File with its private key",
     "web.acme_directory": "ACME directory (you accept its terms)",
     "web.acme_ca_file": "File with the ACME server's root CA",
+    "web.acme_eab_key_id": "Key ID for external account binding",
+    "web.acme_eab_key": "Its HMAC key",
     "web.acme_email": "Email address for the ACME account (optional)",
     "web.load_balancer": "IP addresses of a load balancer (optional)",
     "web.machines": "Number of machines (3 tolerate a failure, 1 does not)",

@@ -1188,6 +1188,7 @@ class SiteProgress(_message.Message):
     ENDPOINTS_FIELD_NUMBER: _builtins.int
     CHECK_MS_FIELD_NUMBER: _builtins.int
     AUTHORITY_FIELD_NUMBER: _builtins.int
+    WEB_MACHINES_FIELD_NUMBER: _builtins.int
     changed_ms: _builtins.int
     """Rises with each revision, each new value of a secret in use, and each change of a machine's services."""
     held_by: _builtins.str
@@ -1196,6 +1197,8 @@ class SiteProgress(_message.Message):
     """From Follow only: when a check was requested, if that was within the last two minutes."""
     authority: _builtins.bytes
     """Changes whenever Cluster.GetAuthority has news for this agent."""
+    web_machines: _builtins.int
+    """From Follow only: the number of machines whose HAProxy runs, and so answers ACME challenges."""
     @_builtins.property
     def endpoints(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The client addresses of all nodes."""
@@ -1208,10 +1211,11 @@ class SiteProgress(_message.Message):
         endpoints: _abc.Iterable[_builtins.str] | None = ...,
         check_ms: _builtins.int = ...,
         authority: _builtins.bytes = ...,
+        web_machines: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["authority", b"authority", "changed_ms", b"changed_ms", "check_ms", b"check_ms", "endpoints", b"endpoints", "held_by", b"held_by"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["authority", b"authority", "changed_ms", b"changed_ms", "check_ms", b"check_ms", "endpoints", b"endpoints", "held_by", b"held_by", "web_machines", b"web_machines"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -109,6 +109,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         progress, check_ms = _progress(self._gateway.state, name), revisions.head_of(self._gateway.state).check_ms
         if self._wall_ms() < check_ms + CHECK_MS:
             progress.check_ms = check_ms
+        progress.web_machines = _web_machines(self._gateway.state)
         return progress
 
     async def Deliver(self, request: messages.DeliverRequest, context: Context) -> messages.Delivery:
@@ -173,6 +174,11 @@ def machine_certificate(
     return messages.MachineCertificate(
         certificate_chain=authority.sign_client(issuing, key, terms), root_certificate=issuing.root_certificate
     )
+
+
+def _web_machines(state: State) -> int:
+    reports = filter(None, (state.read(MACHINE_REPORTS, key) for key in state.keys(MACHINE_REPORTS)))
+    return sum(each.name == "haproxy" and not each.problem for report in reports for each in report.programs)
 
 
 def _progress(state: State, name: str) -> messages.SiteProgress:
