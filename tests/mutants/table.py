@@ -4,6 +4,7 @@ import re
 
 from tests.mutants import (
     access,
+    alerts,
     api,
     audit_trail,
     authority,
@@ -19,8 +20,8 @@ from tests.mutants import (
     ldap_proxy,
     locations,
     offsite,
-    problems,
     pages,
+    problems,
     promises,
     rules,
     site,
@@ -60,6 +61,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *pages.MUTANTS,
     *failover.MUTANTS,
     *authority.MUTANTS,
+    *alerts.MUTANTS,
     *directory.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}
