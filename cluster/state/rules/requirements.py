@@ -39,8 +39,9 @@ from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_M
 from cluster.state.site.records import NEEDS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import blocks, resolver
+from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS, Method
+from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS
 from cluster.state.users.resolver import Identity, Match
 
 OTHER_NAMES_MAX: Final = 200
@@ -257,7 +258,7 @@ def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> 
         Proof.BYPASS: bypass is not None and now_ms < bypass.expires_ms,
     }
     if details.phones_at(now_ms):
-        for method in methods_of(reads, details) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}:
+        for method in methods_of(reads, details) & BY_PHONE_NUMBER:
             has[PROOF_OF[method]] = reads.packed(LEASES, LEASE_OF[method].encode()) is not None
     allowed = frozenset(method for method, is_had in has.items() if is_had and (rule is None or rule.allows(method)))
     return allowed - devices.refused_methods(reads, rule, key)

@@ -23,6 +23,7 @@ from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
+from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import (
@@ -40,7 +41,6 @@ from factors.lockout import is_locked
 
 QUIET_MS: Final = 10 * 60 * 1000  # after this time without an attempt, the cause may be outside Watchword
 MAIL_WAITS_MS: Final = 15 * 60 * 1000  # after this time the overview reports waiting email
-_BY_PHONE: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE})
 UNUSED_MS: Final = 180 * 24 * 3600 * 1000  # after this time a token's clock may be out of sync
 
 
@@ -340,7 +340,7 @@ def _without_any(case: _Case) -> Iterator[Problem]:
         yield Problem(Kind.ONLY_PASSKEY, (Remedy.SEND_LINK, Remedy.BYPASS))
         return
     remedies = (Remedy.SEND_LINK, Remedy.BYPASS) if case.person.mail else (Remedy.CHANGE_PERSON, Remedy.BYPASS)
-    by_phone = case.person.phones and not methods_of(case.state, case.person).isdisjoint(_BY_PHONE)
+    by_phone = case.person.phones and not methods_of(case.state, case.person).isdisjoint(BY_PHONE_NUMBER)
     if not case.tokens and not by_phone:
         unused = "" if all(map(case.person.is_barred, case.person.phones)) else "phone"
         yield Problem(Kind.NO_FACTOR, (*remedies, Remedy.ASSIGN_TOKEN), case.user.created_ms, detail=unused)

@@ -11,6 +11,7 @@ from cluster.state.core.context import Reads
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.settings.records import SETTINGS
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
+from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, UserDetails
 
@@ -89,7 +90,7 @@ def has_phone(reads: Reads, details: UserDetails) -> bool:
     """Whether a phone is one of the user's factors, even if it is barred or its connector is offline at present."""
     if not details.phones:
         return False
-    allowed = methods_of(reads, details) & {Method.PHONE_CALL, Method.TEXT_MESSAGE}
+    allowed = methods_of(reads, details) & BY_PHONE_NUMBER
     return any(reads.packed(LEASES, LEASE_OF[method].encode()) is not None for method in allowed)
 
 
@@ -122,5 +123,5 @@ def has_device(reads: Reads, key: bytes, *, with_codes: bool = False, but: str =
 
 def has_any(reads: Reads, key: bytes, now_ms: int, *, but: str = "") -> bool:
     """Whether the user can sign in with a device besides `but`, or by phone."""
-    by_phone = {Method.PHONE_CALL, Method.TEXT_MESSAGE} & set(methods(reads, key, now_ms, slack_ms=SET_UP_MS))
+    by_phone = BY_PHONE_NUMBER & set(methods(reads, key, now_ms, slack_ms=SET_UP_MS))
     return bool(by_phone) or has_device(reads, key, but=but)

@@ -41,6 +41,8 @@ class Method(IntEnum):
     PASSKEY = 5  # only as the preferred method, since command version 6
 
 
+BY_PHONE_NUMBER: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE})
+
 # Converts the text in a command to the stored value. It returns None if the text is not allowed.
 Parser = Callable[[str], Any]
 
