@@ -270,14 +270,14 @@ def test_from_an_application_through_enrollment_back_into_it(company: Company) -
 
 
 def test_from_microsoft_by_an_emailed_link_and_then_into_a_lockout(company: Company) -> None:
-    lena, page = "lena@example.org", company.page()
-    company.add(lena, mail=lena)
+    tilda, page = "tilda@example.org", company.page()
+    company.add(tilda, mail=tilda)
     company.apply("")
-    company.open_microsoft(page, lena)
+    company.open_microsoft(page, tilda)
     press(page, "Email me a setup link")
     sees(page, "Check your email")
     portal = company.page()
-    mail = portal.get_by_role("article").filter(has_text=lena)
+    mail = portal.get_by_role("article").filter(has_text=tilda)
     wait_for(lambda: bool(portal.goto(f"{company.base}/mailbox") and mail.count()), "the email")
     portal.goto(re.search(r"https://\S+/enrol\?t=[\w=-]+", mail.inner_text())[0])
     press(portal, "Get started")

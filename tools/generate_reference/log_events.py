@@ -17,7 +17,7 @@ ROOT: Final = Path(__file__).resolve().parents[2]
 # The folders with the source of each program.
 PACKAGES: Final = {
     "Nodes": ("cluster",),
-    "Connectors and agents": ("connectors", "tools", "cluster/node/signals.py"),
+    "Connectors and agents": ("connectors", "agent", "demo", "tools", "cluster/node/signals.py"),
     "RADIUS servers": ("frontends/radius", "frontends/password", "cluster/node/signals.py"),
     "LDAP proxies": ("frontends/ldap_proxy", "frontends/password", "cluster/node/signals.py"),
     "Web programs": (
