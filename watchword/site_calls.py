@@ -26,14 +26,14 @@ class SiteCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.site.GetSite, site.GetSiteRequest(revision=revision))
 
-    async def activate_site(self, file: bytes, needs: bytes, replaces: int) -> int:
-        """Store the next revision after `replaces`, and return its number. site.proto describes `needs`.
+    async def activate_site(self, file: bytes, needs: bytes, replaces: int, *, restore_kept: bool = False) -> int:
+        """Store the next revision after `replaces`, and return its number. site.proto describes the arguments.
 
         Raises:
             FailedPrecondition: with reason SITE_CHANGED if `replaces` is not the present revision.
         """
         request = site.ActivateSiteRequest(
-            file=await self._upload(file), needs=await self._upload(needs), replaces=replaces
+            file=await self._upload(file), needs=await self._upload(needs), replaces=replaces, restore_kept=restore_kept
         )
         request.request_id = self._request_id(None)
         return (await self._call(lambda stubs: stubs.site.ActivateSite, request)).revision

@@ -376,6 +376,7 @@ _CHECKS: Final[tuple[tuple[Table[Any], Callable[[State, bytes, Any], str | None]
     (site.UPLOADS, _upload),
     (site.REVISIONS, _revision),
     (site.SECRETS, _secret),
+    (site.KEPT_SECRETS, _secret),
     (site.NEEDS, _need),
     (site.MACHINES, _machine),
     (site.MACHINE_REPORTS, _machine_report),
@@ -402,7 +403,7 @@ _COUNTS: Final[tuple[tuple[Table[Any], int], ...]] = (
     (ACTIVATIONS, ACTIVATIONS_MAX),
     (GROUP_METHODS, GROUPS_MAX),
     (site.PARTS, site.PARTS_MAX),
-    (site.REVISIONS, site.REVISIONS_KEPT),
+    (site.REVISIONS, site.REVISIONS_KEPT + 1),
     (site.SECRETS, site.SECRETS_MAX),
     (site.MACHINES, site.MACHINES_MAX),
 )

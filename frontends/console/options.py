@@ -11,7 +11,9 @@ class ConsoleOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """The `[console]` table. `ldap` is the directory that checks staff passwords after a code, as for RADIUS.
 
     Without `networks`, the console answers everyone. The site file fills in the private ranges.
+    `own_host_name`: no other service has the console's host name, so its cookie is bound to that name, not to a path.
     """
 
     ldap: LdapTables = None
+    own_host_name: bool = False
     networks: Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)] | None = None

@@ -55,7 +55,8 @@ def console_service(options: ConsoleOptions, site: Site) -> Service:
     """Build the console's routes. Raises ConfigurationError."""
     client = cast("Client", site.cluster)  # tests have a substitute
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, client, site.log)
-    console = Console(site, Visits(site.forms, Console.service, Visit, VISIT_S), client, passwords)
+    visits = Visits(site.forms, Console.service, Visit, VISIT_S, "/" if options.own_host_name else "/console")
+    console = Console(site, visits, client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())
     networks = tuple(parse_network(each, "console.networks") for each in options.networks or ()) or None
     return Service("console", (*pages, Route("/", console_start)), uploads=(IMPORT,), networks=networks)

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Final, Literal
 from urllib.parse import urlsplit
@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 from cluster.state.site.declarations import ROUTES
 from cluster.state.site.records import ISSUED
 from frontends.site.machine_options import MachineOptions
-from frontends.site.reading import Reference, SiteError, Tables
+from frontends.site.reading import Reference, SiteError, Tables, uses_in
 from frontends.site.schema import LETS_ENCRYPT
 
 CERTIFICATE_OPTIONS: Final = ("certificate_file", "key", "acme")
@@ -30,7 +30,7 @@ class Derived(Reference):
 
 @dataclass(frozen=True, slots=True)
 class Entrance:
-    """One host name of a machine. `table`: "web" or "app". `given`: its CERTIFICATE_OPTIONS from the site file."""
+    """One host name of a machine. `table`: "web", "app" or "console". `given`: its CERTIFICATE_OPTIONS."""
 
     table: str
     host: str
@@ -78,10 +78,16 @@ def _is_loopback(listen: str) -> bool:
     return False
 
 
+def console_url(tables: Tables) -> str:
+    """The console's own URL, or "" if it shares that of the other pages."""
+    return str(tables.get("web", {}).get("console_url", ""))
+
+
 def entrances_of(tables: Tables, services: Collection[str], machine: MachineOptions) -> list[Entrance]:
     """Those of a machine that runs these services. Raises SiteError."""
     found = []
-    if pages := tuple(each for each in ROUTES if each in services):
+    apart = {"console"}.intersection(services) if console_url(tables) else set()
+    if pages := tuple(each for each in ROUTES if each in services and each not in apart):
         if "web" not in tables:
             advice = 'add the table [web], with address = "https://mfa.example.org"'
             raise SiteError(f"web.address: {' and '.join(sorted(pages))} can't be served without it", advice=advice)
@@ -95,12 +101,31 @@ def entrances_of(tables: Tables, services: Collection[str], machine: MachineOpti
             if machine.haproxy and not machine.app_listen:
                 app = _entrance(tables, "app", ("app",), found[0].listen)
         found.append(app)
+    if apart:
+        found.append(_console_entrance(tables, machine, found))
     return found
 
 
+def _console_entrance(tables: Tables, machine: MachineOptions, others: Collection[Entrance]) -> Entrance:
+    """The console shares neither its host name nor its key, since machines with other pages could then pose as it."""
+    console = _entrance(tables, "console", ("console",), machine.console_listen)
+    for name in ("web", "app"):
+        if name in tables and urlsplit(tables[name]["address"]).hostname == console.host:
+            advice = "give the console a host name of its own, such as https://admin.mfa.example.org"
+            raise SiteError(f"web.console_url: this is the host name of [{name}]", advice=advice)
+    elsewhere = uses_in(tables | {"console": {}})
+    if (key := console.given.get("key")) and key.name in elsewhere:
+        advice = "add a certificate_file and key that only the console uses, or the table [console.acme]"
+        raise SiteError("console.key: with console_url, the console needs a key of its own", advice=advice)
+    beside = next((each for each in others if each.port == console.port), None)
+    if beside and machine.haproxy and not machine.console_listen:
+        return replace(console, listen=beside.listen)
+    return console
+
+
 def _entrance(tables: Tables, name: str, services: tuple[str, ...], listen: tuple[str, ...]) -> Entrance:
-    """The app gets the certificate options of `[web]`, unless it has any of its own."""
-    address = urlsplit(tables[name]["address"])
+    """The app and the console get the certificate options of `[web]`, unless they have any of their own."""
+    address = urlsplit(console_url(tables) if name == "console" else tables[name]["address"])
     try:
         host, port = address.hostname or "", address.port or 443
     except ValueError:

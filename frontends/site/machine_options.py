@@ -12,7 +12,7 @@ Listen = Annotated[tuple[str, ...], Meta(max_length=16)]
 class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """`host`: the name by which gateways reach this machine. `node`: the configuration file of its node, if any.
 
-    Without `web_listen` and `app_listen`, those programs listen on all IPv4 addresses, at the port of their URL.
+    `web_listen`, `app_listen` and `console_listen` default to all IPv4 addresses, at the port of each URL.
     `haproxy`: whether it stands in front of them; by default under systemd. It answers ACME at `http_listen`.
     The site's `backups.directory` must be in one of the `backup_folders`.
     `mailbox` is for `watchword up`.
@@ -24,6 +24,7 @@ class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     ldap_listen: Listen = ("0.0.0.0:636", "0.0.0.0:389")
     web_listen: Listen = ()
     app_listen: Listen = ()
+    console_listen: Listen = ()
     http_listen: Listen = ("0.0.0.0:80",)
     haproxy: bool | None = None
     calls_address: str = ""

@@ -12,6 +12,7 @@ import msgspec
 from msgspec import NODEFAULT, Meta, Struct, field
 
 from cluster.node.configuration.options import BackupOptions
+from cluster.state.site import declarations
 from cluster.state.site.declarations import CONNECTORS, LOOK, SERVICES, Service
 from connectors.configuration import Secret
 from connectors.directory import options as directory
@@ -40,7 +41,7 @@ FILES: Final = frozenset(
 FOLDERS: Final = frozenset({"templates", "prompts"})
 # A stored password is bound to these options of its table, and of the tables around it. DESTINATIONS name the servers
 # that get it. ROUTES decide who else could read it: on the network, or because an HTTP request puts it into a message.
-DESTINATIONS: Final = ("servers", "server", "host", "url")
+DESTINATIONS: Final = declarations.DESTINATIONS
 ROUTES: Final = (
     *("port", "proxy", "outbound_proxy", "provider", "tenant", "token_url"),
     *("tls", "transport", "allow_plain", "unencrypted", "ca_file"),
@@ -100,6 +101,7 @@ def _service_table(name: str) -> type[Struct]:
 
 
 _ADDRESS: Final[Field] = ("address", *_of(WebOptions, only={"base"})[0][1:])
+_CONSOLE_URL: Final[Field] = ("console_url", _ADDRESS[1] | None, None)
 _TLS: Final[list[Field]] = [*_of(WebOptions, only={"certificate_file", "key"}), ("acme", AcmeOptions | None, None)]
 _NETWORKS: Final[Field] = ("networks", Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)], PRIVATE)
 _ASKS_PASSWORD: Final[Field] = ("ask_password", bool, True)
@@ -117,9 +119,17 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "organization": _table("organization", ("name", Text, ""), *_of(WebOptions, only=LOOK)),
     "proxy": _table("proxy", ("address", Annotated[Proxy, Meta(min_length=1)], NODEFAULT)),
     "directory": DIRECTORY,
-    "web": _table("web", _ADDRESS, *_TLS, *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level"})),
+    "web": _table(
+        "web",
+        _ADDRESS,
+        _CONSOLE_URL,
+        *_TLS,
+        *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level"}),
+    ),
     "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD),
-    "console": _table("console", *_of(ConsoleOptions, but={"ldap", "networks"}), _NETWORKS, _ASKS_PASSWORD),
+    "console": _table(
+        "console", *_of(ConsoleOptions, but={"ldap", "networks", "own_host_name"}), _NETWORKS, _ASKS_PASSWORD, *_TLS
+    ),
     "api": _table("api", *_of(ApiOptions, optional={"networks"})),
     "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),
     "radius": _service_table("radius"),

@@ -20,7 +20,7 @@ from frontends.errors import ConfigurationError
 from frontends.ldap_proxy import options as ldap
 from frontends.radius.options import can_share_address
 from frontends.site import offsite, schema
-from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, entrances_of, haproxy_options
+from frontends.site.browsers import CERTIFICATE_OPTIONS, Entrance, console_url, entrances_of, haproxy_options
 from frontends.site.haproxy import HaproxyOptions, socket_of
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import Reference, SiteError, Tables, check_as, plain, tables_in, uses_in
@@ -63,6 +63,7 @@ def validated(data: bytes) -> Tables:
     _check_directories(tables)
     _check_networks(tables)
     _check_look(tables)
+    _check_console(tables)
     _check_offsite(tables.get("backups", {}))
     for program in programs_of(tables, SERVICE_ROLES, MachineOptions(), PurePath()):
         check_as(program.options, OPTIONS[program.command], program.name)
@@ -77,6 +78,13 @@ def _check_look(tables: Tables) -> None:
         check_accent(tables.get("organization", {}).get("accent_color", ""))
     except ConfigurationError as error:
         raise SiteError(f"organization.{error.problem}", advice=error.advice) from error
+
+
+def _check_console(tables: Tables) -> None:
+    for option in CERTIFICATE_OPTIONS:
+        if option in tables.get("console", {}) and not console_url(tables):
+            advice = "add console_url to the table [web], or remove this option"
+            raise SiteError(f"console.{option}: the console has no host name of its own", advice=advice)
 
 
 def _check_offsite(backups: Tables) -> None:
@@ -331,20 +339,22 @@ def state_of(pages: Collection[str]) -> str:
 def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tables:
     """The options of a web program, except where it listens and its certificate."""
     shared = tables.get("web", {})
-    options = {option: shared[option] for option in shared.keys() - {"address", *CERTIFICATE_OPTIONS}}
+    options = {option: shared[option] for option in shared.keys() - {"address", "console_url", *CERTIFICATE_OPTIONS}}
     options |= _organization(tables) | {"state_keys": _keys(state_of(pages))}
     if "app" in pages:
         options.pop("pins", None)
         return options | {"base": tables["app"]["address"], "app": {"store_app": tables["app"].get("store_app", False)}}
     options["base"] = shared["address"]
     for name in {"portal", "console"} & set(pages):
-        own = dict(tables[name])
+        own = _only(tables[name], tables[name].keys() - CERTIFICATE_OPTIONS)
         checks = _password_checks(tables) if own.pop("ask_password", True) else []
         options[name] = own | ({"ldap": checks} if checks else {})
     if "api" in pages:
         options["api"] = _only(tables.get("console", {}), ["networks"]) | tables["api"]
     if "console" in pages:
         options["console"].setdefault("networks", [*PRIVATE])
+        if url := console_url(tables):
+            options["base"], options["console"]["own_host_name"] = url, True
     if "plugins" in pages:
         clients = [{"name": name, **each} for name, each in _applications(tables, "plugin")]
         options["plugins"] = {**tables.get("plugins", {}), "clients": clients}

@@ -122,8 +122,8 @@ class Organization(Site):
         options = (await portal.add_device(session, self_service.DEVICE_TYPE_PASSKEY)).passkey_options
         return browser, (await portal.confirm_device(session, passkey=browser.create(options))).token_id
 
-    async def signed(self, browser: Browser) -> str:
-        return browser.get(await self.frontend.begin_passkey())
+    async def signed(self, browser: Browser, role: str = "frontend") -> str:
+        return browser.get(await self.role(role).begin_passkey())
 
     async def manage(self, site: str = "", **applications: list[str]) -> None:
         """Store a site with these services, each with its applications."""

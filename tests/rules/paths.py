@@ -176,7 +176,8 @@ class Paths:
     async def _opens(self, browser: httpx.AsyncClient, path: str, user: str, method: str) -> str:
         """The cluster opens the session, and the pages can do nothing without one."""
         before = len(self.org.node.recorded)
-        form = {"user": user, "attempt": secrets.token_hex(8), **await self._proof(user, method)}
+        proof = await self._proof(user, method, role="console" if path.startswith("/console") else "portal")
+        form = {"user": user, "attempt": secrets.token_hex(8), **proof}
         assert (await browser.post(path, data=form)).status_code == 303
         return method * any(each.kind.endswith("_opened") for each in self.org.node.recorded[before:])
 
@@ -214,9 +215,9 @@ class Paths:
         before = latest()
         return lambda: "" if latest() == before else self.org.node.state.read(CHALLENGES, latest()).answer
 
-    async def _proof(self, user: str, method: str, texted: str = "") -> dict[str, str]:
+    async def _proof(self, user: str, method: str, texted: str = "", role: str = "frontend") -> dict[str, str]:
         if method == "PASSKEY":
-            return {"passkey": await self.org.signed(self._browsers[user])}
+            return {"passkey": await self.org.signed(self._browsers[user], role)}
         code = texted if method == "TEXT_MESSAGE" else self.org.code(user)
         return {"code": code} if code else {}
 

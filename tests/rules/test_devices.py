@@ -45,7 +45,7 @@ async def counts(org: Organization, passkey: Browser) -> bool:
 
 
 async def added_with(org: Organization, passkey: Browser) -> Browser:
-    opened = await org.role("portal").open_session(passkey=await org.signed(passkey))
+    opened = await org.role("portal").open_session(passkey=await org.signed(passkey, "portal"))
     return (await org.add_passkey(opened.session))[0]
 
 

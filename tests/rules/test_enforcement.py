@@ -256,7 +256,7 @@ async def test_a_rule_for_passkeys_accepts_none_that_weaker_proofs_have_added(or
         return (await org.frontend.verify("anna", passkey=await org.signed(browser), access=WIKI)).accepted
 
     async def added_with(browser: object) -> tuple[object, str]:
-        return await org.add_passkey((await portal.open_session(passkey=await org.signed(browser))).session)
+        return await org.add_passkey((await portal.open_session(passkey=await org.signed(browser, "portal"))).session)
 
     by_link, _ = await org.add_passkey(await org.session_by_link("anna"))
     assert await counts(by_link)
@@ -285,7 +285,7 @@ async def test_the_console_replaces_rules_only_after_a_recent_passkey(org: Organ
     console = org.role("console")
     anna = console.with_session((await console.sign_in_staff("anna", passcode=org.code("anna"))).session)
     assert await reason(anna.replace_rules(rule().encode())) == "PASSKEY_NEEDED"
-    anna = console.with_session((await console.sign_in_staff(passkey=await org.signed(browser))).session)
+    anna = console.with_session((await console.sign_in_staff(passkey=await org.signed(browser, "console"))).session)
     assert (await anna.replace_rules(rule().encode())).revision == 1
     assert (await anna.explain_rules("anna", "wiki")).rule == "One"
     org.node.now_ms += 11 * 60_000

@@ -67,7 +67,7 @@ async def test_all_devices_that_rest_on_a_password_need_approval_for_the_console
     await org.apply(ENROLL)
     link = await oidc.request_setup_link(GINA, by_email=False)
     browser, first = await org.add_passkey(await session_for(org, link.secret))
-    opened = await org.role("portal").open_session(passkey=await org.signed(browser))
+    opened = await org.role("portal").open_session(passkey=await org.signed(browser, "portal"))
     _, second = await org.add_passkey(opened.session)
     await org.operator.set_user_role("gina", administration.ROLE_HELPDESK)
     waiting = [each for user in await org.operator.list_approvals("gina") for each in user.token_ids]

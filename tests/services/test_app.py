@@ -286,18 +286,20 @@ async def test_what_is_signed_in_the_app_signs_in_nowhere_else(people: People, s
     portal = self_service_pb2_grpc.SelfServiceStub(server.channel("portal"))
     frontend = authentication_pb2_grpc.AuthenticationStub(server.channel("frontend"))
 
-    async def options() -> str:
-        answer = await people.ask(frontend.BeginPasskey, authentication_pb2.BeginPasskeyRequest)
+    async def options(role: str) -> str:
+        asking = authentication_pb2_grpc.AuthenticationStub(server.channel(role))
+        answer = await people.ask(asking.BeginPasskey, authentication_pb2.BeginPasskeyRequest)
         return str(answer.options)
 
-    passkey = phone.browser.get(await options())
+    passkey = phone.browser.get(await options("frontend"))
     verified = await people.ask(frontend.Verify, authentication_pb2.VerifyRequest, user_id="anna", passkey=passkey)
     assert verified.decision == authentication_pb2.DECISION_REJECT, "signed in with an answer for the app"
+    passkey = phone.browser.get(await options("portal"))
     opened = await people.ask(portal.OpenSession, self_service_pb2.OpenSessionRequest, passkey=passkey)
     assert opened.decision == authentication_pb2.DECISION_REJECT
     phone.browser.origin = PORTAL  # the same phone at the portal's own address
     opened = await people.ask(
-        portal.OpenSession, self_service_pb2.OpenSessionRequest, passkey=phone.browser.get(await options())
+        portal.OpenSession, self_service_pb2.OpenSessionRequest, passkey=phone.browser.get(await options("portal"))
     )
     assert opened.decision == authentication_pb2.DECISION_REJECT, "an activation code was enough for a passkey"
 

@@ -9,7 +9,15 @@ from demo.telephones.passkey import Browser
 from frontends.site import editable, services
 from tests.services.test_self_service import ORIGIN, People, enrolled, node, people, refused
 from watchword.v1 import administration_pb2 as administration
-from watchword.v1 import authentication_pb2, console_pb2, console_pb2_grpc, settings_pb2, site_pb2, site_pb2_grpc
+from watchword.v1 import (
+    authentication_pb2,
+    authentication_pb2_grpc,
+    console_pb2,
+    console_pb2_grpc,
+    settings_pb2,
+    site_pb2,
+    site_pb2_grpc,
+)
 from watchword.v1 import self_service_pb2 as portal
 
 __all__ = ["node", "people"]  # the fixtures
@@ -52,7 +60,8 @@ async def desk(people: People) -> Desk:
     alone = settings_pb2.Settings(console_code_alone=True)
     await ask(people.administration.SetSettings, settings_pb2.SetSettingsRequest, settings=alone)
     people.pass_time(30)
-    options = (await ask(people.frontend.BeginPasskey, authentication_pb2.BeginPasskeyRequest)).options
+    asking = authentication_pb2_grpc.AuthenticationStub(people.server.channel("console"))
+    options = (await ask(asking.BeginPasskey, authentication_pb2.BeginPasskeyRequest)).options
     sign_in = console.SignIn, console_pb2.StaffSignInRequest
     desk.by_passkey = (await ask(*sign_in, passkey=browser.get(options))).session
     desk.by_code = (await ask(*sign_in, user_id="anna", passcode=people.code(otp))).session

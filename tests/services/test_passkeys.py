@@ -14,6 +14,7 @@ from tests.services.running_server import RunningServer
 from tests.services.test_self_service import CONFIRMED, ORIGIN, People, enrolled, node, people, refused
 from watchword.v1 import (
     authentication_pb2,
+    authentication_pb2_grpc,
     challenges_pb2,
     challenges_pb2_grpc,
     people_pb2,
@@ -42,7 +43,8 @@ async def test_passkeys(people: People) -> None:
     assert done.outcome == CONFIRMED
     assert "anna" not in str(browser.handle)
 
-    options = (await people.ask(people.frontend.BeginPasskey, authentication_pb2.BeginPasskeyRequest)).options
+    at_portal = authentication_pb2_grpc.AuthenticationStub(people.server.channel("portal"))
+    options = (await people.ask(at_portal.BeginPasskey, authentication_pb2.BeginPasskeyRequest)).options
     assert "anna" not in options
     answer = browser.get(options)
     opened = await people.open(passkey=answer)
@@ -70,7 +72,7 @@ async def test_passkeys(people: People) -> None:
         {"user_id": "ben"},
     ):
         assert await verify(**wrong) == (False, 0), wrong
-    old = browser.get((await people.ask(people.frontend.BeginPasskey, authentication_pb2.BeginPasskeyRequest)).options)
+    old = browser.get((await people.ask(at_portal.BeginPasskey, authentication_pb2.BeginPasskeyRequest)).options)
     people.pass_time(6 * 60 + 1)
     assert not (await people.open(passkey=old)).session
     for text in ("no JSON", "[]", "{}", '{"id": 1}', "[" * 9_000):

@@ -23,5 +23,5 @@ async def test_the_administrators_link_leads_into_the_console(tmp_path: Path) ->
         assert session, "the link does not work"
         assert not org.node.state.read(USER_MAILS, b"anna"), "an email would replace the link"
         browser, _ = await org.add_passkey(session)
-        signed_in = await org.role("console").sign_in_staff(passkey=await org.signed(browser))
+        signed_in = await org.role("console").sign_in_staff(passkey=await org.signed(browser, "console"))
         assert signed_in.role == administration.ROLE_OPERATOR

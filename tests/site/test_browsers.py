@@ -153,10 +153,10 @@ def certificates(site):
     return json.loads(site.command("status", "--json").stdout)["certificates"]
 
 
-def with_acme(site, ca, more=""):
+def with_acme(site, ca, more="", web=""):
     site.run("secret", "set", "pebble", "--file", ca.ca_file)
     acme = f'directory = "{ca.directory}"\nca_file = "secret:pebble"\nemail = "it@example.org"\nproxy = "none"\n'
-    done = site.apply(f'[web]\naddress = "https://{HOST}"\n[web.acme]\n{acme}[portal]\n{more}')
+    done = site.apply(f'[web]\naddress = "https://{HOST}"\n{web}[web.acme]\n{acme}[portal]\n{more}')
     assert done.returncode == 0, done.stderr
 
 
@@ -192,6 +192,22 @@ def test_one_port_leads_to_each_service_with_a_certificate_from_acme(tmp_path):
         with socket.create_connection(("127.0.0.1", machine.http_port), timeout=60) as slow:
             slow.sendall(b"GET / HTTP/1.1\r\n")
             assert b" 408 " in slow.recv(100)
+
+
+@pytest.mark.long
+def test_the_console_gets_its_own_name_and_certificate(tmp_path):
+    program("haproxy", "haproxy")
+    admin = f"admin.{HOST}"
+    with Site(tmp_path, haproxy=True) as site, pebble(tmp_path / "ca", site.machines[0].http_port) as ca:
+        (machine,) = site.machines
+        with_acme(site, ca, "[console]\n", f'console_url = "https://{admin}"\n')
+        until_issued(site, 2)
+        assert get(machine, "/console/sign-in", ca.root, admin).status_code == 200
+        assert get(machine, "/", ca.root, admin).headers["location"].startswith("/console")
+        assert get(machine, "/console/sign-in", ca.root).status_code == 404
+        assert get(machine, "/", ca.root).status_code == 200
+        code = json.loads(site.command("machine", "code", "--without-node", "--services", "portal", "--json").stdout)
+        site.run("machine", "revoke-code", code["id"])
 
 
 @pytest.mark.long

@@ -130,13 +130,15 @@ def test_an_operator_adds_changes_and_removes_applications() -> None:
     assert b'# The gateway in Berlin\n[applications.berlin]\nkind = "radius"\naddresses = ["192.0.2.9"]' in desk.file
     assert desk.secret("berlin") == b"the value of berlin"
     assert desk.change("berlin", Application("radius", ("192.0.2.9",)), new_secret=True) == "ok"
-    assert not desk.stores(b"the value of berlin")
+    assert desk.secret("berlin") != b"the value of berlin"
     assert [desk.change(name, None) for name in ("berlin", "vpn", "wiki")] == ["ok"] * 3
     assert b"Berlin" not in desk.file
     assert b"# It stays open when we are down." in desk.file
     assert desk.secret("berlin") is None
     assert "directory" not in desk.state.read(NEEDS, b"radius").secrets
     desk.check()
+    assert Site.activate(desk).code is Code.OK  # until a certificate writes a revision, the value is kept for a revert
+    assert not desk.stores(b"the value of berlin")
 
 
 def test_only_an_operator_with_a_recent_passkey_changes_applications() -> None:

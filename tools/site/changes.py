@@ -11,8 +11,10 @@ import msgspec
 
 from cluster.services.site.secret_values import generated_value
 from cluster.state.site import directories
-from cluster.state.site.records import GENERATED
+from cluster.state.site.declarations import SERVICES
+from cluster.state.site.records import GENERATED, GUARDED_SINCE
 from frontends.site import editable, services
+from frontends.site.browsers import console_url
 from frontends.site.reading import SiteError, Tables
 from tools.cluster import settings as setting_words
 from tools.cluster.services_view import is_pending, is_silent, problems_of
@@ -20,7 +22,7 @@ from tools.output import Output
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.settings_pb2 import Settings
-from watchword.v1.site_pb2 import ListMachinesResponse
+from watchword.v1.site_pb2 import KeptWithRevision, ListMachinesResponse
 
 POLL_S: Final = 0.2
 WAIT_S: Final = 120.0  # for each machine: longer than it may take to check, stop and start a program
@@ -51,10 +53,21 @@ async def check_secrets(client: Client, tables: Tables, *, coming: Collection[st
     return missing
 
 
-async def activate(client: Client, text: str, replaces: int) -> int:
+async def check_cluster(client: Client, tables: Tables) -> None:
+    """Raises FailedPrecondition if the site needs a command version that the cluster does not have yet."""
+    needed = {name: SERVICES[name].since for name in services.services_in(tables)}
+    needed |= {"console_url": GUARDED_SINCE} if console_url(tables) else {}
+    version = (await client.get_status()).command_version
+    for name, since in needed.items():
+        if version < since:
+            problem = f"{name} needs command version {since}, and the cluster has {version}"
+            raise FailedPrecondition(problem, reason="CLUSTER_VERSION", advice="finish the upgrade of all nodes first")
+
+
+async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevision | None = None) -> int:
     """Validate a site file, generate the keys that it needs, and store it as the next revision. Returns its number."""
     tables = services.validated(text.encode())
-    for name in await check_secrets(client, tables):
+    for name in await check_secrets(client, tables, coming=kept.secrets if kept else ()):
         try:
             await client.set_secret(name, new_value(name), 0)
         except FailedPrecondition as error:
@@ -64,7 +77,9 @@ async def activate(client: Client, text: str, replaces: int) -> int:
     if (await client.get_status()).command_version >= directories.SINCE:
         connectors = services.all_options_of("directory", tables)
         needs["directories"] = [each["lease"] for each in connectors]
-    return await client.activate_site(text.encode(), msgspec.json.encode(needs), replaces)
+    return await client.activate_site(
+        text.encode(), msgspec.json.encode(needs), replaces, restore_kept=kept is not None
+    )
 
 
 async def store_secret(client: Client, name: str, value: bytes) -> None:
@@ -85,6 +100,10 @@ def settings_to_change(wanted: Mapping[str, Any], tables: Tables, present: Mappi
                 values["passkey_origins"] = tables["web"]["address"]
     if "app" in tables and not (present["app_address"] or values.get("app_address")):
         values["app_address"] = tables["app"]["address"]
+    domain = values.get("passkey_domain", present["passkey_domain"])
+    if (url := console_url(tables)) and domain and not f".{urlsplit(url).hostname}".endswith(f".{domain}"):
+        advice = f"use a name below it, such as https://admin.{domain}"
+        raise SiteError(f"web.console_url: passkeys work only in the domain {domain}", advice=advice)
     words = [
         word
         for name, value in values.items()

@@ -15,9 +15,11 @@ from watchword.errors import FailedPrecondition
 if TYPE_CHECKING:
     from frontends.site.texts import Written
     from watchword.client import Client
+    from watchword.v1.site_pb2 import KeptWithRevision
 
 site = group("site", "The configuration of all services, in one file that the cluster stores.")
 
+DESTINATIONS_HEADING = "Review who receives backups, passwords or other data:"
 DryRunOption = Annotated[bool, typer.Option("--dry-run", help="Only check it, and show what would change.")]
 
 
@@ -74,7 +76,7 @@ async def apply(
 
     Exit codes: 1 if another operator was first, or if the change has failed on a machine; 2 if the file is wrong.
 
-    With --json: {"revision", "changed", "diff"}
+    With --json: {"revision", "changed", "diff", "destinations"}
     """
     from frontends.site import texts
 
@@ -83,8 +85,11 @@ async def apply(
         return await apply_written(client, given, session.output, dry_run=dry_run)
 
 
-async def apply_written(client: "Client", given: "Written", output: Output, *, dry_run: bool = False) -> ExitCode:
-    """Do what `site apply` does."""
+async def apply_written(
+    client: "Client", given: "Written", output: Output, *, dry_run: bool = False, kept: "KeptWithRevision | None" = None
+) -> ExitCode:
+    """Do what `site apply` does. `kept`: the secrets and rules to restore with the file."""
+    from cluster.services.site.file_facts import facts_of
     from frontends.site import services, texts
     from tools.cluster.settings import as_text, settings_document
     from tools.site import changes
@@ -101,29 +106,48 @@ async def apply_written(client: "Client", given: "Written", output: Output, *, d
             reason="SITE_CHANGED",
             advice="get the present file with `watchword site show`, and make your change there",
         )
-    await changes.check_secrets(client, tables)
+    await changes.check_cluster(client, tables)
+    await changes.check_secrets(client, tables, coming=kept.secrets if kept else ())
     rule_lines, rules_revision = await _checked_rules(client, given, output)
     after = settings_document(settings)
     names = [field.name for field, _ in settings.ListFields()]
     diff = [*lines, *(f"setting {name}: {as_text(before[name])} -> {as_text(after[name])}" for name in names)]
-    diff += rule_lines
+    diff += rule_lines + (await _restored(client, kept) if kept else [])
+    facts = facts_of(present.file, given.text.encode())
+    destinations = [*(f"-{each}" for each in facts.removed), *(f"+{each}" for each in facts.added)]
     if not output.as_json:
         output.answer({}, *(f" {line}" for line in diff))
+        if destinations:
+            output.answer({}, "", DESTINATIONS_HEADING, *(f" {line}" for line in destinations), "")
     revision = present.revision
     # The same file again makes machines retry, for example after a port was freed.
-    is_new = bool(lines) or any(each.report.problem for each in (await client.list_machines()).machines)
+    is_new = bool(lines or kept) or any(each.report.problem for each in (await client.list_machines()).machines)
     if not dry_run and names:
         await client.set_settings(settings)
     if not dry_run and is_new:
-        revision = await changes.activate(client, given.text, present.revision)
+        revision = await changes.activate(client, given.text, present.revision, kept)
+        if kept and (rules := await client.get_rules()).active_revision < rules.revision:
+            output.note("warning: the access rules wait for their directory groups: check `watchword status`")
         if single := list(changes.single_servers(await changes.taken(client, output))):
             output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
     if not dry_run and rule_lines:
         await replaced(client, given.rules or "", rules_revision, output)
     verdict = "The file is valid. Nothing was changed." if dry_run else f"Revision {revision} is active."
     document = {"revision": revision, "changed": not dry_run and bool(is_new or names or rule_lines), "diff": diff}
+    document["destinations"] = destinations
     output.answer(document, verdict if is_new or names or rule_lines else "There is nothing to change.")
     return ExitCode.OK
+
+
+async def _restored(client: "Client", kept: "KeptWithRevision") -> list[str]:
+    """The lines that show which secrets and rules `site revert` restores."""
+    from frontends.site import texts
+
+    lines = [f"secret {name}: back to its value before the console changed it" for name in kept.secrets]
+    if kept.HasField("rules"):
+        present = (await client.get_rules()).file
+        lines += texts.difference(present.decode(errors="replace"), kept.rules.decode(errors="replace"))
+    return lines
 
 
 async def _checked_rules(client: "Client", given: "Written", output: Output) -> tuple[list[str], int]:
@@ -222,7 +246,9 @@ async def check(session: Session) -> ExitCode:
 
 @command(site, "history", has_table=True)
 async def history(session: Session) -> ExitCode:
-    """List the last 20 revisions of the site file.
+    """List the stored revisions of the site file.
+
+    These are the last 20, and the last one that a certificate wrote.
 
     With --json: {"revisions": [{"revision", "at_ms", "by"}]}
     """
@@ -242,12 +268,16 @@ async def revert(
     revision: Annotated[int, typer.Argument(min=1, metavar="N", help="From `site history`.", show_default=False)],
     dry_run: DryRunOption = False,
 ) -> ExitCode:
-    """Apply an earlier revision again. Secrets, settings and access rules keep their present values.
+    """Apply an earlier revision again.
 
-    With --json: {"revision", "changed", "diff"}
+    The last revision that a certificate wrote also gets back the secrets and access rules that were changed in the
+    console since. Other secrets and rules, and all settings, keep their present values.
+
+    With --json: {"revision", "changed", "diff", "destinations"}
     """
     from frontends.site.texts import Written
 
     async with session.client() as client:
-        text = (await client.get_site(revision)).file.decode(errors="replace")
-        return await apply_written(client, Written(text, {}), session.output, dry_run=dry_run)
+        found = await client.get_site(revision)
+        given, kept = Written(found.file.decode(errors="replace"), {}), found.kept if found.HasField("kept") else None
+        return await apply_written(client, given, session.output, dry_run=dry_run, kept=kept)

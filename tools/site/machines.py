@@ -1,24 +1,28 @@
 """`watchword machine …`: the machines whose agents run the site's services."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from cluster.state.site.declarations import SERVICES
+from cluster.state.site.declarations import SERVICES, has_pages_without_console, services_at
 from tools.nodes.commands import LocationOption
-from tools.output import ExitCode, continued, shown_path
+from tools.output import ExitCode, Output, continued, shown_path
 from tools.session import Session, command, group
+from tools.times import moment
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from watchword.client import Client
+    from watchword.v1.site_pb2 import ListMachinesResponse
 
 machine = group("machine", "The machines that run the site's services.")
 
 CLIENT: Final = "client"  # in an agent's directory, the folder with its profile
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="The machine's name.", show_default=False)]
+WITH_NODE: Final = "a node, with all data and the key-encryption key"
 SERVICES_HELP: Final = f"The services that it may run, separated by commas: {', '.join(SERVICES)}. Or all, or none."
 
 
@@ -104,22 +108,100 @@ async def code(
     The code is valid for an hour; keep it secret until then. Without --services, a new machine may run all. A new
     machine must reach TCP port 7403 of the node, which is its port for clients plus 3.
 
-    With --json: {"code", "server", "machines", "with_node"}
+    With --json: {"code", "server", "machines", "with_node", "id"}
 
     For example: watchword machine code --without-node --services portal,app
     """
-    from tools.nodes.join_codes import bootstrap_address, create_code
+    from cluster.state.members.join_codes import id_of
+    from tools.nodes.join_codes import bootstrap_address, create_code, decode
 
     allowed = _services_of_new(services)
     async with session.client() as client:
+        allowed = await _available(client, allowed)
         text = await create_code(client, machines=machines, with_node=not without_node, services=allowed)
         server = bootstrap_address((await client.get_status()).node.address)
+        _warn_of_console(await client.list_machines(), allowed, session.output)
+    code_id = id_of(sha256(decode(text)[1]).digest())
     session.output.answer(
-        {"code": text, "server": server, "machines": machines, "with_node": not without_node},
+        {"code": text, "server": server, "machines": machines, "with_node": not without_node, "id": code_id},
+        f"This code grants {_grants(allowed or SERVICES) if without_node else WITH_NODE}.",
+        f"To revoke it, run: watchword machine revoke-code {code_id}",
         f"Within an hour, run this on {'the' if machines == 1 else 'each'} new machine:",
         *continued(f"watchword join {server} {text}"),
     )
     return ExitCode.OK
+
+
+@command(machine, "codes", has_table=True)
+async def codes(session: Session) -> ExitCode:
+    """List the join codes that have not expired.
+
+    With --json: {"codes": [{"id", "expires_ms", "machines", "with_node", "services", "used_by"}]}; empty services
+    mean all
+    """
+    async with session.client() as client:
+        found = await client.list_join_codes()
+    if session.output.as_json:
+        listed = [
+            {field: getattr(each, field) for field in ("id", "expires_ms", "machines", "with_node")}
+            | {"services": [*each.services], "used_by": [*each.used_by]}
+            for each in found
+        ]
+        session.output.answer({"codes": listed})
+        return ExitCode.OK
+    rows = [
+        (
+            each.id,
+            moment(each.expires_ms),
+            f"{len(each.used_by)} of {each.machines}",
+            "yes" if each.with_node else "no",
+            " ".join(each.services) or "all",
+            " ".join(each.used_by),
+        )
+        for each in found
+    ]
+    columns = ("ID", "EXPIRES", "USED", "NODE", "SERVICES", "USED BY")
+    session.output.table(columns, rows, empty="There are no valid join codes.")
+    return ExitCode.OK
+
+
+@command(machine, "revoke-code")
+async def revoke_code(
+    session: Session,
+    code_id: Annotated[str, typer.Argument(metavar="ID", help="From `machine codes`.", show_default=False)],
+) -> ExitCode:
+    """Revoke a join code.
+
+    Machines that have joined with it stay: see `watchword machine remove`.
+
+    With --json: {"id"}
+    """
+    async with session.client() as client:
+        await client.revoke_join_code(code_id)
+    session.output.answer({"id": code_id}, f"The join code {code_id} is revoked. Machines that have joined stay.")
+    return ExitCode.OK
+
+
+async def _available(client: "Client", services: list[str]) -> list[str]:
+    """During an upgrade, "all" means the services that the cluster has so far."""
+    if services != list(SERVICES):
+        return services
+    known = services_at((await client.get_status()).command_version)
+    return [each for each in services if each in known]
+
+
+def _grants(services: Collection[str]) -> str:
+    if len(services) == len(SERVICES):
+        return "the secrets and roles of all services; --services limits them"
+    return f"the secrets and roles of {', '.join(services) or 'no service'}"
+
+
+def _warn_of_console(found: "ListMachinesResponse", services: Collection[str], output: Output) -> None:
+    if found.console_shares_name and has_pages_without_console(services):
+        output.note(
+            "warning: this machine's pages share the console's host name, so it could take over staff sessions;"
+            " add console_url to the table [web] (see docs/machines.md)"
+        )
 
 
 def _services_of_new(text: str) -> list[str]:
@@ -142,15 +224,19 @@ async def invite(
     machine's services. Without --services, a new machine may run all. Inviting a known machine again ends its earlier
     certificates, and it keeps its services.
 
-    With --json: {"name", "directory"}
+    With --json: {"name", "directory", "allowed"}
 
     For example: watchword machine invite dmz-1 --services portal,app --out dmz-1
     """
     allowed = _services_of_new(services)
     async with session.client() as client:
-        await enroll(client, name, out, session.profile().endpoints, allowed)
+        await enroll(client, name, out, session.profile().endpoints, await _available(client, allowed))
+        found = await client.list_machines()
+    granted = next(([*each.allowed] for each in found.machines if each.name == name), allowed or [*SERVICES])
+    _warn_of_console(found, granted, session.output)
     session.output.answer(
-        {"name": name, "directory": str(out.absolute())},
+        {"name": name, "directory": str(out.absolute()), "allowed": granted},
+        f"This invitation grants {_grants(granted)}.",
         f"Move {shown_path(out)} to {name}, and start its agent there:",
         f"  watchword agent --dir {shown_path(out)}",
     )
@@ -183,6 +269,7 @@ async def set_(
             await client.set_location(name, location)
             lines.append(f"{name} is at the location {location}." if location else f"{name} has no location.")
         if allowed is not None:
+            allowed = await _available(client, allowed)
             await client.set_machine(name, allowed)
             await changes.taken(client, session.output)
             lines.append(f"{name} may run: {', '.join(allowed) or 'nothing'}")

@@ -30,6 +30,7 @@ from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.challenge_ends import end_of
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, USER_CHALLENGES, Challenge, Expected
 from cluster.state.clients.records import CONNECTORS
+from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason, Refused
 from cluster.state.tokens.records import Token
 from cluster.state.users.reads import get_details
@@ -116,7 +117,7 @@ class AppService(app_pb2_grpc.AppServicer):
         return messages.BeginVisitResponse(passkey_options=self._passkeys.visit_options())
 
     async def OpenVisit(self, request: messages.OpenVisitRequest, context: Context) -> messages.OpenVisitResponse:
-        answer = await self._passkeys.check(request.passkey, origin_of(request.request_id, context), in_app=True)
+        answer = await self._passkeys.check(request.passkey, origin_of(request.request_id, context), Role.RELAY)
         command = OpenVisit(answer.token_id, answer.challenge)
         result = await self._gateway.change(command, request.request_id, context, answer.facts)
         if not result.token_id:

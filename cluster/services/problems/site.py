@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Final
 
+from cluster.state.site.declarations import has_pages_without_console
 from watchword.machines import is_pending, is_silent, offsite_url, web_certificates
 from watchword.problems import notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
@@ -16,6 +17,12 @@ DRILL_OVERDUE_MS: Final = 50 * 3_600_000  # two nights, and the timer's random d
 def of_site(found: ListMachinesResponse) -> Iterator[SiteProblem]:
     for machine in found.machines:
         yield from _of_machine(machine)
+        if found.console_shares_name and has_pages_without_console(machine.allowed):
+            text = (
+                f"{machine.name} may serve pages under the console's host name, so it could take over staff sessions:"
+                " add console_url to the table [web] with `watchword site edit`"
+            )
+            yield warning("console_shares_name", text, machine=machine.name)
     yield from _of_offsite(found)
     yield from _of_certificates(found)
     for service in found.services:

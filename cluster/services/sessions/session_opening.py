@@ -39,6 +39,7 @@ class SessionOpening:
         self._passkeys = passkeys
         self._by_code = by_code
         self._by_passkey = by_passkey
+        (self._role,) = by_passkey.ACCESS.roles
 
     async def open(self, request: Request, context: Context) -> Result | None:
         """Open a session with the request's passcode or passkey. Returns None if it has neither."""
@@ -49,7 +50,7 @@ class SessionOpening:
                 user_id, passcode = fields.user_id(request.user_id), fields.passcode("passcode", request.passcode)
                 return await self._sign_ins.verify(self._by_code(user_id, passcode, "", application, address), origin)
             case "passkey":
-                answer = await self._passkeys.check(request.passkey, origin)
+                answer = await self._passkeys.check(request.passkey, origin, self._role)
                 command = self._by_passkey("", answer.token_id, answer.challenge, application, address)
                 return await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
         return None

@@ -18,7 +18,7 @@ from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, withou
 from cluster.services.sign_in.streams import StreamLimits, VerifyStreams
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
-from cluster.state.core.records import NO_ACCESS, AccessContext
+from cluster.state.core.records import NO_ACCESS, AccessContext, Role
 from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.sign_in import commands
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation, Verify, VerifyApart, VerifyPasskey
@@ -61,7 +61,7 @@ class AuthenticationService(IdentityAuthentication):
             raise invalid("passkey", "must not be combined with a passcode or a token_id")
         user_id = fields.user_id(request.user_id)
         application, address = client_info(request.client)
-        answer = await self._passkeys.check(request.passkey, origin)
+        answer = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
         command = VerifyPasskey(user_id, answer.token_id, answer.challenge, application, address)
         return await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
 
@@ -96,7 +96,7 @@ class AuthenticationService(IdentityAuthentication):
     async def BeginPasskey(
         self, _request: messages.BeginPasskeyRequest, _context: Context
     ) -> messages.BeginPasskeyResponse:
-        return messages.BeginPasskeyResponse(options=self._passkeys.sign_in_options())
+        return messages.BeginPasskeyResponse(options=self._passkeys.sign_in_options(current_caller().identity))
 
     async def PutContinuation(
         self, request: messages.PutContinuationRequest, context: Context

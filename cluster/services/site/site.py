@@ -10,15 +10,22 @@ from grpc import aio
 from msgspec.structs import asdict
 
 from cluster.services.core import fields
+from cluster.services.core.refusals import refusal
+from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.rules.current_file import with_names
 from cluster.services.site.agents import AgentCalls, report_message, services_in
+from cluster.services.site.file_facts import facts_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
 from cluster.state.core.names import LOCATION, LOCATION_FORM
+from cluster.state.core.results import Refused
 from cluster.state.core.store import SINGLE
 from cluster.state.members import locations
 from cluster.state.members.commands import SetLocation
-from cluster.state.site import applications, machines, revisions
+from cluster.state.rules import named_users
+from cluster.state.rules.records import RULE_LISTS
+from cluster.state.site import applications, console_origin, kept, machines, revisions
 from cluster.state.site.commands import (
     ActivateSite,
     ChangeApplication,
@@ -28,11 +35,14 @@ from cluster.state.site.commands import (
     RemoveMachine,
     RemoveSecret,
     RequestCheck,
+    RevertSite,
     SetMachine,
     SetSecret,
 )
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
+    GUARDED_SINCE,
+    KEPT_SECRETS,
     KIT,
     LAST_DRILL,
     MACHINE_REPORTS,
@@ -55,6 +65,7 @@ from watchword.v1 import site_pb2 as messages
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 _DIGEST_BYTES: Final = 32
 _KIT_BYTES_MAX: Final = 768
+_FACTS_BYTES_MAX: Final = 32 * 1024
 _STEP_BYTES_MAX: Final = 32
 _VERSION_MAX: Final = 1 << 53
 
@@ -70,26 +81,29 @@ class SiteService(AgentCalls):
         self, request: messages.ActivateSiteRequest, context: Context
     ) -> messages.ActivateSiteResponse:
         replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
-        command = ActivateSite(replaces, _parts("file", request.file), _parts("needs", request.needs))
-        result = await self._gateway.change(command, request.request_id, context)
+        kind = RevertSite if request.restore_kept else ActivateSite
+        command = kind(replaces, _parts("file", request.file), _parts("needs", request.needs))
+        facts = await _packed_facts(await self._gateway.fresh(context), command)
+        result = await self._gateway.change(command, request.request_id, context, facts)
         return messages.ActivateSiteResponse(revision=command.ANSWER.of(result))
 
     async def GetSite(self, request: messages.GetSiteRequest, context: Context) -> messages.GetSiteResponse:
         state = await self._gateway.fresh(context)
-        kept = {
+        stored = {
             int.from_bytes(key, "big"): each for key in state.keys(REVISIONS) if (each := state.read(REVISIONS, key))
         }
         number = request.revision or revisions.head_of(state).revision
-        if number and number not in kept:
+        if number and number not in stored:
             raise CallError(ErrorKind.NO_SUCH_REVISION, number)
         index = applications.index_of(state)
         return messages.GetSiteResponse(
             revision=number,
-            file=content_of(state, kept[number].parts) if number else b"",
-            history=[messages.SiteRevision(number=n, at_ms=each.at_ms, by=each.by) for n, each in kept.items()],
+            file=content_of(state, stored[number].parts) if number else b"",
+            history=[messages.SiteRevision(number=n, at_ms=each.at_ms, by=each.by) for n, each in stored.items()],
             editable=sorted(index.editable),
             addable=sorted(index.offers),
             has_directory=any(each.directory is not None for each in index.offers.values()),
+            kept=await _kept_with(state, number),
         )
 
     async def ChangeApplication(
@@ -198,6 +212,7 @@ class SiteService(AgentCalls):
             offsite=self.offsite_copy(),
             revision=head.revision,
             changed_ms=head.changed_ms,
+            console_shares_name=console_origin.is_shared(state),
             services=[key.decode() for key in state.keys(NEEDS)],
             machines=[
                 messages.Machine(
@@ -212,6 +227,34 @@ class SiteService(AgentCalls):
                 if (machine := state.read(MACHINES, key))
             ],
         )
+
+
+async def _packed_facts(state: State, command: ActivateSite) -> bytes:
+    """The `generated` part of the command. Raises CallError."""
+    if command.replaces > revisions.head_of(state).revision:  # its destinations are not known yet
+        raise CallError(ErrorKind.SITE_CHANGED)
+    present = state.read(REVISIONS, revisions.key_of(command.replaces))
+    try:
+        before, after = content_of(state, present.parts if present else ()), content_of(state, command.file)
+    except Refused as refused:
+        raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
+    facts = await asyncio.to_thread(facts_of, before, after)
+    if facts.console_url:
+        refuse_newer(state, GUARDED_SINCE)
+    if len(packed := msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
+        raise invalid("file", "must change fewer servers and backup recipients at once")
+    return packed
+
+
+async def _kept_with(state: State, revision: int) -> messages.KeptWithRevision | None:
+    names, rules = [key.decode() for key in state.keys(KEPT_SECRETS)], state.read(RULE_LISTS, kept.RULES)
+    if kept.revision_of(state)[0] != revisions.key_of(revision) or not (names or rules):
+        return None
+    found = messages.KeptWithRevision(secrets=names)
+    if rules is not None:
+        users = named_users.current_names(state, rules.revision)
+        found.rules = await asyncio.to_thread(with_names, content_of(state, rules.file), users)
+    return found
 
 
 def _secret_set_with(state: State, name: str, revision: int, version: int) -> str:

@@ -4,6 +4,10 @@ A challenge consists of the minute after which it expires, random bytes, and a k
 Any node can therefore verify a response, and nothing is stored until it arrives.
 
 The Watchword app has its own origin. Signatures made there are valid only for the app, and others are not valid for it.
+The same holds for a console with `console_url`.
+
+A sign-in challenge also names the roles of the service that asked for it, in place of some random bytes. So the console
+accepts no challenge of the portal. Nodes of release 0.3.0 neither write nor read this mark.
 """
 
 import asyncio
@@ -42,9 +46,11 @@ from cluster.state.app import app_devices
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.core import expiring
+from cluster.state.core.records import Role
 from cluster.state.core.store import REQUEST_KEY, SINGLE
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import PasskeyFacts
+from cluster.state.site import console_origin
 from cluster.state.tokens.passkeys import digest_of, handle_of, token_id_of
 from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.records import USERS
@@ -56,6 +62,8 @@ _RANDOM_BYTES: Final = 16
 _MAC_BYTES: Final = 16
 _CHALLENGE_BYTES: Final = expiring.MINUTE_BYTES + _RANDOM_BYTES + _MAC_BYTES
 _SIGN_IN: Final = b"get"
+_MARK: Final = b"role"  # the next byte has a bit for each role of the service
+_ROLE_BITS: Final = {Role.FRONTEND: 1, Role.PORTAL: 2, Role.CONSOLE: 4}
 _VISIT: Final = b"visit"  # opening the app
 _APPROVAL: Final = "watchword approval"
 _ALGORITHMS: Final = (ES256.ALGORITHM, EdDSA.ALGORITHM, RS256.ALGORITHM)
@@ -99,10 +107,12 @@ class Passkeys:
         self._random_bytes = random_bytes
         self._wall_ms = wall_ms
 
-    def sign_in_options(self) -> str:
+    def sign_in_options(self, client: str) -> str:
         """Return sign-in options for any user. They list no credentials, so they do not reveal which users exist."""
+        bits = sum(_ROLE_BITS.get(each, 0) for each in self._gateway.state.roles_of(client))
         options, _ = self._server().authenticate_begin(
-            challenge=self._challenge(_SIGN_IN), user_verification=UserVerificationRequirement.REQUIRED
+            challenge=self._challenge(_SIGN_IN, _MARK + bytes([bits])),
+            user_verification=UserVerificationRequirement.REQUIRED,
         )
         return json.dumps(dict(options.public_key))
 
@@ -148,9 +158,13 @@ class Passkeys:
         )
         return json.dumps(dict(options.public_key))
 
-    async def check(self, text: str, origin: Origin, *, in_app: bool = False) -> Answer:
-        """Check the response to a sign-in, or to opening the app. Raises INVALID_ARGUMENT if it is malformed."""
-        state, server = self._gateway.state, self._server(in_app=in_app)
+    async def check(self, text: str, origin: Origin, role: Role) -> Answer:
+        """Check the response to a sign-in at a service with this role, or to opening the app, whose role is RELAY.
+
+        Raises INVALID_ARGUMENT if it is malformed.
+        """
+        in_app = role is Role.RELAY
+        state, server = self._gateway.state, self._server(in_app=in_app, in_console=role is Role.CONSOLE)
         parsed = _parsed(text)
 
         def work() -> Answer:
@@ -165,6 +179,7 @@ class Passkeys:
             right = self._is_own(challenge, _VISIT if in_app else _SIGN_IN) and (
                 not handle or (known is not None and compare_digest(handle, known.handle))
             )
+            right = right and (in_app or _was_asked_by(challenge, role))
             try:
                 server.authenticate_complete(_expected(challenge), [AttestedCredentialData(token.secret)], response)
             except (ValueError, InvalidSignature):
@@ -223,7 +238,7 @@ class Passkeys:
         except _MALFORMED:
             raise _no_answer() from None
 
-    def _server(self, *, in_app: bool = False) -> Fido2Server:
+    def _server(self, *, in_app: bool = False, in_console: bool = False) -> Fido2Server:
         settings = self._gateway.state.settings
         domain = settings.passkey_domain
         if not domain:
@@ -231,6 +246,8 @@ class Passkeys:
         if in_app and not settings.app_address:
             raise CallError(ErrorKind.NO_APP_ADDRESS)
         origins = origins_of(settings, in_app=in_app)
+        if console := console_origin.url_of(self._gateway.state):
+            origins = frozenset({console}) if in_console else origins - {console}
         server = Fido2Server(
             PublicKeyCredentialRpEntity(id=domain, name=settings.issuer),
             verify_origin=origins.__contains__,
@@ -242,16 +259,22 @@ class Passkeys:
         server.timeout = CHALLENGE_MS
         return server
 
-    def _challenge(self, purpose: bytes) -> bytes:
+    def _challenge(self, purpose: bytes, mark: bytes = b"") -> bytes:
         state = self._gateway.state
         until_ms = max(self._wall_ms(), state.position.stamp_ms) + CHALLENGE_MS
-        head = expiring.minute_after(until_ms) + self._random_bytes(_RANDOM_BYTES)
+        head = expiring.minute_after(until_ms) + mark + self._random_bytes(_RANDOM_BYTES - len(mark))
         return head + _mac(state, head, purpose)
 
     def _is_own(self, challenge: bytes, purpose: bytes) -> bool:
         """Return whether a node of this cluster created the challenge for this purpose, since the last restore."""
         head, mac = challenge[:-_MAC_BYTES], challenge[-_MAC_BYTES:]
         return len(challenge) == _CHALLENGE_BYTES and compare_digest(mac, _mac(self._gateway.state, head, purpose))
+
+
+def _was_asked_by(challenge: bytes, role: Role) -> bool:
+    """Whether a service with this role asked for the challenge. Only a node that is not upgraded yet omits the mark."""
+    rest = challenge[expiring.MINUTE_BYTES :]
+    return not rest.startswith(_MARK) or bool(rest[len(_MARK)] & _ROLE_BITS[role])
 
 
 def as_origin(url: str) -> str:

@@ -29,7 +29,7 @@ from cluster.state.members.records import (
     Admitted,
     JoinCode,
 )
-from cluster.state.site import machines
+from cluster.state.site import console_origin, machines
 from cluster.state.site.records import MACHINE_REPORTS, MACHINES
 
 ID_LENGTH: Final = 8
@@ -63,6 +63,7 @@ def create_join_code(transaction: Transaction, command: CreateJoinCode, context:
     for key in [key for key in transaction.keys(JOIN_CODES) if key not in kept]:
         transaction.delete(JOIN_CODES, key)
     services = machines.checked_services(command.services, context)
+    console_origin.check(transaction, services)
     code = JoinCode(context.now_ms + JOIN_CODE_MS, command.machines, command.with_node, services)
     transaction.write(JOIN_CODES, command.secret_digest, code)
     subject = " ".join((str(code.machines), "with_node" if code.with_node else "without_node", *services))

@@ -52,6 +52,13 @@ def follow_deletion(transaction: Transaction, user_id: str) -> None:
             _write(transaction, revision, packed, user_id, Entries((), entries.inherited + entries.own))
 
 
+def carry_over(transaction: Transaction, revision: int, new_revision: int) -> None:
+    """Keep the entries of a list with their users when the same list is stored as a new revision."""
+    for key in transaction.keys(RULE_ENTRIES):
+        if key.startswith(_key(revision)) and (entries := transaction.read(RULE_ENTRIES, key)):
+            transaction.write(RULE_ENTRIES, _key(new_revision) + key[_REVISION_BYTES:], entries)
+
+
 def tidy(transaction: Transaction) -> None:
     """Delete the records of lists that are no longer stored."""
     stored = tuple(_key(revision) for revision, _ in _lists(transaction))

@@ -41,7 +41,7 @@ from cluster.state.rules.records import (
     RuleList,
 )
 from cluster.state.sessions.records import Proof
-from cluster.state.site import contents
+from cluster.state.site import contents, kept
 from cluster.state.site.records import NEEDS, PARTS_OF_CONTENT_MAX, UPLOADS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import device_trust
@@ -136,6 +136,7 @@ def replace_rules(transaction: Transaction, command: ReplaceRules, context: Cont
     waits = not command.at_once and bool(awaited_groups(transaction, index, context.now_ms))
     if not waits and shuts_out_operators(transaction, index, context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
+    kept.before_rules_change(transaction, latest(transaction), context)
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, WAITING if waits else ACTIVE, stored)
     named_users.tidy(transaction)

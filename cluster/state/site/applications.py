@@ -20,7 +20,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.site import contents, revisions
+from cluster.state.site import contents, kept, revisions
 from cluster.state.site.commands import ChangeApplication
 from cluster.state.site.peers import has_plain_peers
 from cluster.state.site.records import (
@@ -70,6 +70,8 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     if wanted is None or not _is_offered(wanted, before, index):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     version = 0
+    if command.application is None or command.new_secret:
+        kept.before_secret_changes(transaction, name, context)
     if command.application is None:
         transaction.delete(SECRETS, name.encode())
     else:

@@ -17,7 +17,10 @@ class PutPart(Command, frozen=True):
 
 
 class ActivateSite(Command, frozen=True):
-    """Makes `file` the next revision after `replaces`. `needs` is JSON: see `revisions.Wanted`."""
+    """Makes `file` the next revision after `replaces`. `needs` is JSON: see `revisions.Wanted`.
+
+    `generated` has FileFacts, in MessagePack.
+    """
 
     KIND = 221
     SINCE = 7
@@ -27,6 +30,14 @@ class ActivateSite(Command, frozen=True):
     replaces: int
     file: Parts
     needs: Parts
+
+
+class RevertSite(ActivateSite, frozen=True):
+    """Activates the file of the kept revision again, and restores its secrets and access rules: see `kept`."""
+
+    KIND = 541
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR)
 
 
 class ChangeApplication(Command, frozen=True):

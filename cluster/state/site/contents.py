@@ -10,6 +10,7 @@ from cluster.state.rules.records import RULE_LISTS
 from cluster.state.site.commands import PutPart
 from cluster.state.site.records import (
     CONTENT_BYTES_MAX,
+    KEPT_SECRETS,
     PART_BYTES_MAX,
     PARTS,
     PARTS_MAX,
@@ -72,9 +73,10 @@ def in_use(reads: Reads) -> set[bytes]:
     for key in reads.keys(REVISIONS):
         if revision := reads.read(REVISIONS, key):
             used.update(revision.parts)
-    for key in reads.keys(SECRETS):
-        if secret := reads.read(SECRETS, key):
-            used.update(secret.parts, secret.previous)
+    for table in (SECRETS, KEPT_SECRETS):
+        for key in reads.keys(table):
+            if secret := reads.read(table, key):
+                used.update(secret.parts, secret.previous)
     for key in reads.keys(RULE_LISTS):
         if rules := reads.read(RULE_LISTS, key):
             used.update(rules.file, rules.rules)

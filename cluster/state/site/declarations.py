@@ -5,7 +5,7 @@ docs/site-reference.md follow from these. Code is given by name, so that this mo
 loads only what it runs.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
 
@@ -32,6 +32,8 @@ def _web(role: str, path: str | None, application_kind: str = "", manual: str = 
 _OF_GATEWAYS: Final = ("listen", "state_key", "clients", "ldap")
 # The options of `[organization]`, besides its name, which the web programs and the email connector all get.
 LOOK: Final = ("contact", "logo", "accent_color", "help_url")
+# The options that name outside servers, in the table of any service.
+DESTINATIONS: Final = ("servers", "server", "host", "url")
 
 # Of the services with a `path`, the first one that a machine runs also gets the requests for all other paths.
 SERVICES: Final[Mapping[str, Service]] = {
@@ -88,3 +90,8 @@ SERVICE_OF: Final = {each.application_kind: name for name, each in SERVICES.item
 def services_at(command_version: int) -> tuple[str, ...]:
     """The names of the services that a cluster of this command version has, in alphabetical order."""
     return tuple(sorted(name for name, each in SERVICES.items() if each.since <= command_version))
+
+
+def has_pages_without_console(services: Collection[str]) -> bool:
+    """Whether a machine with these services serves the host name of `[web]`, but is not trusted with the console."""
+    return "console" not in services and not ROUTES.keys().isdisjoint(services)

@@ -18,7 +18,7 @@ from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.members.records import MEMBERS
-from cluster.state.site import contents, revisions
+from cluster.state.site import console_origin, contents, revisions
 from cluster.state.site.commands import (
     AddMachine,
     DeliverSecrets,
@@ -130,6 +130,7 @@ def enroll(transaction: Transaction, name: str, wanted: tuple[str, ...], context
     key = name.encode()
     before = transaction.read(MACHINES, key) or Machine(services_at(context.command_version), 0)
     services = checked_services(wanted, context) or before.services
+    console_origin.check(transaction, services, before.services)
     head = revisions.head_of(transaction)
     enrolled_ms = max(context.now_ms, head.enrolled_ms + 1)
     transaction.write(HEAD, SINGLE, replace(head, enrolled_ms=enrolled_ms))
@@ -174,7 +175,9 @@ def _existing(reads: Reads, name: str) -> Machine:
 
 @handles(SetMachine)
 def set_machine(transaction: Transaction, command: SetMachine, context: Context) -> Result:
-    machine = replace(_existing(transaction, command.name), services=checked_services(command.services, context))
+    before = _existing(transaction, command.name)
+    machine = replace(before, services=checked_services(command.services, context))
+    console_origin.check(transaction, machine.services, before.services)
     transaction.write(MACHINES, command.name.encode(), machine)
     revisions.note_change(transaction, context)
     return context.changed("machine_changed", " ".join((command.name, *machine.services)))

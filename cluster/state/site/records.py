@@ -1,7 +1,7 @@
 """The records and tables of the site. The rules in `core.records` apply.
 
-The state treats the site file as bytes. What it must know to enforce access comes beside the file, as `Need`s
-and as an `ApplicationIndex`.
+The state treats the site file as bytes. What it must know to enforce access comes beside the file, as `Need`s,
+as an `ApplicationIndex` and as `FileFacts`.
 """
 
 import re
@@ -22,6 +22,7 @@ PARTS_MAX: Final = 10_000
 UPLOAD_MS: Final = 10 * 60_000  # an uploaded part is kept this long if no command uses it
 FRESH_MS: Final = 3_600_000
 REVISIONS_KEPT: Final = 20
+GUARDED_SINCE: Final = 8  # the command version of FileFacts, and of what the module `kept` stores
 SECRETS_MAX: Final = 2_000
 APPLICATIONS_MAX: Final = 1_000
 MACHINES_MAX: Final = 64
@@ -32,7 +33,9 @@ SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oi
 TURN: Final = "watchword/site"  # the lease that a machine holds while it restarts services
 RENEWAL: Final = "watchword/acme"  # the lease that a machine holds while it orders certificates for browsers
 # By the table with the host name: the secret that an agent may replace by a certificate, and that of the ACME account.
-ISSUED: Final = {name: (f"{GENERATED}{name}-certificate", f"{GENERATED}{name}-acme") for name in ("web", "app")}
+ISSUED: Final = {
+    name: (f"{GENERATED}{name}-certificate", f"{GENERATED}{name}-acme") for name in ("web", "app", "console")
+}
 ISSUED_BYTES_MAX: Final = 32 * 1024
 SINGLY: Final = "syslog"  # this service has no lease, so only the first of its machines runs it
 
@@ -69,6 +72,14 @@ class Revision(Record, frozen=True):
     parts: Parts
     at_ms: int
     by: str  # an identity, kept as in Attempt
+
+
+class FileFacts(Record, frozen=True):
+    """What the node has read from a new site file. `added` and `removed` are destinations, for the audit trail."""
+
+    console_url: str = ""
+    added: tuple[str, ...] = ()
+    removed: tuple[str, ...] = ()
 
 
 class Need(Record, frozen=True):
@@ -230,6 +241,8 @@ UPLOADS: Final = Table("site_uploads", int)  # until when an unused part is kept
 REVISIONS: Final = Table("site_revisions", Revision)
 NEEDS: Final = Table("site_needs", Need, unpacked=True)
 SECRETS: Final = Table("site_secrets", Secret)
+KEPT_SECRETS: Final = Table("site_kept_secrets", Secret)  # see the module `kept`
+CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the key SINGLE
 APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex)  # at most one record, under the key SINGLE
 LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
 MACHINES: Final = Table("machines", Machine, unpacked=True)

@@ -12,16 +12,18 @@ from msgspec.structs import replace
 
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
-from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.site import contents
+from cluster.state.site import console_origin, contents, kept
 from cluster.state.site.commands import ActivateSite, RecordDrill, RecordKit, RemoveSecret, RequestCheck, SetSecret
 from cluster.state.site.declarations import services_at
 from cluster.state.site.directories import retire_others
 from cluster.state.site.records import (
     APPLICATION_INDEX,
+    CONSOLE_URL,
     GENERATED,
+    GUARDED_SINCE,
     HEAD,
     KIT,
     LAST_DRILL,
@@ -34,6 +36,7 @@ from cluster.state.site.records import (
     SERVICE_ROLES,
     ApplicationIndex,
     Drill,
+    FileFacts,
     Head,
     Need,
     Parts,
@@ -54,6 +57,7 @@ class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 _wanted: Final = msgspec.json.Decoder(Wanted)
+_facts: Final = msgspec.msgpack.Decoder(FileFacts)
 
 
 def head_of(reads: Reads) -> Head:
@@ -88,7 +92,10 @@ def record_kit(transaction: Transaction, command: RecordKit, context: Context) -
 
 @handles(ActivateSite)
 def activate_site(transaction: Transaction, command: ActivateSite, context: Context) -> Result:
-    """Returns the new revision. FAILED_PRECONDITION: `site_changed`, `secret_missing`, `secret_has_other_use`."""
+    """Returns the new revision.
+
+    FAILED_PRECONDITION: `site_changed`, `secret_missing`, `secret_has_other_use`, `console_shares_name`.
+    """
     revision = head_of(transaction).revision + 1
     if command.replaces != revision - 1:
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
@@ -97,22 +104,45 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
         wanted = _wanted.decode(contents.content_of(transaction, command.needs))
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
+    was_shared = console_origin.is_shared(transaction)
     _write_needs(transaction, wanted, context)
+    events = _take_facts(transaction, context)
+    if not was_shared:
+        console_origin.check_machines(transaction)
     if wanted.directories is not msgspec.UNSET:
         retire_others(transaction, wanted.directories, context)
     bind_secrets(transaction, wanted.uses, context)
     add_revision(transaction, command.file, wanted.applications, context)
     contents.tidy(transaction, command.file + command.needs, context)
-    return context.changed("site_changed", str(revision), command.ANSWER.encode(revision))
+    result = context.changed("site_changed", str(revision), command.ANSWER.encode(revision))
+    return replace(result, events=(*result.events, *events))
+
+
+def _take_facts(transaction: Transaction, context: Context) -> list[Event]:
+    """Store the console's URL, and return an event for each destination that has changed."""
+    if context.command_version < GUARDED_SINCE or not context.generated:
+        return []
+    try:
+        facts = _facts.decode(context.generated)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        raise Refused(Code.INVALID_ARGUMENT, "generated") from None
+    if facts.console_url:
+        transaction.write(CONSOLE_URL, SINGLE, facts.console_url)
+    else:
+        transaction.delete(CONSOLE_URL, SINGLE)
+    removed = [context.change("destination_removed", each) for each in facts.removed]
+    return removed + [context.change("destination_added", each) for each in facts.added]
 
 
 def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex, context: Context) -> int:
     """Store the next revision, and return its number."""
     revision = head_of(transaction).revision + 1
+    staying = kept.before_revision(transaction, context)
     transaction.write(REVISIONS, key_of(revision), Revision(file, context.now_ms, context.client_short))
     transaction.write(APPLICATION_INDEX, SINGLE, index)
     for key in transaction.keys(REVISIONS)[:-REVISIONS_KEPT]:
-        transaction.delete(REVISIONS, key)
+        if key != staying:
+            transaction.delete(REVISIONS, key)
     note_change(transaction, context, revision)
     return revision
 
@@ -188,9 +218,10 @@ def set_secret(transaction: Transaction, command: SetSecret, context: Context) -
     if is_other and _guards_password(transaction, command.name, context):
         raise Refused(Code.FAILED_PRECONDITION, "secret_guards_password")
     # A key and its previous value are delivered in one message, so a large one is not kept.
-    kept = before.parts if command.name.startswith(GENERATED) and len(before.parts) == 1 else ()
-    previous = kept if is_other else before.previous
+    former = before.parts if command.name.startswith(GENERATED) and len(before.parts) == 1 else ()
+    previous = former if is_other else before.previous
     after = Secret(command.value, before.version + 1, context.now_ms, context.client_short, previous, before.uses)
+    kept.before_secret_changes(transaction, command.name, context)
     transaction.write(SECRETS, key, after)
     if transaction.count(SECRETS) > SECRETS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "secrets_max")
@@ -207,6 +238,7 @@ def remove_secret(transaction: Transaction, command: RemoveSecret, context: Cont
         raise Refused(Code.NOT_FOUND, "site_secret")
     if command.name in services_using(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "secret_in_use")
+    kept.before_secret_changes(transaction, command.name, context)
     transaction.delete(SECRETS, command.name.encode())
     contents.tidy(transaction, (), context)
     return context.changed("secret_removed", command.name)

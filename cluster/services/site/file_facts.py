@@ -1,0 +1,51 @@
+"""Reads the console's URL and the destinations of data from a site file. It is pure.
+
+A destination is a backup recipient, the backup folder, or an outside server, which may receive passwords. The node
+reads them itself, so the audit trail does not depend on what a client says about its file.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Any, Final
+
+from cluster.state.site.declarations import DESTINATIONS
+from cluster.state.site.records import FileFacts
+from watchword.text_files import UnusableFile
+from watchword.toml_files import bounded_toml_of
+
+LENGTH_MAX: Final = 400  # of a destination's text
+_OPTIONS: Final = frozenset({*DESTINATIONS, "provider", "token_url", "recipients", "directory"})
+_PRIVATE: Final = re.compile(r"(?<=//)[^/?#]*@|\?.*")  # the parts of a URL that may hold a password
+
+
+def facts_of(before: bytes, after: bytes) -> FileFacts:
+    """The facts of the file `after`, which replaces the file `before`."""
+    tables = _tables(after)
+    old, new = set(_destinations(_tables(before))), set(_destinations(tables))
+    url = web.get("console_url", "") if isinstance(web := tables.get("web"), dict) else ""
+    added, removed = (tuple(_shown(*each) for each in sorted(changed)) for changed in (new - old, old - new))
+    return FileFacts(str(url).removesuffix(":443"), added, removed)
+
+
+def _tables(file: bytes) -> dict[str, Any]:
+    try:
+        return bounded_toml_of(file)
+    except UnusableFile:
+        return {}  # no agent runs such a file
+
+
+def _destinations(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:
+    """Yield the option and the value of each destination."""
+    if isinstance(value, dict):
+        for key, each in value.items():
+            yield from _destinations(each, (*path, key))
+    elif isinstance(value, list):
+        for each in value:
+            yield from _destinations(each, path)
+    elif isinstance(value, str) and value and path[-1] in _OPTIONS:
+        yield ".".join(path), value
+
+
+def _shown(option: str, value: str) -> str:
+    text = f"{option}={_PRIVATE.sub('', value) if value.startswith('http') else value}"
+    return "".join(each if each.isprintable() else "?" for each in text[:LENGTH_MAX])
