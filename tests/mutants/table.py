@@ -26,6 +26,7 @@ from tests.mutants import (
     rules,
     site,
     site_file,
+    site_guards,
     web_tokens,
 )
 from tests.mutants.mutant import Mutant, Scenario
@@ -50,6 +51,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *gateways.GATEWAYS,
     *site_file.SITE_FILE,
     *site.SITE,
+    *site_guards.SITE_GUARDS,
     *rules.RULES,
     *console.CONSOLE,
     *joining.JOINING,
