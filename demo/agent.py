@@ -20,9 +20,10 @@ import tomli_w
 from cluster.node.certificates.listening import listen
 from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
-from demo.files import LOOPBACK, DevelopmentDirectory
+from demo.files import DevelopmentDirectory
 from demo.program import DevelopmentProgram, until_serving
 from tools.cluster.services_view import is_pending, problems_of
+from tools.nodes.development_layout import LOOPBACK
 from tools.output import Output, shown_path
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
@@ -59,7 +60,7 @@ class DevelopmentAgent(DevelopmentProgram):
         return cls(directory, place=place, preparations=preparations, output=output, notifications=notifications)
 
     def serve(self) -> int:
-        from tools.agent import serve
+        from agent.running import serve
 
         os.environ["NOTIFY_SOCKET"] = f"@{self.notifications.getsockname()[1:].decode()}"
         try:
@@ -71,7 +72,7 @@ class DevelopmentAgent(DevelopmentProgram):
     async def _prepare(self) -> dict[str, Any]:
         """Enroll the machine if necessary, and run the preparations. Returns their options."""
         from agent.directory import profile_path
-        from tools.site.machines import enroll
+        from agent.enrollment import enroll
 
         operator = load_profile(self.place.profile)
         options: dict[str, Any] = {}

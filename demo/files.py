@@ -1,15 +1,12 @@
 """The files of a development cluster, which `watchword up` makes at its first start.
 
-    DIR/development.toml   how many nodes, and the first port
-    DIR/client.toml        a connection profile with the roles operator and frontend
-    DIR/ca.pem developer.pem developer.key   the files that the profile names
-    DIR/kek.key            the key-encryption key; in production, keep it away from the data
-    DIR/root.key           the root authority's key; in production, keep it offline
-    DIR/node-1/ ...        one directory a node: watchword.toml, certificate, data file, journal, log, pid
-    DIR/agent/             the agent, which runs the services of the site file: agent.toml, certificate, log, pid
-
-Ports: clients from PORT on, peers from PORT + 6 on, metrics from PORT + 12 on; node-1 has the first of each.
-`Layout` has those of the services, from PORT + 18 on.
+DIR/development.toml   how many nodes, and the first port
+DIR/client.toml        a connection profile with the roles operator and frontend
+DIR/ca.pem developer.pem developer.key   the files that the profile names
+DIR/kek.key            the key-encryption key; in production, keep it away from the data
+DIR/root.key           the root authority's key; in production, keep it offline
+DIR/node-1/ ...        one directory a node: watchword.toml, certificate, data file, journal, log, pid
+DIR/agent/             the agent, which runs the services of the site file: agent.toml, certificate, log, pid
 """
 
 from __future__ import annotations
@@ -26,81 +23,18 @@ from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import ConfigurationError, DirectoryError
-from cluster.state.core.names import Address
 from cluster.state.core.records import Role
 from datastore.files import Files, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
-from demo.defaults import NODES, NODES_MAX, PORT, PORT_MAX
+from tools.nodes.development_defaults import NODES, NODES_MAX, PORT, PORT_MAX
+from tools.nodes.development_layout import KEK_FILE, LAYOUT_FILE, LOG_FILE, LOOPBACK, PROFILE_FILE, Layout, read_layout
 from watchword.errors import ProfileError
 from watchword.profile import load_profile
-from watchword.toml_files import toml_of
 
-LOOPBACK = "127.0.0.1"
-SIMULATORS = "127.0.0.2"  # also loopback; the simulated servers need fixed ports, and LOOPBACK has none left
-LAYOUT_FILE = "development.toml"
-PROFILE_FILE = "client.toml"
-KEK_FILE = "kek.key"
 ROOT_KEY_FILE = "root.key"
 CLIENT_NAME = "developer"
 FIRST_NODE = "node-1"
-LOG_FILE = "log"
 OTHER_PORTS = "stop what uses it, or choose other ports with --port PORT"
-
-
-class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The number of nodes and the first port, which the first start decides."""
-
-    nodes: int
-    port: int
-
-    def node(self, number: int) -> bootstrap.NewNode:
-        """Node `number`, from 1."""
-        return bootstrap.NewNode(
-            name=f"node-{number}",
-            client=Address(LOOPBACK, self.port + number - 1),
-            peer=Address(LOOPBACK, self.port + NODES_MAX + number - 1),
-            metrics=Address(LOOPBACK, self.port + 2 * NODES_MAX + number - 1),
-            further_hosts=("localhost", "::1"),
-        )
-
-    def all_nodes(self) -> list[bootstrap.NewNode]:
-        return [self.node(number) for number in range(1, self.nodes + 1)]
-
-    @property
-    def web_port(self) -> int:
-        """The next port is that of the stand-in for Microsoft Entra ID."""
-        return self.port + 3 * NODES_MAX
-
-    @property
-    def app_port(self) -> int:
-        return self.web_port + 2
-
-    @property
-    def demo(self) -> Address:
-        """The demo page has the metrics port of the last possible node, if there is no such node."""
-        return Address(LOOPBACK if self.nodes < NODES_MAX else SIMULATORS, self.web_port - 1)
-
-    @property
-    def radius_ports(self) -> tuple[int, int]:
-        """For authentication and accounting. They are UDP ports, so they don't collide with those of the pages."""
-        return self.web_port, self.web_port + 1
-
-    @property
-    def mail_server(self) -> Address:
-        return Address(SIMULATORS, self.web_port)
-
-    @property
-    def sms_center(self) -> Address:
-        return Address(SIMULATORS, self.web_port + 1)
-
-    @property
-    def ldap_proxy(self) -> Address:
-        return Address(SIMULATORS, self.app_port)
-
-    @property
-    def sip_trunk(self) -> Address:
-        """A UDP port."""
-        return Address(LOOPBACK, self.app_port)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,12 +54,6 @@ class DevelopmentDirectory:
         return {name: file for name, file in files.items() if file.exists()}
 
 
-def layout_of(directory: Path) -> Layout | None:
-    """The layout of the development cluster in a directory; None if there is none. Raises ConfigurationError."""
-    file = directory / LAYOUT_FILE
-    return _read_layout(file) if file.exists() else None
-
-
 def open_or_make(files: Files, path: Path, nodes: int | None, port: int | None) -> DevelopmentDirectory:
     """Open the cluster in `path`, or make one. Options that contradict an existing cluster are refused.
 
@@ -140,7 +68,7 @@ def open_or_make(files: Files, path: Path, nodes: int | None, port: int | None) 
         _adopt(files, path)
     if (path / LAYOUT_FILE).exists():
         files.check_directory(str(path))
-        return DevelopmentDirectory(path, _agreed(_read_layout(path / LAYOUT_FILE), nodes, port, path))
+        return DevelopmentDirectory(path, _agreed(read_layout(path / LAYOUT_FILE), nodes, port, path))
     if path.is_symlink() or (path.exists() and not path.is_dir()):
         raise DirectoryError(f"{path} is not a directory; name another one with --dir DIR")
     if path.exists() and any(path.iterdir()):
@@ -186,15 +114,6 @@ def _adopt(files: Files, path: Path) -> None:
         write_file(files, path / PROFILE_FILE, text.encode())
     write_file(files, path / bootstrap.CA_FILE, (path / FIRST_NODE / bootstrap.CA_FILE).read_bytes())
     write_file(files, path / LAYOUT_FILE, f"nodes = 1\nport = {layout.port}\n".encode())
-
-
-def _read_layout(file: Path) -> Layout:
-    try:
-        return msgspec.convert(toml_of(file.read_bytes()), Layout)
-    except (OSError, ValueError, msgspec.ValidationError) as error:
-        raise ConfigurationError(
-            f"{file} must have the two lines nodes = N and port = PORT; correct it, or use another --dir"
-        ) from error
 
 
 def _agreed(layout: Layout, nodes: int | None, port: int | None, path: Path) -> Layout:

@@ -15,7 +15,7 @@ from cluster.node.signals import handling_signals
 from connectors.sms.running import LEASE as TEXTS
 from connectors.voice.running import LEASE as VOICE
 from demo import agent
-from demo.files import LOOPBACK, DevelopmentDirectory
+from demo.files import DevelopmentDirectory
 from demo.program import is_listening, until_serving
 from demo.telephones.app import LOOK_S, run_users
 from demo.telephones.behavior import Behavior, behavior_of
@@ -23,6 +23,7 @@ from demo.telephones.handset import Handset
 from demo.telephones.message_center import MessageCenter
 from demo.telephones.telephone import Telephones
 from frontends.site.services import PAGES
+from tools.nodes.development_layout import LOOPBACK
 from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.errors import WatchwordError

@@ -41,12 +41,13 @@ from cluster.node.clock import system_wall_ms
 from cluster.state.core.names import Address
 from cluster.state.site.records import SIGNING_KEYS
 from demo import agent
-from demo.files import LOOPBACK, OTHER_PORTS, ROOT_KEY_FILE, SIMULATORS, DevelopmentDirectory
+from demo.files import OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
 from demo.tour import application
 from demo.users import prepare_users
 from frontends.site import reading, services
+from tools.nodes.development_layout import LOOPBACK, SIMULATORS
 from tools.output import shown_path
 from tools.site import changes
 from watchword.client import Client

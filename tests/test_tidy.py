@@ -4,8 +4,10 @@ import ast
 import re
 from collections.abc import Iterator
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 
+import grimp
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -200,3 +202,9 @@ def test_links_between_pages_work() -> None:
         if "://" not in target and not (ROOT / path.parent / target).exists()
     ]
     assert broken == []
+
+
+def test_no_files_import_each_other_in_a_cycle() -> None:
+    graph = grimp.build_graph(*PACKAGES, cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    assert "tools.main" in TopologicalSorter(imports).static_order()  # a CycleError names the files

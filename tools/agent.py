@@ -1,22 +1,11 @@
 """`watchword agent`: runs the site's services on this machine."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated
 
 import typer
 
-from tools.output import ExitCode, Output
 from tools.session import Session, command
-from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
-
-if TYPE_CHECKING:
-    from structlog.typing import FilteringBoundLogger
-
-    from agent.processes import Launcher
-    from frontends.site.machine_options import MachineOptions
-
-RETRY_S: Final = 1.0
-PACKAGED_NODE: Final = Path("/var/lib/watchword/node/watchword.toml")
 
 
 def register(app: typer.Typer) -> None:
@@ -47,99 +36,6 @@ def agent(
 
     For example: watchword agent --dir agent --node node/watchword.toml
     """
+    from agent.running import serve
+
     return serve(directory, node, session.output, systemd=systemd)
-
-
-def serve(directory: Path, node: Path | None, output: Output, *, systemd: bool = False) -> int:
-    """Run an agent until SIGTERM; returns the exit code."""
-    import asyncio
-    import shutil
-    import sys
-
-    import msgspec
-
-    from agent.children import Children
-    from agent.directory import load_options, make_runtime
-    from agent.program_files import HAPROXY_PATH
-    from agent.units import Units
-    from cluster.node.directory import DirectoryLock
-    from cluster.node.errors import NodeError
-    from cluster.node.logs import make_logger, take_standard_logs
-    from datastore.errors import DatastoreError
-    from tools.nodes.errors import print_node_error
-
-    directory = directory.absolute()
-    options = load_options(directory)
-    if systemd and node is None and not options.node and PACKAGED_NODE.exists():
-        node = PACKAGED_NODE
-    if node is not None or options.node:
-        options = msgspec.structs.replace(options, node=str(node.absolute() if node else directory / options.node))
-    if options.haproxy is None:
-        options = msgspec.structs.replace(options, haproxy=systemd and Path(HAPROXY_PATH).exists())
-    log = make_logger(sys.stderr, options.log_level)
-    take_standard_logs(log)
-    try:
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        lock = DirectoryLock.take(directory)
-        runtime = None if systemd else make_runtime(directory, options)
-        try:
-            asyncio.run(_until_stopped(directory, Children(runtime, directory) if runtime else Units(), options, log))
-        finally:
-            if runtime:
-                shutil.rmtree(runtime, ignore_errors=True)
-            lock.release()
-    except (NodeError, DatastoreError) as error:
-        return print_node_error(error, output)
-    except OSError as error:
-        raise InvalidArgument(f"{directory} can't be used ({error.strerror})", advice="name another one") from error
-    return ExitCode.OK
-
-
-async def _until_stopped(
-    directory: Path, launcher: "Launcher", options: "MachineOptions", log: "FilteringBoundLogger"
-) -> None:
-    import asyncio
-    import os
-
-    from agent.agent import Agent
-    from agent.directory import profile_path
-    from cluster.node.service_manager import ServiceManager
-    from cluster.node.signals import handling_signals
-    from watchword.profile import load_profile
-
-    manager = ServiceManager.of(os.environ, os.getpid())
-
-    async def work() -> None:
-        if not profile_path(directory).exists():
-            await _enroll(directory, options.node, log)
-        running = Agent(directory, launcher, options, load_profile(profile_path(directory)), log)
-        await running.run(lambda: manager.tell("READY=1"))
-
-    working, feeding = asyncio.ensure_future(work()), asyncio.ensure_future(manager.feed())
-    with handling_signals(lambda: working.cancelling() or working.cancel(), log):
-        log.info("started")
-        await asyncio.wait({working})
-    feeding.cancel()
-    if not working.cancelled():
-        working.result()
-    log.info("stopped")
-
-
-async def _enroll(directory: Path, node: str, log: "FilteringBoundLogger") -> None:
-    """Get the first certificate, as soon as the node serves and all nodes are upgraded."""
-    import asyncio
-
-    from agent.certificates import enroll_by_node
-
-    if not node:
-        advice = "add --node FILE, or make the directory with `watchword machine invite`"
-        raise InvalidArgument(f"{directory} has no certificate for an agent", advice=advice)
-    logged = ""
-    while True:
-        try:
-            return await enroll_by_node(Path(node), directory)
-        except (Unavailable, FailedPrecondition) as error:
-            if error.reason != logged:
-                log.warning("cluster_not_followed", why=str(error))
-            logged = error.reason
-        await asyncio.sleep(RETRY_S)

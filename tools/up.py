@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from demo import defaults
+from tools.nodes import development_defaults as defaults
 from tools.session import Session, command
 
 

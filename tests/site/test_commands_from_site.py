@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from agent.enrollment import enroll
 from cluster.state.rules import revisions
 from frontends.entra import checks
 from tests.connectors.directory import openldap
@@ -19,7 +20,6 @@ from tests.web.entra import CLIENT, TENANT
 from tools import host as hosts
 from tools.main import run
 from tools.site import changes
-from tools.site.machines import enroll
 
 ENTRIES = [
     *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),

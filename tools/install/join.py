@@ -2,13 +2,13 @@
 
 from typing import Final
 
+from agent.enrollment import CLIENT
 from cluster.node.configuration.options import load_configuration
 from tools.host import Host
 from tools.install import nodes, starting
 from tools.nodes.join_codes import Admission, ExpiredCode, MistypedCode, NameTaken, OtherCluster, UsedCode, redeem
 from tools.output import ExitCode, Output
 from tools.prompt import STANDARD_INPUT, is_interactive, read_secret, typed_line
-from tools.site.machines import CLIENT
 from watchword.client import Client
 from watchword.errors import InvalidArgument, NoConnection, WatchwordError
 from watchword.profile import load_profile

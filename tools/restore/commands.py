@@ -217,9 +217,10 @@ def restore(
 
     For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """
-    from tools.restore.restore_run import Asked, restore_command
+    from tools.restore.arguments import RestoreArguments
+    from tools.restore.restore_run import restore_command
 
-    asked = Asked(
+    asked = RestoreArguments(
         source=source,
         directory=directory,
         at_ms=None if at is None else moment_ms("at", at, zone=True),

@@ -9,7 +9,6 @@ import contextlib
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from enum import IntEnum
 from pathlib import Path
 
 from cluster.node.bootstrap import NewNode
@@ -28,56 +27,19 @@ from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyEncryptionKey, key_text, new_kek, write_kek_file
 from datastore.recipients import OpeningKeys
-from demo import files as development_files
 from tools.backup.copy_summary import advised
 from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
-from tools.nodes import service
+from tools.nodes import development_layout, service
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
 from tools.ownership import hand_over
 from tools.progress import Progress
+from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.report import document_of, lines_of
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError
 from watchword.incarnation import IncarnationMemory
 from watchword.profile import INCARNATION_SUFFIX
-
-
-class RestoreExit(IntEnum):
-    """The same codes as those of `backup verify`."""
-
-    OK = 0
-    NOT_GOOD = 1
-    WRONG_USE = 2
-    WRONG_KEY = 3
-    NEWER = 4
-
-
-@dataclass(frozen=True, slots=True)
-class Asked:
-    """The command's arguments."""
-
-    source: Path | None  # None: the off-site copies
-    directory: Path | None  # None with a kit
-    at_ms: int | None
-    index: int | None
-    counter_jump: int
-    accept_earlier_clock: bool
-    keep_one_time_codes: bool
-    keks: tuple[Path, ...]
-    recovery_key: Path | None
-    write_kek: Path | None
-    name: str | None
-    address: str | None
-    peer_address: str | None
-    metrics_address: str | None
-    hosts: tuple[str, ...]
-    operator: str | None
-    incarnation: int
-    location: str = ""
-    stored_before_ms: int | None = None
-    from_incarnation: str = ""
-    recovery_key_files: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +64,7 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
             return RestoreExit.NOT_GOOD
 
 
-def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> int:
+def restore_command(session: Session, asked: RestoreArguments, kit: Path | None = None) -> int:
     """Restore, and return the exit code."""
     if conflict := _conflict_in(asked, has_kit=kit is not None):
         return session.output.wrong_use(*conflict)
@@ -118,7 +80,7 @@ def restore_command(session: Session, asked: Asked, kit: Path | None = None) -> 
         return print_node_error(error, session.output, restore_exit_code_of(error))
 
 
-def _conflict_in(asked: Asked, *, has_kit: bool) -> tuple[str, str] | None:
+def _conflict_in(asked: RestoreArguments, *, has_kit: bool) -> tuple[str, str] | None:
     """What is wrong with the combination of arguments, and what to do."""
     if not has_kit and asked.directory is None:
         return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
@@ -132,12 +94,12 @@ def _conflict_in(asked: Asked, *, has_kit: bool) -> tuple[str, str] | None:
     return None
 
 
-def _restore(session: Session, asked: Asked) -> int:
+def _restore(session: Session, asked: RestoreArguments) -> int:
     assert asked.source is not None, "only a kit can fetch the off-site copies"
     assert asked.directory is not None, "only a kit has a default"
     directory = Path(os.path.abspath(asked.directory))
     check_free(RealFiles(), directory)
-    layout = development_files.layout_of(directory.parent)
+    layout = development_layout.layout_of(directory.parent)
     if asked.write_kek is not None:
         if asked.recovery_key is None:
             raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
@@ -165,7 +127,7 @@ def _restore(session: Session, asked: Asked) -> int:
         operator=asked.operator,
         incarnation=max(asked.incarnation, seen_by_clients(session, directory) + 1),
         options=Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes),
-        tables={} if layout is None else {"log": {"file": development_files.LOG_FILE}},
+        tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
     )
     with _written(kek, asked.write_kek):
         made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
@@ -197,15 +159,15 @@ def _written(kek: KeyEncryptionKey, file: Path | None) -> Iterator[None]:
 
 def seen_by_clients(session: Session, directory: Path) -> int:
     """The newest incarnation that clients with this profile, or that of the development directory, have seen."""
-    files = [directory.parent / f"{Path(development_files.PROFILE_FILE).stem}{INCARNATION_SUFFIX}"]
+    files = [directory.parent / f"{Path(development_layout.PROFILE_FILE).stem}{INCARNATION_SUFFIX}"]
     with contextlib.suppress(ProfileError):  # a new machine may have no profile
         files += [session.profile().incarnation_file or files[0]]
     return max(IncarnationMemory(file).counter for file in files)
 
 
-def _keys(session: Session, asked: Asked, directory: Path, *, in_development: bool) -> _Keys:
+def _keys(session: Session, asked: RestoreArguments, directory: Path, *, in_development: bool) -> _Keys:
     given = list(asked.keks)
-    beside = directory.parent / development_files.KEK_FILE
+    beside = directory.parent / development_layout.KEK_FILE
     if not given and in_development and KEK_VARIABLE not in os.environ and beside.exists():
         given = [beside]
     paths = given if asked.recovery_key and not given else sources(given, os.environ, session)
@@ -229,7 +191,9 @@ def _keys(session: Session, asked: Asked, directory: Path, *, in_development: bo
     return _Keys(opening, None)
 
 
-def _node(asked: Asked, directory: Path, layout: development_files.Layout | None, recovered: Recovered) -> NewNode:
+def _node(
+    asked: RestoreArguments, directory: Path, layout: development_layout.Layout | None, recovered: Recovered
+) -> NewNode:
     """The new node, as the options, the development directory, or the former node of this name or address describe it.
 
     Raises InvalidArgument if none of them has its address.

@@ -32,14 +32,14 @@ from tools.output import Output
 from tools.ownership import hand_over
 from tools.progress import Progress
 from tools.restore import from_offsite
+from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.report import LISTED_MAX, NOT_FENCED, VALID_AGAIN, document_of, summary_of
-from tools.restore.restore_run import Asked, RestoreExit
 from tools.session import Session
 
 COMMAND: Final = "restore"
 
 
-def restore_with_kit(session: Session, asked: Asked, kit_file: Path) -> int:
+def restore_with_kit(session: Session, asked: RestoreArguments, kit_file: Path) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output = hosts.this_host(), session.output
     with host.changing():
@@ -53,7 +53,7 @@ def restore_with_kit(session: Session, asked: Asked, kit_file: Path) -> int:
     return RestoreExit.OK
 
 
-def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, Any]:
+def _restore(host: Host, asked: RestoreArguments, kit: Kit, output: Output) -> dict[str, Any]:
     name = asked.name or host.name()
     if asked.address or asked.peer_address or asked.metrics_address or asked.hosts:
         address = asked.address or str(nodes.planned(host, name, host.address()).client)
@@ -84,7 +84,7 @@ def _restore(host: Host, asked: Asked, kit: Kit, output: Output) -> dict[str, An
     return document
 
 
-def _recover(host: Host, asked: Asked, kit: Kit, keys: OpeningKeys, output: Output) -> Recovered:
+def _recover(host: Host, asked: RestoreArguments, kit: Kit, keys: OpeningKeys, output: Output) -> Recovered:
     until = Until(index=asked.index, stamp_ms=asked.at_ms)
     if asked.source is not None:
         with Progress("reading") as progress:

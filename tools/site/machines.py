@@ -1,6 +1,6 @@
 """`watchword machine …`: the machines whose agents run the site's services."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 
 machine = group("machine", "The machines that run the site's services.")
 
-CLIENT: Final = "client"  # in an agent's directory, the folder with its profile
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="The machine's name.", show_default=False)]
 WITH_NODE: Final = "a node, with all data and the key-encryption key"
 SERVICES_HELP: Final = f"The services that it may run, separated by commas: {', '.join(SERVICES)}. Or all, or none."
@@ -39,21 +38,6 @@ def services_in(text: str) -> list[str]:
         what = f"there is no service {unknown[0]}" if words else "--services is empty"
         raise InvalidArgument(what, advice=f"choose from {', '.join(SERVICES)}, or write all or none")
     return words
-
-
-async def enroll(
-    client: "Client", name: str, directory: Path, endpoints: Sequence[str], services: Sequence[str] = ()
-) -> None:
-    """Add the machine, and write its agent's key, certificate and profile into the agent's directory."""
-    from tools.cluster.client_files import making_files
-
-    try:
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)  # noqa: ASYNC240 - nothing else runs yet
-    except OSError as error:
-        raise InvalidArgument(f"{directory} can't be made ({error.strerror})", advice="name another one") from error
-    with making_files(directory / CLIENT, "agent") as made:
-        answer = await client.add_machine(name, made.request, services)
-        made.finish(answer.certificate_chain, answer.root_certificate, endpoints)
 
 
 @command(machine, "list", has_table=True)
@@ -228,6 +212,8 @@ async def invite(
 
     For example: watchword machine invite dmz-1 --services portal,app --out dmz-1
     """
+    from agent.enrollment import enroll
+
     allowed = _services_of_new(services)
     async with session.client() as client:
         await enroll(client, name, out, session.profile().endpoints, await _available(client, allowed))

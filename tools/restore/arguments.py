@@ -1,0 +1,42 @@
+"""The arguments and exit codes of `watchword restore`, with or without a recovery kit."""
+
+from dataclasses import dataclass
+from enum import IntEnum
+from pathlib import Path
+
+
+class RestoreExit(IntEnum):
+    """The same codes as those of `backup verify`."""
+
+    OK = 0
+    NOT_GOOD = 1
+    WRONG_USE = 2
+    WRONG_KEY = 3
+    NEWER = 4
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreArguments:
+    """The command's arguments."""
+
+    source: Path | None  # None: the off-site copies
+    directory: Path | None  # None with a kit
+    at_ms: int | None
+    index: int | None
+    counter_jump: int
+    accept_earlier_clock: bool
+    keep_one_time_codes: bool
+    keks: tuple[Path, ...]
+    recovery_key: Path | None
+    write_kek: Path | None
+    name: str | None
+    address: str | None
+    peer_address: str | None
+    metrics_address: str | None
+    hosts: tuple[str, ...]
+    operator: str | None
+    incarnation: int
+    location: str = ""
+    stored_before_ms: int | None = None
+    from_incarnation: str = ""
+    recovery_key_files: str = ""
