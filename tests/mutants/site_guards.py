@@ -54,14 +54,14 @@ SITE_GUARDS = (
     *_caught(
         APART,
         f"{_ORIGIN}a_console_url_that_separates_nothing_is_refused",
-        "DID NOT RAISE|AssertionError",
+        r"DID NOT RAISE|assert refusal\(",
         share_the_consoles_key=_skipping(browsers._console_entrance, "key.name in"),
         share_the_consoles_host=_skipping(browsers._console_entrance, "name in tables"),
     ),
     *_caught(
         APART,
         "console/test_cookie.py::test_no_other_service_receives_the_consoles_cookie",
-        "AssertionError",
+        "__Secure-console",
         send_console_cookie_everywhere=editing(service.console_service, '"/console"', '"/"'),
     ),
     *_caught(
@@ -102,15 +102,10 @@ SITE_GUARDS = (
     ),
     *_caught(
         SHARED,
-        f"{_CONNECTIONS}[haproxy]",
+        _CONNECTIONS,
         "more than half|shut out their office",
         haproxy_without_a_share=replacing(haproxy, "SHARE", 9_999),
         haproxy_keeps_all_alive=replacing(haproxy, "KEPT_ALIVE", 9_999),
-    ),
-    *_caught(
-        SHARED,
-        f"{_CONNECTIONS}[direct]",
-        "more than half|shut out their office",
         pages_without_a_share=replacing(limits, "SHARE", 9_999),
         pages_keep_all_alive=replacing(limits, "KEPT_ALIVE", 9_999),
     ),
