@@ -4,9 +4,11 @@ import grpc
 import pytest
 
 from cluster.services.errors import CallError
-from cluster.services.problems import calls, site
+from cluster.services.problems import calls, services, site
+from cluster.state.clients.commands import AcquireLease
 from cluster.state.site import acknowledgments
 from cluster.state.site.commands import AcknowledgeProblem
+from cluster.state.site.records import NEEDS, Need
 from tests.services.direct_node import DirectNode
 from tests.services.running_server import RunningServer
 from tests.state.fixtures import Driver
@@ -86,6 +88,15 @@ def test_a_site_with_backups_needs_a_recent_drill() -> None:
 def test_an_installed_site_needs_scheduled_backups() -> None:
     found = ListMachinesResponse(kit={"verified": True})
     assert [len([*site.of_schedule(found, has_archive=each)]) for each in (False, True)] == [1, 0]
+
+
+def test_a_connector_of_the_site_must_not_stay_away() -> None:
+    driver = Driver()
+    driver.state._store.commit({(NEEDS.name, b"directory"): NEEDS.encode(Need((), ()))})
+    for name in ("directory", "by-hand"):
+        driver.run(AcquireLease(name, 10_000))
+    found = (services.of_state(driver.state, driver.now_ms + after_ms) for after_ms in (60_000, 180_000))
+    assert [[*map(id_of, filter(needs_attention, each))] for each in found] == [[], ["connector_away:directory"]]
 
 
 def test_a_node_that_is_cut_off_is_the_problem_and_not_the_cluster() -> None:

@@ -18,12 +18,14 @@ from cluster.state.mail.records import MAILS
 from cluster.state.rules.sourced_groups import is_directory
 from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.problems import MAIL_WAITS_MS
+from cluster.state.site.records import NEEDS
 from cluster.state.staff import scopes
 from cluster.state.staff.records import WAITING_CHANGES
 from watchword.problems import critical, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 NO_CONNECTORS: Final = ("node:", "watchword/")  # the prefixes of the leases that nodes and agents hold
+HANDOVER_MS: Final = 120_000  # in this time, another machine should have taken a free lease
 DAY_MS: Final = 24 * 3600 * 1000
 ENDS_SOON_MS: Final = 30 * DAY_MS
 # Connectors and certificates that have been offline or expired for this long are considered retired.
@@ -72,8 +74,9 @@ def _of_connectors(state: State, now_ms: int) -> Iterator[SiteProblem]:
         if lease.held or lease.name.startswith(NO_CONNECTORS) or lease.until_ms < now_ms - FORGOTTEN_MS:
             continue
         text = f"the connector {lease.name} is not running: start it; its log says why it stopped"
-        # Other connectors may have been run by hand. Agents report the failures of those in the site file.
-        level = critical if lease.name in LEASE_OF.values() else notice
+        # A connector that is not in the site file may have been run once, by hand.
+        is_missed = state.packed(NEEDS, lease.name.encode()) is not None and lease.until_ms < now_ms - HANDOVER_MS
+        level = critical if lease.name in LEASE_OF.values() else warning if is_missed else notice
         yield level("connector_away", text, since_ms=lease.until_ms, subject=lease.name)
 
 
