@@ -24,6 +24,7 @@ MAILS: Final = {
     people.MAIL_KIND_UPDATED_USER: said("Change notification"),
     people.MAIL_KIND_INITIAL_PIN: said("Initial PIN"),
     people.MAIL_KIND_CHOOSE_PIN: said("Link to choose a PIN"),
+    people.MAIL_KIND_LOCKED_OUT: said("Lockout"),
 }
 TROUBLES: Final = {
     "no_id": said("was skipped, because it has no permanent ID"),
