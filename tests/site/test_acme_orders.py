@@ -11,20 +11,25 @@ from agent import acme, renewal
 from agent.account_keys import encoded
 from agent.checks import Checks
 from agent.children import Children
+from agent.directory import profile_path
 from agent.plans import plans_of
 from agent.processes import Supervised
 from agent.program_files import OPTIONS_FILE, write_files
 from frontends.site.machine_options import MachineOptions
 from tests.debian_packages import program
+from tests.end_to_end.running import wait_for
 from tests.radius.asking import free_udp_ports
 from tests.site.documents import changed, delivery, refusal
+from tests.site.machines import Site
 from tests.site.pebble import pebble
-from tests.site.test_browsers import ACME, BEHIND, TEMPORARY
+from tests.site.test_browsers import ACME, BEHIND, TEMPORARY, until_issued, with_acme
 from tools.install.ask_services import _ask_acme
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
 from tools.output import Output
+from watchword.client import Client
 from watchword.errors import InvalidArgument
+from watchword.profile import load_profile
 from watchword.v1.site_pb2 import SiteProgress
 
 pytestmark = pytest.mark.timeout(600)
@@ -105,3 +110,21 @@ async def test_setup_asks_for_the_binding_that_the_ca_requires(tmp_path, monkeyp
             await answered("")
         table = await answered(f'acme_eab_key_id = "customer"\nacme_eab_key = "{"A" * 43}"')
     assert (table["eab_key_id"], table["eab_key"]) == ("customer", "secret:acme-eab")
+
+
+@pytest.mark.long
+def test_the_certificate_arrives_when_the_machine_that_the_ca_asks_has_started(tmp_path):
+    async def web_machines():
+        async with Client(load_profile(profile_path(first.agent_directory))) as client:
+            return (await client.follow_site()).web_machines
+
+    program("haproxy", "haproxy")
+    with Site(tmp_path, 2, haproxy=True) as site, pebble(tmp_path / "ca", site.machines[1].http_port) as ca:
+        first, second = site.machines
+        site.run("machine", "set", second.name, "--services", "radius")
+        with_acme(site, ca)
+        wait_for(lambda: "acme_failed" in first.agent.output, "the first order to fail", 200)
+        assert asyncio.run(web_machines()) == 1
+        site.run("machine", "set", second.name, "--services", "portal")
+        until_issued(site)
+        assert (asyncio.run(web_machines()), ca.issued()) == (2, 1)
