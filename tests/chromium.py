@@ -1,7 +1,11 @@
 """Debian's Chromium, driven by Playwright."""
 
+import shlex
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from playwright.sync_api import Browser, sync_playwright
 
@@ -17,6 +21,10 @@ def chromium_program() -> str:
 
 @contextmanager
 def chromium(*arguments: str) -> Iterator[Browser]:
-    path = chromium_program()
-    with sync_playwright() as playwright, playwright.chromium.launch(executable_path=path, args=arguments) as browser:
-        yield browser
+    command = [sys.executable, "-IS", str(Path(__file__).with_name("steady_network.py")), chromium_program()]
+    with TemporaryDirectory() as folder, sync_playwright() as playwright:
+        path = Path(folder, "chromium")
+        path.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+        path.chmod(0o700)
+        with playwright.chromium.launch(executable_path=path, args=arguments) as browser:
+            yield browser

@@ -213,6 +213,22 @@ def test_a_wrong_number_and_a_no(place: Place) -> None:
         assert run(place.sign_in("bert")).decision == "REJECT"
 
 
+def test_a_request_cannot_be_approved_before_the_apps_script_has_arrived(place: Place) -> None:
+    with context(place) as browser:  # type: ignore[arg-type]
+        browser.add_init_script("delete Navigator.prototype.serviceWorker")  # its requests could not be held back
+        page = activated(browser, run(place.activation("slow")))
+        held = []
+        page.route("**/app.js", lambda route: held.append(route))  # noqa: PLW0108 - Playwright needs a function
+        question = run(place.sign_in("slow"))
+        sees(page, "Are you trying to sign in?")
+        wait_for(lambda: page.evaluate("typeof optionsOf") == "function" and held, "the shared script")
+        assert page.get_by_role("button", name="Approve sign-in").is_hidden()
+        held[0].continue_()
+        page.unroute("**/app.js")
+        approve(page, question.number)
+        sees(page, "Approved")
+
+
 def test_a_browser_that_has_forgotten_the_app_opens_it_by_its_passkey(place: Place) -> None:
     with context(place) as browser:  # type: ignore[arg-type]
         page = activated(browser, run(place.activation("carl")))

@@ -37,7 +37,10 @@ function attachmentOf(credential) {
   }
 }
 
-if (window.PublicKeyCredential) {
+// The forms appear only after all scripts have run, because a page's own script may supply a form's options.
+if (window.PublicKeyCredential) addEventListener("DOMContentLoaded", offerPasskeys);
+
+function offerPasskeys() {
   for (const text of document.querySelectorAll("[data-without-passkeys]")) text.hidden = true;
   for (const form of document.querySelectorAll("form[data-passkey]")) {
     form.hidden = false;
