@@ -1,4 +1,10 @@
-"""Reads configurations as they look to the person who wrote or copied them, and names the usual mistakes."""
+"""Reads configurations as they look to the person who wrote or copied them, and names the usual mistakes.
+
+Text is repaired once, when a command reads a person's file. A program's own output is read with `exact_toml_of`.
+Nodes accept a site file or rules only if `check_repaired` passes, so what they store means exactly what TOML says.
+Releases up to 0.3.0 stored text as it was pasted. `bounded_toml_of` gives it the meaning that it had then, so a change
+to `as_typed` must not reach stored text.
+"""
 
 import json
 import re
@@ -54,6 +60,8 @@ _HARD_AT_EDGE: Final = re.compile(rf"(?<=[\"']){_HARD}{{1,80}}|{_HARD}{{1,80}}(?
 _HARD_SPACE: Final = re.compile(rf"(?<!«){_HARD}(?![:;?!»])")
 # An address with its link, as Outlook writes it into a text.
 _LINKED: Final = re.compile(r"(?<![^\s\"'<])([^\s\"'<>]{4,2000}) ?<(?:mailto:|https?://)?\1/?>")
+# What `as_typed` acts on. `tomli_w` writes these only inside double quotes, where they can be escaped.
+_REPAIRED: Final = re.compile(r"[^\x00-\x7f]|<|\?(?=url=)")
 _SPACES: Final = re.compile("[\u00a0\u2000-\u200f\u2028\u2029\u202f\u2060\u3000\ufeff]")
 # Options that name a file. In double quotes, the backslashes of "C:\new" are escapes: it would be another name.
 _PATH_OPTION: Final = re.compile("[a-z_]*(?:file|directory|folder|templates|dictionaries)")
@@ -87,14 +95,48 @@ def toml_of(data: bytes) -> dict[str, Any]:
 
 def bounded_toml_of(data: bytes) -> dict[str, Any]:
     """`toml_of` with limits on keys, nesting and numbers, for a file that other machines parse, too."""
-    if _LONG_KEY.search(as_typed(settings_in(data))):
-        raise UnusableFile("a name has more than 32 parts with dots between them", "shorten it")
+    _check_keys(as_typed(settings_in(data)))
     try:
         found = toml_of(data)
     except RecursionError:
         raise UnusableFile("the tables are nested too deeply", "remove some levels") from None
     _check_bounds(found, DEPTH_MAX)
     return found
+
+
+def exact_toml_of(data: bytes) -> dict[str, Any]:
+    """The contents of a TOML file, without any repair. Raises UnusableFile."""
+    text = text_of(data)
+    _check_keys(text)
+    try:
+        return tomllib.loads(text)
+    except (ValueError, RecursionError) as error:
+        raise UnusableFile(f"this is not valid TOML: {error}", _toml_advice(text, str(error))) from error
+
+
+def check_repaired(data: bytes) -> None:
+    """Raises UnusableFile if the text would have another meaning after a repair."""
+    try:
+        if as_typed(settings_in(data)).encode() == data:
+            return
+        meant = bounded_toml_of(data)
+    except UnusableFile:
+        return  # no reader accepts it
+    if exact_toml_of(data) != meant:
+        raise UnusableFile(
+            "a value has an invisible character, a garbled letter or a link from an email program",
+            "apply the file with the `watchword` command, which repairs it, or write such a character as \\uXXXX",
+        )
+
+
+def escaped(text: str) -> str:
+    """The output of `tomli_w`, with an escape for each character that a repair could change."""
+    return _REPAIRED.sub(lambda found: f"\\U{ord(found[0]):08x}", text)
+
+
+def _check_keys(text: str) -> None:
+    if _LONG_KEY.search(text):
+        raise UnusableFile("a name has more than 32 parts with dots between them", "shorten it")
 
 
 def _check_bounds(value: object, depth: int) -> None:

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from frontends.site.texts import dumped
+from frontends.site.texts import dumped, repaired
 from watchword.methods import standard_name
 from watchword.text_files import UnusableFile
 from watchword.toml_files import settings_in, toml_of
@@ -60,7 +60,7 @@ def _comments_of(block: str) -> str:
 
 def _blocks_in(file: bytes) -> tuple[str, list[str]]:
     """Split the file into what precedes the rules, and each rule with the comments above it."""
-    text, rules = settings_in(file).replace("\r\n", "\n"), toml_of(file).get("rules", [])
+    text, rules = repaired(settings_in(file)), toml_of(file).get("rules", [])
     starts = [each.start() for each in _START.finditer(text)]
     blocks = [text[start:end] for start, end in zip(starts, (*starts[1:], len(text)), strict=False)]
     head = text[: starts[0]] if starts else text

@@ -3,6 +3,7 @@
 import re
 import tomllib
 from collections.abc import Mapping
+from contextlib import suppress
 from difflib import unified_diff
 from hashlib import sha256
 from typing import Any, Final, NamedTuple
@@ -11,12 +12,11 @@ import msgspec
 import tomli_w
 
 from frontends.site.reading import SiteError, Tables, parsed
-from watchword.toml_files import settings_in
+from watchword.text_files import UnusableFile
+from watchword.toml_files import as_typed, check_repaired, escaped, settings_in
 
 _HEADER: Final = re.compile(r"\s*\[\[?([^\[\]=]{1,300})\]\]?\s*(?:#.*)?")
 _REVISION: Final = re.compile(r"^(?:# Keep this line.*\n)?[ \t]*revision[ \t]*=.*\n?", re.MULTILINE)
-# What the repair of pasted TOML acts on. `tomli_w` writes these only inside double quotes, where they can be escaped.
-_REPAIRED: Final = re.compile(r"[^\x00-\x7f]|<|\?(?=url=)")
 _STAMP: Final = re.compile(r"([0-9]{1,15})(?:-([0-9a-f]{8}))?(?:-r([0-9]{1,15}))?")
 
 
@@ -43,18 +43,36 @@ def shown(text: str, revision: int, settings: Mapping[str, Any], rules: str = ""
     """The stored text, with its revision, and the cluster's settings and access rules."""
     head = "# Keep this line: it protects changes that others make meanwhile.\n"
     stamp = f'revision = "{revision}-{digest_of(settings)}{f"-r{rules_revision}" if rules_revision else ""}"\n'
-    # The rules come last, with their comments. A list that was written inline would then belong to the settings.
-    listed = parsed(rules.encode()).get("rules")
-    last = rules if listed else ""
-    if listed and not _means(f"[settings]\n{rules}", {"settings": {}, "rules": listed}):
-        last = "\n".join(f"[[rules]]\n{dumped(each)}" for each in listed)
-    return "\n".join(filter(None, (head + stamp, text, dumped({"settings": settings}), last)))
+    listed, site = parsed(rules.encode()).get("rules"), {}
+    with suppress(SiteError):  # an operator must be able to see and correct an invalid file
+        site = parsed(text.encode())
+    meant = parsed(stamp.encode()) | site | {"settings": settings} | ({"rules": listed} if listed else {})
+    exact_rules = "\n".join(f"[[rules]]\n{escaped(tomli_w.dumps(each))}" for each in listed or ())
+    # The parts keep their comments unless that changes the whole. Rules that were written inline would belong to the
+    # settings, and whether letters count as garbled depends on all of the text.
+    first, last = repaired(text), repaired(rules) if listed else ""
+    is_plain = all(as_typed(line) == line for line in last.split("\n"))
+    for ending in (last, exact_rules) if is_plain else (exact_rules,):
+        whole = "\n".join(filter(None, (head + stamp, first, dumped({"settings": settings}), ending)))
+        if _means(whole, meant):
+            return whole
+    first = escaped(tomli_w.dumps(site)) or text
+    return "\n".join((head + stamp, first, escaped(tomli_w.dumps({"settings": settings})), exact_rules))
+
+
+def repaired(text: str) -> str:
+    """The text to store for one that a person has written, or that a release up to 0.3.0 has stored."""
+    try:
+        tables = parsed(text.encode())
+    except SiteError:
+        return text  # its validation names the mistake
+    return text if _means(text, tables) else _as_text(tables, text)
 
 
 def written(data: bytes) -> Written:
     """Split an operator's file. Raises SiteError."""
     tables = parsed(data)
-    text, settings = settings_in(data), tables.pop("settings", {})
+    text, settings = repaired(settings_in(data)), tables.pop("settings", {})
     revision = tables.pop("revision", None)
     stamp = _STAMP.fullmatch(str(revision))
     if revision is not None and stamp is None:
@@ -138,20 +156,22 @@ def _is_header_in(line: str, table: tuple[str, ...]) -> bool:
 
 def _as_text(tables: Tables, edited: str) -> str:
     """`edited`, if it means exactly `tables`. Otherwise the tables are written anew, without comments."""
-    text = edited if _means(edited, tables) else dumped(tables)
+    text = next((each for each in (edited, as_typed(edited)) if _means(each, tables)), None) or dumped(tables)
     return f"{text.strip()}\n".lstrip()
 
 
 def dumped(tables: Tables) -> str:
     """TOML that is read back exactly. Without escapes, the repair of pasted text could turn a value into options."""
     text = tomli_w.dumps(tables)
-    return text if _means(text, tables) else _REPAIRED.sub(lambda found: f"\\U{ord(found[0]):08x}", text)
+    return text if _means(text, tables) else escaped(text)
 
 
 def _means(text: str, tables: Tables) -> bool:
+    """Whether the text means these tables, both as it is written and after a repair."""
     try:
+        check_repaired(text.encode())
         return parsed(text.encode()) == tables
-    except SiteError:
+    except (SiteError, UnusableFile):
         return False
 
 

@@ -7,7 +7,7 @@ from jinja2 import Environment
 from agent import plans
 from connectors.mail import templates
 from frontends.radius import dictionary_lines
-from frontends.site import reading, schema, services, texts
+from frontends.site import reading, schema, services
 from frontends.web_server.guard import Guard
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -108,7 +108,7 @@ SITE_FILE = (
     _row(
         "write_without_escapes",
         TEXTS,
-        _constant(texts, "_REPAIRED", re.compile("(?!)")),
+        _constant(toml_files, "_REPAIRED", re.compile("(?!)")),
         "rewriting_a_site_file_turns_no_text_into_an_option",
         "changed its meaning",
     ),

@@ -299,3 +299,10 @@ async def test_no_answer_to_staff_and_no_event_contains_a_secret(site: Site) -> 
     for value in VALUES.values():
         digest = sha256(value).digest()
         assert not any(each in everything for each in (value, digest, digest.hex().encode()))
+
+
+async def test_a_node_does_not_repair_a_site_file(site: Site) -> None:
+    with pytest.raises(errors.InvalidArgument, match="invisible character"):
+        await site.operator.activate_site(
+            'a = "b\u00a0c"'.encode(), needs_of(), (await site.operator.get_site()).revision
+        )

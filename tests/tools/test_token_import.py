@@ -48,8 +48,8 @@ def test_an_import_says_that_it_brings_back_a_deleted_token(
     with monkeypatch.context() as patch:
         for name in (
             "prompt.is_interactive",
-            "people.import_dialog.is_interactive",
-            "people.import_dialog.is_terminal",
+            "users.import_dialog.is_interactive",
+            "users.import_dialog.is_terminal",
         ):
             patch.setattr(f"tools.{name}", lambda: True)
         code, _, err = watchword(text, stdin="n\n")

@@ -13,7 +13,7 @@ from cluster.services.site.secret_values import generated_value
 from cluster.state.site import directories
 from cluster.state.site.declarations import SERVICES
 from cluster.state.site.records import GENERATED, GUARDED_SINCE
-from frontends.site import editable, services
+from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
 from frontends.site.reading import SiteError, Tables
 from tools.cluster import settings as setting_words
@@ -66,6 +66,7 @@ async def check_cluster(client: Client, tables: Tables) -> None:
 
 async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevision | None = None) -> int:
     """Validate a site file, generate the keys that it needs, and store it as the next revision. Returns its number."""
+    text = texts.repaired(text)
     tables = services.validated(text.encode())
     for name in await check_secrets(client, tables, coming=kept.secrets if kept else ()):
         try:

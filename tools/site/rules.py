@@ -116,7 +116,7 @@ def edit(session: Session, yes: YesOption = False) -> ExitCode:
 async def _apply(
     client: "Client", data: bytes, output: Output, *, yes: bool, dry_run: bool = False, at_once: bool = False
 ) -> ExitCode:
-    from frontends.site.texts import difference
+    from frontends.site.texts import difference, repaired
     from watchword.text_files import UnusableFile
     from watchword.toml_files import settings_in
 
@@ -125,7 +125,7 @@ async def _apply(
     except UnusableFile as error:
         raise InvalidArgument(f"the rule file can't be read: {error}", advice=error.advice) from error
     stamp, present = _REVISION.search(text), await client.get_rules()
-    text = _REVISION.sub("", text, 1)
+    text = repaired(_REVISION.sub("", text, 1))
     checked = await client.replace_rules(text.encode(), dry_run=True, at_once=at_once)
     diff = difference(present.file.decode(errors="replace"), text)
     if diff and stamp and int(stamp[1]) != present.revision:
@@ -195,6 +195,8 @@ async def tighten(
 
     For example: watchword rules tighten --dry-run
     """
+    from frontends.site.texts import repaired
+    from watchword.toml_files import settings_in
     from watchword.v1.settings_pb2 import Settings
 
     output = session.output
@@ -208,7 +210,8 @@ async def tighten(
             return ExitCode.OK
         if present.active_revision != present.revision:
             output.note(f"warning: this preview is for revision {present.revision}, which is not in effect yet")
-        affected = (await client.replace_rules(present.file, dry_run=True)).tightened
+        file = repaired(settings_in(present.file)).encode()
+        affected = (await client.replace_rules(file, dry_run=True)).tightened
         if not output.as_json:
             output.answer({}, *([each.text for each in affected] or ["No application is affected."]))
         if changes := not dry_run and confirmed("Apply network rules to unknown addresses?", yes):

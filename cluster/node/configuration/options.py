@@ -29,7 +29,7 @@ from cluster.state.core.names import (
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
 from watchword.text_files import UnusableFile, renaming
-from watchword.toml_files import settings_in, toml_of
+from watchword.toml_files import exact_toml_of, settings_in, toml_of
 
 MANUAL = "docs/configuration.md"
 SITE_BACKUPS = "site-backups.toml"  # beside the configuration; the agent writes the site's [backups] there
@@ -314,7 +314,7 @@ def _with_site_backups(own: LoadedConfiguration) -> LoadedConfiguration:
     path = own.path.with_name(SITE_BACKUPS)
     advice = "delete this file and restart the agent, which writes it again"
     try:
-        backups = msgspec.convert(toml_of(path.read_bytes()), _SiteBackups, strict=True).backups
+        backups = msgspec.convert(exact_toml_of(path.read_bytes()), _SiteBackups, strict=True).backups
         for recipient in backups.recipients:
             parse_recipient("backups.recipients", recipient)
     except FileNotFoundError:

@@ -9,7 +9,7 @@ from typing import Final
 import tomli_w
 
 from watchword.names import normalised_name
-from watchword.toml_files import bounded_toml_of
+from watchword.toml_files import as_typed, bounded_toml_of, escaped
 
 _TOKEN: Final = re.compile(r"""#.*|(?P<text>"(?:[^"\\\n]|\\.)*+"?|'[^'\n]*+'?)|(?P<start>\busers[ \t]*=)|(?P<end>\])""")
 
@@ -23,10 +23,11 @@ def with_names(file: bytes, names: Mapping[str, str]) -> bytes:
         if "users" in rule:
             rule["users"] = [names.get(normalised_name(each), each) for each in rule["users"]]
     with suppress(ValueError):
-        if tomllib.loads(text := _replaced(file.decode(), names)) == tables:
+        if tomllib.loads(text := _replaced(file.decode(), names)) == tables == tomllib.loads(as_typed(text)):
             return text.encode()
     # An unusual file, such as one with quoted keys, loses its comments.
-    return "\n".join(f"[[rules]]\n{tomli_w.dumps(each)}" for each in tables.get("rules", ())).encode()
+    text = "\n".join(f"[[rules]]\n{tomli_w.dumps(each)}" for each in tables.get("rules", ()))
+    return (text if as_typed(text) == text else escaped(text)).encode()
 
 
 def _replaced(text: str, names: Mapping[str, str]) -> str:

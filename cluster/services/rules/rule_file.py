@@ -34,7 +34,7 @@ from cluster.state.sessions.records import Proof
 from watchword.methods import NAMES, standard_name
 from watchword.names import is_visible
 from watchword.text_files import UnusableFile
-from watchword.toml_files import bounded_toml_of
+from watchword.toml_files import bounded_toml_of, check_repaired
 
 T = TypeVar("T")
 
@@ -63,6 +63,7 @@ def rules_in(data: bytes) -> tuple[Rule, ...]:
     """The rules of a file, which may be empty. Raises CallError (INVALID_ARGUMENT)."""
     try:
         tables = bounded_toml_of(data)
+        check_repaired(data)
     except UnusableFile as error:
         raise _refused("the rule file", str(error), error.advice or "correct it") from None
     if others := sorted(tables.keys() - {"rules"}):

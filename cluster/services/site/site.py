@@ -58,6 +58,8 @@ from cluster.state.site.records import (
     MachineReport,
     Parts,
 )
+from watchword.text_files import UnusableFile
+from watchword.toml_files import check_repaired
 from watchword.v1 import site_pb2 as messages
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
@@ -238,6 +240,10 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
         before, after = content_of(state, present.parts if present else ()), content_of(state, command.file)
     except Refused as refused:
         raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
+    try:
+        await asyncio.to_thread(check_repaired, after)
+    except UnusableFile as error:
+        raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
     facts = await asyncio.to_thread(facts_of, before, after)
     if facts.console_url:
         refuse_newer(state, GUARDED_SINCE)

@@ -1,0 +1,63 @@
+"""Pasted text is repaired once. Every later reader sees the same document."""
+
+import tomllib
+
+import pytest
+
+from agent.backups import write_table
+from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
+from cluster.services.errors import CallError
+from cluster.services.rules.current_file import with_names
+from cluster.services.rules.rule_file import rules_in
+from frontends.console import rule_texts
+from frontends.site import reading, texts
+from tests.node.test_configuration_watch import Stage
+
+PASTED_SITE = '# our name\n[web]\norganisation\u00a0= "Example\u00a0Ltd"\n'
+PASTED_RULES = '# temporary staff\n[[rules]]\nname = "No"\ngroups = ["field\u00a0staff"]\naction = "deny"\n'
+GARBLED = "\u200b".encode().decode("cp1252")  # removed only if all letters of the text are garbled
+TWO_DOCUMENTS = f'[[rules]]\nname = "ÃœbergrÃ¶ÃŸe"\nusers = ["x{GARBLED}y"]\n'
+
+
+def test_a_pasted_file_is_stored_as_exact_toml_with_its_comments():
+    given = texts.written((PASTED_SITE + PASTED_RULES).encode())
+    assert (given.text, given.rules) == (PASTED_SITE.replace("\u00a0", " "), PASTED_RULES.replace("\u00a0", " "))
+
+
+def test_a_link_inside_a_link_is_not_repaired_twice():
+    pasted = '[web]\norganisation = "abcd<abcd><abcd<abcd>>"\n'
+    stored = texts.repaired(pasted)
+    assert tomllib.loads(stored) == reading.parsed(stored.encode()) == reading.parsed(pasted.encode())
+
+
+def test_text_that_an_earlier_release_stored_keeps_its_meaning():
+    assert reading.parsed(PASTED_SITE.encode()) == {"web": {"organisation": "Example Ltd"}}
+    again = texts.written(texts.shown(PASTED_SITE, 1, {}, PASTED_RULES, 1).encode())
+    assert tomllib.loads(again.text) == {"web": {"organisation": "Example Ltd"}}
+    moved = rule_texts.edited(PASTED_RULES.encode(), rule_texts.Edit(1, 0, 0, None))
+    assert rules_in(again.rules.encode())[0].groups == rules_in(moved)[0].groups == ("field staff",)
+
+
+def test_a_node_does_not_repair_rules():
+    with pytest.raises(CallError, match="invisible character"):
+        rules_in(PASTED_RULES.encode())
+
+
+@pytest.mark.parametrize("issuer", ["Example", "Müller", "MÃ¼ller"])
+@pytest.mark.parametrize("comment", ["", "# für alle\n"])
+def test_no_part_of_a_shown_file_changes_the_meaning_of_another(issuer, comment):
+    rules = comment + TWO_DOCUMENTS
+    given = texts.written(texts.shown("[web]\n", 1, {"issuer": issuer}, rules, 1).encode())
+    assert reading.parsed(given.rules.encode()) == reading.parsed(rules.encode()), "the rules have changed"
+    assert (given.text, given.settings) == ("[web]\n", {"issuer": issuer})
+
+
+def test_a_users_new_name_is_not_repaired():
+    file = with_names(b'[[rules]]\nname = "No"\nusers = ["old"]\n', {"old": "anna<anna>"})
+    assert reading.parsed(file)["rules"][0]["users"] == ["anna<anna>"]
+
+
+def test_the_node_uses_the_backup_folder_that_the_agent_has_checked(tmp_path):
+    stage, folder = Stage(tmp_path), "/mnt/allowed/..</mnt/allowed/..>/outside"
+    write_table(tmp_path / SITE_BACKUPS, {"directory": folder})
+    assert str(load_configuration(stage.file).backups) == folder, "the node uses another folder"
