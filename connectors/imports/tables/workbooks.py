@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from functools import cached_property
 from itertools import repeat
 from typing import TYPE_CHECKING, Any, Final
-from xml.etree.ElementTree import ParseError, fromstring
+from xml.etree.ElementTree import fromstring
 from zipfile import BadZipFile, ZipFile
 
 from connectors.imports.errors import FileRefused
@@ -30,7 +30,7 @@ ROWS_MAX: Final = 1_048_576  # Excel's own limit
 COLUMNS_MAX: Final = 256
 # What zipfile, the XML parser and openpyxl raise for damaged, encrypted or nonstandard files.
 DAMAGED: Final = (
-    *(BadZipFile, ParseError, zlib.error, EOFError, ValueError, LookupError, TypeError, AttributeError, RuntimeError),
+    *(BadZipFile, SyntaxError, zlib.error, EOFError, ValueError, LookupError, TypeError, AttributeError, RuntimeError),
 )
 MERGED_MAX: Final = 100_000
 WORKBOOK: Final = "xl/workbook.xml"

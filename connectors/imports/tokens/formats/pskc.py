@@ -102,9 +102,11 @@ def tokens_in_container(
             advice="ask for PSKC as in RFC 6030, or for a CSV file with serial numbers, secrets and settings",
         )
     try:
+        if b"<!--" in data or b"<?" in data:  # python-pskc parses with lxml, and would end a value at a comment
+            data = ET.tostring(ET.fromstring(data))  # noqa: S314 - it has been checked
         container = PSKC(io.BytesIO(data))
         _unlock(container, elements.found, key, password)
-    except (PSKCError, ValueError, TypeError, LookupError, OverflowError) as error:
+    except (PSKCError, SyntaxError, ValueError, TypeError, LookupError, OverflowError) as error:
         raise FileRefused(
             f"this XML is not a valid PSKC key container ({type(error).__name__})",
             advice="ask for PSKC (RFC 6030), or for a CSV file with serial numbers and secrets",
