@@ -19,7 +19,7 @@ class Checks:
     def __init__(self, programs: Callable[[], Iterable[Supervised]], backups: NodeBackups) -> None:
         self._programs, self._backups = programs, backups
         self._begun_ms = self._asked_ms = 0
-        self._web_machines = 0  # the highest number so far, so that a restart is no news
+        self._web_machines = 1  # the highest number so far, so that neither this machine nor a restart is news
         self._task: asyncio.Task[None] | None = None
         self._results = MachineReport()
 

@@ -61,6 +61,13 @@ async def test_a_new_machine_or_a_check_ends_the_pause(monkeypatch):
     assert (orders.qsize(), checks.occasion()) == (0, (5, 2))
 
 
+def test_the_first_machine_does_not_spend_an_attempt_on_its_own_start():
+    checks = Checks(list, None)
+    before = checks.occasion()
+    checks.noted(SiteProgress(web_machines=1))
+    assert checks.occasion() == before
+
+
 def test_half_a_binding_is_refused():
     assert "need each other" in refusal(changed({"web.acme": {"eab_key_id": "1"}}, TEMPORARY))
 
