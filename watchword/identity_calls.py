@@ -1,5 +1,6 @@
-"""The client's calls for permanent IDs, and for accounts at an identity provider."""
+"""The client's calls for permanent IDs and claims, and for accounts at an identity provider."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from watchword.calls import Calls, newer_call
@@ -38,6 +39,14 @@ class IdentityCalls(Calls):
         request = identities.GetPermanentIdRequest(user_id=text("user_id", user_id))
         with newer_call():
             return (await self._call(lambda stubs: stubs.authentication.GetPermanentId, request)).permanent_id
+
+    async def get_claims(self, user_id: str, groups: Iterable[str] = ()) -> identities.GetClaimsResponse:
+        """What an application may know about a user who has just signed in through this client. Needs release 0.4.0."""
+        request = identities.GetClaimsRequest(
+            user_id=text("user_id", user_id), groups=[text("groups", each) for each in groups]
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.authentication.GetClaims, request)
 
     async def get_acr_rules(self) -> identities.GetAcrRulesResponse:
         with newer_call():

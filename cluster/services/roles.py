@@ -163,6 +163,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "TakeContinuation": TakeContinuation.ACCESS,
         "FindAccount": allow(Role.FRONTEND),
         "BindAccount": BindAccount.ACCESS,
+        "GetClaims": allow(Role.FRONTEND),
         "GetPermanentId": allow(Role.FRONTEND),
         "GetAcrRules": allow(Role.FRONTEND),
     },

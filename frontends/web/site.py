@@ -26,7 +26,7 @@ from watchword.challenge import Challenge
 from watchword.errors import FailedPrecondition
 from watchword.identity_calls import CLUSTER_VERSION
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
-from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse
+from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse, GetClaimsResponse
 from watchword.verification import Verification
 
 SENT_ON: Final = "sent-on"
@@ -121,6 +121,8 @@ class Cluster(Protocol):
     async def report_fraud(self, user_id: str, *, application: str = "", address: str = "") -> None: ...
 
     async def get_permanent_id(self, user_id: str) -> str: ...
+
+    async def get_claims(self, user_id: str, groups: Iterable[str] = ()) -> GetClaimsResponse: ...
 
     async def get_acr_rules(self) -> GetAcrRulesResponse: ...
 

@@ -108,7 +108,7 @@ _ROWS: tuple[tuple[str, str, Patch, str, str], ...] = (
     (
         "bind_without_a_sign_in",
         OWN_FACTOR,
-        replacing(identities, "_has_just_signed_in", lambda *_: True),
+        replacing(identities, "has_just_signed_in", lambda *_: True),
         f"{IDENTITIES}::test_only_the_client_that_has_just_seen_the_user_binds",
         "bound without a sign-in",
     ),

@@ -25,7 +25,7 @@ from watchword.access import AccessContext, Requirement
 from watchword.browser_calls import Remembered, SignIn
 from watchword.challenge import Challenge
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
-from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse
+from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse, GetClaimsResponse
 from watchword.verification import Verification
 
 BASE = "https://mfa.example.org"
@@ -201,6 +201,9 @@ class FakeCluster:
     async def get_permanent_id(self, user_id: str) -> str:
         self._since(7)
         return self.permanent_ids.setdefault(user_id, secrets.token_hex(16))
+
+    async def get_claims(self, user_id: str, groups: Iterable[str] = ()) -> GetClaimsResponse:
+        return GetClaimsResponse(signed_in=True, permanent_id=await self.get_permanent_id(user_id))
 
     async def get_acr_rules(self) -> GetAcrRulesResponse:
         self._since(7)

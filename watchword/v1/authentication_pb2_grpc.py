@@ -85,6 +85,11 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_identities__pb2.GetPermanentIdRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_identities__pb2.GetPermanentIdResponse.FromString,
                 _registered_method=True)
+        self.GetClaims = channel.unary_unary(
+                '/watchword.v1.Authentication/GetClaims',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.GetClaimsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.GetClaimsResponse.FromString,
+                _registered_method=True)
         self.GetAcrRules = channel.unary_unary(
                 '/watchword.v1.Authentication/GetAcrRules',
                 request_serializer=watchword_dot_v1_dot_identities__pb2.GetAcrRulesRequest.SerializeToString,
@@ -183,6 +188,13 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def GetClaims(self, request, context):
+        """Returns the name, email address and groups of a user who has just signed in through this client.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def GetAcrRules(self, request, context):
         """Returns the settings that decide what an OpenID provider may claim in `acr`.
         """
@@ -259,6 +271,11 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.GetPermanentId,
                     request_deserializer=watchword_dot_v1_dot_identities__pb2.GetPermanentIdRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_identities__pb2.GetPermanentIdResponse.SerializeToString,
+            ),
+            'GetClaims': grpc.unary_unary_rpc_method_handler(
+                    servicer.GetClaims,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.GetClaimsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.GetClaimsResponse.SerializeToString,
             ),
             'GetAcrRules': grpc.unary_unary_rpc_method_handler(
                     servicer.GetAcrRules,
@@ -541,6 +558,33 @@ class Authentication:
             '/watchword.v1.Authentication/GetPermanentId',
             watchword_dot_v1_dot_identities__pb2.GetPermanentIdRequest.SerializeToString,
             watchword_dot_v1_dot_identities__pb2.GetPermanentIdResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def GetClaims(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/GetClaims',
+            watchword_dot_v1_dot_identities__pb2.GetClaimsRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.GetClaimsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -76,6 +76,8 @@ class AuthenticationStub:
     """
     GetPermanentId: _grpc.UnaryUnaryMultiCallable[_identities_pb2.GetPermanentIdRequest, _identities_pb2.GetPermanentIdResponse]
     """Returns the user's permanent ID, which survives renames and is never given to another user."""
+    GetClaims: _grpc.UnaryUnaryMultiCallable[_identities_pb2.GetClaimsRequest, _identities_pb2.GetClaimsResponse]
+    """Returns the name, email address and groups of a user who has just signed in through this client."""
     GetAcrRules: _grpc.UnaryUnaryMultiCallable[_identities_pb2.GetAcrRulesRequest, _identities_pb2.GetAcrRulesResponse]
     """Returns the settings that decide what an OpenID provider may claim in `acr`."""
     VerifyStream: _grpc.StreamStreamMultiCallable[_authentication_pb2.VerifyBatch, _authentication_pb2.VerifyResults]
@@ -135,6 +137,8 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """
     GetPermanentId: _aio.UnaryUnaryMultiCallable[_identities_pb2.GetPermanentIdRequest, _identities_pb2.GetPermanentIdResponse]  # type: ignore[assignment]
     """Returns the user's permanent ID, which survives renames and is never given to another user."""
+    GetClaims: _aio.UnaryUnaryMultiCallable[_identities_pb2.GetClaimsRequest, _identities_pb2.GetClaimsResponse]  # type: ignore[assignment]
+    """Returns the name, email address and groups of a user who has just signed in through this client."""
     GetAcrRules: _aio.UnaryUnaryMultiCallable[_identities_pb2.GetAcrRulesRequest, _identities_pb2.GetAcrRulesResponse]  # type: ignore[assignment]
     """Returns the settings that decide what an OpenID provider may claim in `acr`."""
     VerifyStream: _aio.StreamStreamMultiCallable[_authentication_pb2.VerifyBatch, _authentication_pb2.VerifyResults]  # type: ignore[assignment]
@@ -251,6 +255,14 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_identities_pb2.GetPermanentIdResponse, _abc.Awaitable[_identities_pb2.GetPermanentIdResponse]]:
         """Returns the user's permanent ID, which survives renames and is never given to another user."""
+
+    @_abc_1.abstractmethod
+    def GetClaims(
+        self,
+        request: _identities_pb2.GetClaimsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.GetClaimsResponse, _abc.Awaitable[_identities_pb2.GetClaimsResponse]]:
+        """Returns the name, email address and groups of a user who has just signed in through this client."""
 
     @_abc_1.abstractmethod
     def GetAcrRules(

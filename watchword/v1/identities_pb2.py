@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"@\n\x12\x46indAccountRequest\x12\x14\n\x07\x61\x63\x63ount\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\":\n\x13\x46indAccountResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"T\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13\x42indAccountResponse\"-\n\x15GetPermanentIdRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"*\n\x12GetIdentityRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"S\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"A\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x18\n\x16ReleaseAccountResponseb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1dwatchword/v1/identities.proto\x12\x0cwatchword.v1\"@\n\x12\x46indAccountRequest\x12\x14\n\x07\x61\x63\x63ount\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\":\n\x13\x46indAccountResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x62ound\x18\x02 \x01(\x08\"T\n\x12\x42indAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"\x15\n\x13\x42indAccountResponse\"-\n\x15GetPermanentIdRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\".\n\x16GetPermanentIdResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"8\n\x10GetClaimsRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x02 \x03(\t\"\x8b\x01\n\x11GetClaimsResponse\x12\x11\n\tsigned_in\x18\x01 \x01(\x08\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x11\n\x04name\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x12\n\x05\x65mail\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x0e\n\x06groups\x18\x05 \x03(\t\x12\x16\n\x0eunknown_groups\x18\x06 \x03(\t\"\x14\n\x12GetAcrRulesRequest\")\n\x13GetAcrRulesResponse\x12\x12\n\nany_method\x18\x01 \x01(\x08\"*\n\x12GetIdentityRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\"S\n\x13GetIdentityResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\x12\x14\n\x07\x61\x63\x63ount\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x10\n\x08\x62ound_ms\x18\x03 \x01(\x03\"A\n\x15ReleaseAccountRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"\x18\n\x16ReleaseAccountResponseb\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -43,6 +43,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_BINDACCOUNTREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_GETPERMANENTIDREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_GETPERMANENTIDREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_GETCLAIMSREQUEST'].fields_by_name['user_id']._loaded_options = None
+  _globals['_GETCLAIMSREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_GETCLAIMSRESPONSE'].fields_by_name['name']._loaded_options = None
+  _globals['_GETCLAIMSRESPONSE'].fields_by_name['name']._serialized_options = b'\200\001\001'
+  _globals['_GETCLAIMSRESPONSE'].fields_by_name['email']._loaded_options = None
+  _globals['_GETCLAIMSRESPONSE'].fields_by_name['email']._serialized_options = b'\200\001\001'
   _globals['_GETIDENTITYREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_GETIDENTITYREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_GETIDENTITYRESPONSE'].fields_by_name['account']._loaded_options = None
@@ -61,16 +67,20 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETPERMANENTIDREQUEST']._serialized_end=327
   _globals['_GETPERMANENTIDRESPONSE']._serialized_start=329
   _globals['_GETPERMANENTIDRESPONSE']._serialized_end=375
-  _globals['_GETACRRULESREQUEST']._serialized_start=377
-  _globals['_GETACRRULESREQUEST']._serialized_end=397
-  _globals['_GETACRRULESRESPONSE']._serialized_start=399
-  _globals['_GETACRRULESRESPONSE']._serialized_end=440
-  _globals['_GETIDENTITYREQUEST']._serialized_start=442
-  _globals['_GETIDENTITYREQUEST']._serialized_end=484
-  _globals['_GETIDENTITYRESPONSE']._serialized_start=486
-  _globals['_GETIDENTITYRESPONSE']._serialized_end=569
-  _globals['_RELEASEACCOUNTREQUEST']._serialized_start=571
-  _globals['_RELEASEACCOUNTREQUEST']._serialized_end=636
-  _globals['_RELEASEACCOUNTRESPONSE']._serialized_start=638
-  _globals['_RELEASEACCOUNTRESPONSE']._serialized_end=662
+  _globals['_GETCLAIMSREQUEST']._serialized_start=377
+  _globals['_GETCLAIMSREQUEST']._serialized_end=433
+  _globals['_GETCLAIMSRESPONSE']._serialized_start=436
+  _globals['_GETCLAIMSRESPONSE']._serialized_end=575
+  _globals['_GETACRRULESREQUEST']._serialized_start=577
+  _globals['_GETACRRULESREQUEST']._serialized_end=597
+  _globals['_GETACRRULESRESPONSE']._serialized_start=599
+  _globals['_GETACRRULESRESPONSE']._serialized_end=640
+  _globals['_GETIDENTITYREQUEST']._serialized_start=642
+  _globals['_GETIDENTITYREQUEST']._serialized_end=684
+  _globals['_GETIDENTITYRESPONSE']._serialized_start=686
+  _globals['_GETIDENTITYRESPONSE']._serialized_end=769
+  _globals['_RELEASEACCOUNTREQUEST']._serialized_start=771
+  _globals['_RELEASEACCOUNTREQUEST']._serialized_end=836
+  _globals['_RELEASEACCOUNTRESPONSE']._serialized_start=838
+  _globals['_RELEASEACCOUNTRESPONSE']._serialized_end=862
 # @@protoc_insertion_point(module_scope)

@@ -5,8 +5,10 @@ Identifies users independently of their names: permanent IDs, and accounts at an
 Authentication and Administration have the calls.
 """
 
+from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -148,6 +150,74 @@ class GetPermanentIdResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetPermanentIdResponse: _TypeAlias = GetPermanentIdResponse  # noqa: Y015
+
+@_typing.final
+class GetClaimsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The groups to check, each with its source, such as "directory:Berlin" or "local:Contractors". At most 2,048 bytes."""
+
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["groups", b"groups", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GetClaimsRequest: _TypeAlias = GetClaimsRequest  # noqa: Y015
+
+@_typing.final
+class GetClaimsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SIGNED_IN_FIELD_NUMBER: _builtins.int
+    PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    EMAIL_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
+    UNKNOWN_GROUPS_FIELD_NUMBER: _builtins.int
+    signed_in: _builtins.bool
+    """If false, the user has not just signed in through this client, or may no longer sign in. No other field is set."""
+    permanent_id: _builtins.str
+    name: _builtins.str
+    """The display name. It may be empty, and it never identifies a user."""
+    email: _builtins.str
+    """Empty if the user has none, or if another user has the same one."""
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The requested groups that the user is in, spelled as in the request."""
+
+    @_builtins.property
+    def unknown_groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The requested groups that the directory has not read or found. The user may or may not be in them."""
+
+    def __init__(
+        self,
+        *,
+        signed_in: _builtins.bool = ...,
+        permanent_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        email: _builtins.str = ...,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
+        unknown_groups: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["email", b"email", "groups", b"groups", "name", b"name", "permanent_id", b"permanent_id", "signed_in", b"signed_in", "unknown_groups", b"unknown_groups"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___GetClaimsResponse: _TypeAlias = GetClaimsResponse  # noqa: Y015
 
 @_typing.final
 class GetAcrRulesRequest(_message.Message):

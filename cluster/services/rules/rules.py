@@ -40,7 +40,7 @@ from cluster.state.site import revisions as site_revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, REVISIONS, Parts
 from cluster.state.staff import scopes
-from cluster.state.users import blocks, resolver
+from cluster.state.users import blocks, claims, resolver
 from cluster.state.users.records import USERS
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
@@ -183,9 +183,9 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         waiting = revisions.index_of(state, state.read(RULE_LISTS, WAITING))
         report = state.read(DIRECTORY_REPORTS, lease.encode())
         limiting = (*scopes.protected_groups(state), *scopes.scope_groups(state, state.position.stamp_ms))
-        of_helpdesks = (each.name for each in limiting if each.source == lease)
+        sourced = (each.name for each in (*limiting, *claims.application_groups(state)) if each.source == lease)
         return messages.GetWantedGroupsResponse(
-            names=sorted({*state.access_rules.groups.named, *waiting.groups.named, *of_helpdesks}),
+            names=sorted({*state.access_rules.groups.named, *waiting.groups.named, *sourced}),
             reported=[_group(each, lease) for each in (report.groups if report else ())],
         )
 

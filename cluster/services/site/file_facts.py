@@ -1,4 +1,4 @@
-"""Reads the console's URL and the destinations of data from a site file. It is pure.
+"""Reads the console's URL, the applications' groups and the destinations of data from a site file. It is pure.
 
 A destination is a backup recipient, the backup folder, or an outside server, which may receive passwords. The node
 reads them itself, so the audit trail does not depend on what a client says about its file.
@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
+from cluster.state.core.names import SOURCED_GROUP
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.declarations import DESTINATIONS
 from cluster.state.site.records import FileFacts
 from watchword.text_files import UnusableFile
@@ -24,7 +26,16 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
     old, new = set(_destinations(_tables(before))), set(_destinations(tables))
     url = web.get("console_url", "") if isinstance(web := tables.get("web"), dict) else ""
     added, removed = (tuple(_shown(*each) for each in sorted(changed)) for changed in (new - old, old - new))
-    return FileFacts(str(url).removesuffix(":443"), added, removed)
+    return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))
+
+
+def _groups(tables: dict[str, Any]) -> Iterator[str]:
+    applications = tables.get("applications")
+    for options in applications.values() if isinstance(applications, dict) else ():
+        groups = options.get("groups") if isinstance(options, dict) else None
+        for text in groups if isinstance(groups, list) else ():
+            if isinstance(text, str) and SOURCED_GROUP.fullmatch(text):
+                yield str(SourcedGroup.of(text))
 
 
 def _tables(file: bytes) -> dict[str, Any]:

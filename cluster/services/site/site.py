@@ -68,6 +68,7 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 _DIGEST_BYTES: Final = 32
 _KIT_BYTES_MAX: Final = 768
 _FACTS_BYTES_MAX: Final = 32 * 1024
+_GROUPS_BYTES_MAX: Final = 8_000  # a connector reports on these and on the rules' groups in one request
 _STEP_BYTES_MAX: Final = 32
 _VERSION_MAX: Final = 1 << 53
 
@@ -245,8 +246,10 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
     facts = await asyncio.to_thread(facts_of, before, after)
-    if facts.console_url:
+    if facts.console_url or facts.groups:
         refuse_newer(state, GUARDED_SINCE)
+    if len("".join(facts.groups).encode()) > _GROUPS_BYTES_MAX:
+        raise invalid("file", f"must list groups of at most {_GROUPS_BYTES_MAX:,} bytes in all applications together")
     if len(packed := msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
         raise invalid("file", "must change fewer servers and backup recipients at once")
     return packed

@@ -1,4 +1,4 @@
-"""The calls for permanent IDs and bound accounts, as parts of the services Authentication and Administration."""
+"""The calls for permanent IDs, claims and bound accounts, as parts of Authentication and Administration."""
 
 from typing import Any, TypeAlias
 
@@ -8,10 +8,12 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
-from cluster.services.errors import CallError, ErrorKind
-from cluster.state.core.names import client_prefix
-from cluster.state.users import identities
+from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX, client_prefix
+from cluster.state.rules.sourced_groups import Membership, SourcedGroup
+from cluster.state.users import claims, identities
 from cluster.state.users.commands import BindAccount, ReleaseAccount
+from cluster.state.users.reads import get_details
 from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, BINDINGS, BOUND_USERS, USERS
 from watchword.v1 import administration_pb2_grpc, authentication_pb2_grpc
 from watchword.v1 import identities_pb2 as messages
@@ -49,6 +51,26 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
         state = await self._gateway.fresh(context)
         refuse_newer(state, identities.SINCE)
         return messages.GetPermanentIdResponse(permanent_id=identities.permanent_id(state, user_id).hex())
+
+    async def GetClaims(self, request: messages.GetClaimsRequest, context: Context) -> messages.GetClaimsResponse:
+        user_id = fields.user_id(request.user_id)
+        fields.bounded("groups", ";".join(request.groups), SOURCED_GROUPS_BYTES_MAX)
+        if not all(map(SOURCED_GROUP.fullmatch, request.groups)):
+            raise invalid("groups", "must name each group with its source, such as directory:Berlin")
+        state = await self._gateway.fresh(context)
+        refuse_newer(state, claims.SINCE)
+        client = current_caller().identity.removeprefix(client_prefix(state.identity.cluster_id))
+        if not claims.may_be_read(state, user_id, client, state.position.stamp_ms):
+            return messages.GetClaimsResponse()
+        found = {each: claims.membership(state, SourcedGroup.of(each), user_id) for each in request.groups}
+        return messages.GetClaimsResponse(
+            signed_in=True,
+            permanent_id=identities.permanent_id(state, user_id).hex(),
+            name=get_details(state, user_id).display_name,
+            email=claims.email_of(state, user_id),
+            groups=[each for each, member in found.items() if member is Membership.YES],
+            unknown_groups=[each for each, member in found.items() if member is Membership.UNKNOWN],
+        )
 
     async def GetAcrRules(
         self, _request: messages.GetAcrRulesRequest, context: Context

@@ -80,6 +80,7 @@ class FileFacts(Record, frozen=True):
     console_url: str = ""
     added: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()  # that applications list, with their sources
 
 
 class Need(Record, frozen=True):
@@ -243,6 +244,7 @@ NEEDS: Final = Table("site_needs", Need, unpacked=True)
 SECRETS: Final = Table("site_secrets", Secret)
 KEPT_SECRETS: Final = Table("site_kept_secrets", Secret)  # see the module `kept`
 CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the key SINGLE
+APPLICATION_GROUPS: Final = Table("application_groups", tuple[str, ...])  # at most one record, under the key SINGLE
 APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex)  # at most one record, under the key SINGLE
 LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
 MACHINES: Final = Table("machines", Machine, unpacked=True)

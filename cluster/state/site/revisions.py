@@ -20,6 +20,7 @@ from cluster.state.site.commands import ActivateSite, RecordDrill, RecordKit, Re
 from cluster.state.site.declarations import services_at
 from cluster.state.site.directories import retire_others
 from cluster.state.site.records import (
+    APPLICATION_GROUPS,
     APPLICATION_INDEX,
     CONSOLE_URL,
     GENERATED,
@@ -119,7 +120,7 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
 
 
 def _take_facts(transaction: Transaction, context: Context) -> list[Event]:
-    """Store the console's URL, and return an event for each destination that has changed."""
+    """Store the console's URL and the applications' groups, and return an event for each changed destination."""
     if context.command_version < GUARDED_SINCE or not context.generated:
         return []
     try:
@@ -130,6 +131,10 @@ def _take_facts(transaction: Transaction, context: Context) -> list[Event]:
         transaction.write(CONSOLE_URL, SINGLE, facts.console_url)
     else:
         transaction.delete(CONSOLE_URL, SINGLE)
+    if facts.groups:
+        transaction.write(APPLICATION_GROUPS, SINGLE, facts.groups)
+    else:
+        transaction.delete(APPLICATION_GROUPS, SINGLE)
     removed = [context.change("destination_removed", each) for each in facts.removed]
     return removed + [context.change("destination_added", each) for each in facts.added]
 

@@ -60,7 +60,8 @@ def bind_account(transaction: Transaction, command: BindAccount, context: Contex
     key, account = command.user_id.encode(), command.account.encode()
     if transaction.read(BOUND_USERS, account) == command.user_id:
         return Result(Code.OK)
-    if _is_taken(transaction, key, account) or not _has_just_signed_in(transaction, key, context):
+    is_signed_in = has_just_signed_in(transaction, key, context.client_short, context.now_ms)
+    if _is_taken(transaction, key, account) or not is_signed_in:
         raise Refused(Code.FAILED_PRECONDITION, "not_bindable")
     transaction.write(BINDINGS, key, Binding(command.account, context.now_ms, context.client_short))
     transaction.write(BOUND_USERS, account, command.user_id)
@@ -71,12 +72,10 @@ def _is_taken(reads: Reads, key: bytes, account: bytes) -> bool:
     return reads.packed(BINDINGS, key) is not None or reads.packed(BOUND_USERS, account) is not None
 
 
-def _has_just_signed_in(reads: Reads, key: bytes, context: Context) -> bool:
+def has_just_signed_in(reads: Reads, key: bytes, client_short: str, now_ms: int) -> bool:
     """Whether this client has had the user accepted recently. A front end can't bind, and so lock out, other users."""
     return any(
-        each.reason in ACCEPTANCES
-        and each.client == context.client_short
-        and context.now_ms - each.at_ms <= SIGNED_IN_WITHIN_MS
+        each.reason in ACCEPTANCES and each.client == client_short and now_ms - each.at_ms <= SIGNED_IN_WITHIN_MS
         for each in reads.read(ATTEMPTS, key) or ()
     )
 

@@ -1,6 +1,7 @@
 """The records and tables of users. The rules in `core.records` apply."""
 
 from typing import Final
+from unicodedata import combining, normalize
 
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
@@ -115,9 +116,19 @@ def _short_name(key: bytes, _packed: bytes) -> tuple[bytes, ...]:
     return () if short == key else (short,)
 
 
-def _source_id(_key: bytes, packed: bytes) -> tuple[bytes, ...]:
-    source_id = USER_DETAILS.decode(packed).source_id
-    return (source_id.encode(),) if source_id else ()
+def email_term(email: str) -> bytes:
+    """The index term of an email address. It ignores case and accents, as the databases of many applications do.
+
+    Its first byte is not UTF-8, so it never equals a `source_id`.
+    """
+    plain = email if email.isascii() else "".join(each for each in normalize("NFKD", email) if not combining(each))
+    return b"\xff" + plain.casefold().encode()
+
+
+def _source_id_and_email(_key: bytes, packed: bytes) -> list[bytes]:
+    details = USER_DETAILS.decode(packed)
+    terms = [details.source_id.encode()] if details.source_id else []
+    return [*terms, email_term(details.mail)] if details.mail else terms
 
 
 def _former_short_names(_key: bytes, packed: bytes) -> set[bytes]:
@@ -132,7 +143,7 @@ USER_DETAILS: Final = Table(
     UserDetails,
     later_fields=len(UserDetails.__struct_fields__) - _USER_FIELDS_AT_FIRST,
     of_user=True,
-    terms=_source_id,
+    terms=_source_id_and_email,
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
 BLOCKS: Final = Table("blocks", Block, of_user=True)  # by user id
