@@ -20,11 +20,16 @@ def version(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-def stored(tmp_path: Path, version: str) -> Iterator[StoredCluster]:
+def archive() -> str:
+    return "cluster"
+
+
+@pytest.fixture
+def stored(tmp_path: Path, version: str, archive: str) -> Iterator[StoredCluster]:
     # Stored nodes keep their ports, so only one test at a time may start them.
     with (Path(tempfile.gettempdir()) / "watchword-tests-stored.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        cluster = StoredCluster.unpack(version, tmp_path / "stored")
+        cluster = StoredCluster.unpack(version, tmp_path / "stored", archive)
         with warm(cluster.environment) as cluster.environment:
             yield cluster
             cluster.close()

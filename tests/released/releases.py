@@ -61,8 +61,8 @@ class StoredCluster:
     nodes: dict[int, Process] = field(default_factory=dict)
 
     @classmethod
-    def unpack(cls, version: str, directory: Path) -> StoredCluster:
-        extract(HERE / version / "cluster.tar.gz", directory)
+    def unpack(cls, version: str, directory: Path, archive: str = "cluster") -> StoredCluster:
+        extract(HERE / version / f"{archive}.tar.gz", directory)
         for path in (*directory.rglob("*.toml"), *directory.rglob("*.json")):
             text = path.read_text()
             if "@DIR@" in text:

@@ -4,17 +4,23 @@ from __future__ import annotations
 
 import hashlib
 import json
+import tomllib
 from pathlib import Path
 
 import pyotp
 import pytest
 
 from tests.end_to_end.running import Process, code
-from tests.released.releases import PIN, PORT, PRINTED, TOTP_SECRET, StoredCluster, missing
+from tests.released.releases import HERE, PIN, PORT, PRINTED, TOTP_SECRET, StoredCluster, missing
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
+every_archive = pytest.mark.parametrize(
+    ("version", "archive"),
+    [(each.parent.name, each.name.removesuffix(".tar.gz")) for each in sorted(HERE.glob("*/cluster*.tar.gz"))],
+)
 
 
+@every_archive
 def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredCluster, version: str) -> None:
     for number in (1, 2, 3):
         stored.serve(number)
@@ -28,6 +34,15 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
             new["columns"] = new["columns"][: len(old["columns"])]
             new["rows"] = [row for row in new["rows"] if row["who"] != "vpn"]
         assert missing(old, new, name) == []
+
+    if (shown := stored.directory / "site.toml").exists():
+        assert (
+            missing(
+                tomllib.loads(shown.read_text()) | {"revision": ""},
+                tomllib.loads(stored.run("site", "show")[1]) | {"revision": ""},
+            )
+            == []
+        )
 
     added = stored.answer("events", "search", "--user", "anna", "--kind", "user_added")["events"]
     assert [event["at_ms"] for event in added][-1:] == [stored.stored("anna")["created_ms"]]
@@ -52,6 +67,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.answer("events", "verify", str(stored.directory / "cluster" / "node-1" / "events"))["intact"]
 
 
+@every_archive
 def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) -> None:
     node = tmp_path / "restored"
     answer = stored.answer(
