@@ -74,6 +74,7 @@ nav:
           - rules.md
           - entra.md
           - oidc.md
+          - Passwords and passwordless sign-in: first-factor.md
           - ldap.md
           - api.md
           - web.md

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 import httpx
 import msgspec
 
-from cluster.state.site.declarations import BY_COMMAND
+from cluster.state.site.declarations import BY_COMMAND, ROUTES
 from connectors.ldap import Code, LdapError, connected
 from connectors.outgoing import HttpAccess, ServerFailed, http_client, problem_of
 from connectors.sms import smpp_session
@@ -76,7 +76,7 @@ async def _run(probe: Probe) -> None:
 
 def front_end(file: Path) -> Iterator[Probe]:
     options = json.loads(file.read_bytes())
-    for table in (options, options.get("portal", {}), options.get("console", {})):
+    for table in (options, *(options.get(service, {}) for service in ROUTES)):
         for each in table.get("ldap", ()):
             yield from _password_checks(each, file.parent)
     if "upstream" in options:

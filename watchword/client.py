@@ -44,6 +44,7 @@ from watchword.credentials import Credentials, load_credentials
 from watchword.errand_calls import ErrandCalls
 from watchword.event_calls import EventCalls
 from watchword.failover import Failover, FailoverPolicy, RetryBudget
+from watchword.first_factor_calls import FirstFactorCalls
 from watchword.grpc_errors import RETRIED, details_of, preferred
 from watchword.identity_calls import IdentityCalls
 from watchword.incarnation import IncarnationMemory, Metadata, checked_error
@@ -102,6 +103,7 @@ class Client(
     ProblemCalls,
     RuleCalls,
     BrowserCalls,
+    FirstFactorCalls,
 ):
     """A client of one cluster, for one event loop. Close it, or use it as a context manager.
 

@@ -97,10 +97,20 @@ class SelfServiceCalls(Calls):
         return (await self._call(lambda stubs: stubs.authentication.BeginPasskey, request)).options
 
     async def begin_password(
-        self, *, session: bytes = b"", user_id: str = "", request_id: str | None = None
+        self,
+        *,
+        session: bytes = b"",
+        user_id: str = "",
+        directory_id: str = "",
+        user_address: str = "",
+        request_id: str | None = None,
     ) -> portal.BeginPasswordResponse:
         """Count a directory password attempt. Check the password only if the response has `allowed` set."""
-        request = portal.BeginPasswordRequest(request_id=self._request_id(request_id))
+        request = portal.BeginPasswordRequest(
+            request_id=self._request_id(request_id),
+            directory_id=text("directory_id", directory_id),
+            user_address=text("user_address", user_address),
+        )
         if session:
             request.session = session
         else:
@@ -114,6 +124,7 @@ class SelfServiceCalls(Calls):
         session: bytes = b"",
         user_id: str = "",
         asked: bool = True,
+        directory_id: str = "",
         request_id: str | None = None,
     ) -> None:
         """Record that the password was correct, or with `asked=False`, that it never reached the directory.
@@ -124,7 +135,10 @@ class SelfServiceCalls(Calls):
             portal.FinishPasswordRequest.OUTCOME_RIGHT if asked else portal.FinishPasswordRequest.OUTCOME_NOT_ASKED
         )
         request = portal.FinishPasswordRequest(
-            request_id=self._request_id(request_id), begin_request_id=begin_request_id, outcome=outcome
+            request_id=self._request_id(request_id),
+            begin_request_id=begin_request_id,
+            outcome=outcome,
+            directory_id=text("directory_id", directory_id),
         )
         if session:
             request.session = session

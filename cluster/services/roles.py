@@ -46,6 +46,7 @@ from cluster.state.clients.commands import (
 from cluster.state.core.commands import Access, allow
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import Role
+from cluster.state.first_factor.commands import IdentifyByPasskey, ReleasePasswordTry, ReservePasswordTry
 from cluster.state.mail.commands import FinishMail, RetryMail, TakeMail
 from cluster.state.members.commands import (
     AcceptClock,
@@ -164,6 +165,10 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "FindAccount": allow(Role.FRONTEND),
         "BindAccount": BindAccount.ACCESS,
         "GetClaims": allow(Role.FRONTEND),
+        "ReservePasswordTry": ReservePasswordTry.ACCESS,
+        "ReleasePasswordTry": ReleasePasswordTry.ACCESS,
+        "IdentifyByPasskey": IdentifyByPasskey.ACCESS,
+        "RecheckFirstFactor": allow(Role.FRONTEND),
         "GetPermanentId": allow(Role.FRONTEND),
         "GetAcrRules": allow(Role.FRONTEND),
     },

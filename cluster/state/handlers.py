@@ -40,6 +40,7 @@ FEATURES: Final = (
     "browsers",
     "challenges",
     "clients",
+    "first_factor",
     "mail",
     "members",
     "rules",

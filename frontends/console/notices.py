@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from frontends.web.languages import said
+from frontends.web.sign_in_flow import PASSWORD_EXPIRED
 
 DONE: Final[Mapping[str, str]] = {
     "signed_out": said("You are signed out."),
@@ -58,6 +59,7 @@ WRONG: Final[Mapping[str, str]] = {
         "Sign in with a passkey."
     ),
     "password_wrong": said("The password is incorrect. Try again."),
+    "password_expired": PASSWORD_EXPIRED,
     "no_directory": said("Your password can’t be checked at the moment. Try again in a minute."),
     "session_over": said("Your session has expired. Sign in again."),
     "proof_needed": said("To create a bypass code, confirm your identity."),

@@ -107,16 +107,15 @@ class SignIn:
         if not visit.session or self.console.passwords is None:
             return self.console.go(SIGN_IN, visit)
         password = form.get("password", "")
-        request_id = self.console.request_id(form, visit.session.hex(), password)
         try:
-            refusal = await self.console.passwords.refusal(password, request_id, session=visit.session)
+            refusal = await self.console.passwords.refusal(visit.user, password, session=visit.session)
         except NoDecision as error:
             self.console.site.log.warning("no_directory", why=str(error))
             return self.console.go(PASSWORD, visit.but(notice="no_directory"))
         if refusal is None:
             return self.arrived(visit)
         notice = "account_restricted" if refusal.because == "account_restricted" else "password_wrong"
-        return self.console.go(PASSWORD, visit.but(notice=notice))
+        return self.console.go(PASSWORD, visit.but(notice="password_expired" if refusal.is_expired else notice))
 
     async def console_sign_out(self, _: Request, visit: Visit) -> Response:
         if visit.session:

@@ -6,6 +6,7 @@ from msgspec import Meta, Struct, field
 
 from connectors.configuration import Secret
 from frontends.options import DomainAliases, MethodNames, Name, Text
+from frontends.password.options import LdapTables
 from watchword.methods import ALL_NAMES
 
 Value = Annotated[str, Meta(pattern=r"^[!-~]{1,200}\Z")]
@@ -26,6 +27,14 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     methods: MethodNames = ALL_NAMES
     subject: Literal["name", "permanent_id"] = "name"
     application_key: Annotated[str, Meta(pattern=r"^[A-Za-z0-9._-]{0,64}\Z")] = ""
+    first_factor: Literal["directory", "application"] | None = None
+    passwordless: bool = False
+
+    def __post_init__(self) -> None:
+        if self.passwordless and self.first_factor != "directory":
+            raise ValueError('passwordless needs first_factor = "directory"')
+        if self.password_checked and self.first_factor == "directory":
+            raise ValueError('password_checked needs first_factor = "application"')
 
 
 class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
@@ -37,3 +46,4 @@ class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
     acr_methods: Annotated[dict[Value, MethodNames], Meta(max_length=16)] = field(default_factory=dict)
     domains: Annotated[dict[str, Name], Meta(max_length=100)] = field(default_factory=dict)
     domain_aliases: DomainAliases = field(default_factory=dict)
+    ldap: LdapTables = None

@@ -24,7 +24,7 @@ from frontends.web.languages import said
 from frontends.web.questions import VALID_S, Question
 from frontends.web.questions import Answered as AnsweredQuestion
 from frontends.web.second_factor import expired
-from frontends.web.sign_in_page import SignInPage
+from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site, address_of
 from watchword.methods import CODE, FALLBACKS, methods_of
@@ -33,7 +33,6 @@ from watchword.names import is_visible, normalised_name
 ISSUER = "/oidc"
 AUTHORIZE, NAME, ANSWER = f"{ISSUER}/authorize", f"{ISSUER}/name", f"{ISSUER}/answer"
 TOKEN, USERINFO, PUSH = f"{ISSUER}/token", f"{ISSUER}/userinfo", f"{ISSUER}/push"
-NAME_BYTES_MAX = 256
 UNMET = "unmet_authentication_requirements"
 
 
@@ -77,7 +76,7 @@ class OidcPages:
         if self._domains.ambiguous:
             site.log.warning("ambiguous_domains", domains=", ".join(sorted(self._domains.ambiguous)))
         self._signing_keys = SigningKeys.load(options.signing_keys, site.directory, "oidc.signing_keys", site.now_s)
-        self._page = SignInPage(site, "oidc", ANSWER, self._finish)
+        self._flow = SignInFlow(site, "oidc", ANSWER, self._finish, options.ldap, self._domains)
         self._codes = Codes(site.forms, site.cluster)
         self._acrs = AcrValues(options, site.cluster)
         self.origins = browser_origins(self._clients.values())
@@ -130,13 +129,15 @@ class OidcPages:
         except Refused as why:
             return self._refuse(why, why.error, why.text)
         name = wanted.user or (wanted.subject if self._clients[wanted.client].options.subject == "name" else "")
+        if self._has_first_factor(wanted):
+            return await self._start(request, wanted, "", name)
         return await self._ask(request, wanted, name) if name else self._ask_for_name(wanted)
 
     async def oidc_name(self, request: Request) -> Response:
         """Handle the user name form, which is shown if the application did not identify the user."""
         form = await form_of(request)
         wanted = self._site.forms.open(NAME, form.get("page", ""), Asked)
-        if wanted is None:
+        if wanted is None or self._has_first_factor(wanted):
             return expired(self._site)
         name = form.get("user", "").strip()
         return (
@@ -171,6 +172,15 @@ class OidcPages:
             wanted = msgspec.structs.replace(wanted, permanent_id=await self._site.cluster.get_permanent_id(user))
         elif wanted.subject and normalised_name(wanted.subject) != user:
             return self._refuse(wanted, "login_required", "this is not the user that the request names as sub")
+        return await self._start(request, wanted, user, typed)
+
+    def _has_first_factor(self, wanted: Asked) -> bool:
+        """Whether Watchword asks for the first factor of this application."""
+        client = self._clients.get(wanted.client)
+        return client is not None and client.options.first_factor == "directory"
+
+    async def _start(self, request: Request, wanted: Asked, user: str, typed: str) -> Response:
+        client, has_first_factor = self._clients[wanted.client].options, self._has_first_factor(wanted)
         methods = methods_of(client.methods)
         if wanted.essential:
             earning = await self._acrs.methods()
@@ -183,20 +193,22 @@ class OidcPages:
             msgspec.msgpack.encode(wanted),
             without_password=not wanted.password_checked,
             leads_to=f"{parts.scheme}://{parts.netloc}",
-            phones=wanted.password_checked,
+            phones=wanted.password_checked or has_first_factor,
             passkeys=True,
             methods=tuple(sorted(methods)),
             key=client.application_key or client.id,
             needs_factor=wanted.essential,
             max_age_s=wanted.max_age_s,
         )
-        if not await self._page.is_answerable(question):
+        if not await self._flow.prompt.is_answerable(question):
             return self._refuse(wanted, UNMET, "none of the methods that this request allows is available")
-        return await self._page.ask(question, request)
+        if has_first_factor:
+            return await self._flow.start(question, request, passwordless=client.passwordless)
+        return await self._flow.prompt.ask(question, request)
 
     async def oidc_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to the application once the sign-in is complete."""
-        return await self._page.answer(request)
+        return await self._flow.answer(request)
 
     async def _finish(self, request: Request, answered: AnsweredQuestion) -> Response:
         question = answered.question
@@ -205,6 +217,10 @@ class OidcPages:
             if not answered.given_up:
                 self._site.log.warning("sign_in_denied", application=question.key, address=address_of(request))
             return self._back(wanted.redirect_uri, wanted.state, error="access_denied")
+        if self._has_first_factor(wanted) != (question.first is not None):
+            return expired(self._site)  # the application was changed during the sign-in
+        if question.first is not None and self._clients[wanted.client].options.subject == "permanent_id":
+            wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
         if not await self._is_wanted_user(wanted, question.user):
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
         method, earning = answered.method, await self._acrs.methods()
@@ -235,7 +251,7 @@ class OidcPages:
         It is compared only after the second factor, so that a stranger can't test which name has an ID.
         """
         if not wanted.permanent_id:
-            return True
+            return not wanted.subject or normalised_name(wanted.subject) == user
         now = await self._site.cluster.get_permanent_id(user)
         return now == wanted.permanent_id and wanted.subject in {"", now}
 

@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 from structlog.typing import FilteringBoundLogger
 
-from frontends.errors import AmbiguousName
+from frontends.errors import AmbiguousName, NoDecision
 from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
 from frontends.password.options import LdapOptions
-from frontends.password.results import RefusedPassword, RightPassword
+from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 
 
 class Directories:
@@ -25,11 +25,13 @@ class Directories:
         self._tables = tables
         self._directories = [Directory(*each, log) for each in zip(tables, accesses, strict=True)]
 
-    async def check(self, user: str, password: str, typed: str = "") -> RightPassword | RefusedPassword:
+    async def check(
+        self, user: str, password: str, typed: str = "", *, before_bind: BeforeBind | None = None
+    ) -> RightPassword | RefusedPassword:
         index = responsible(self._tables, user)
         if index is None:
             return RefusedPassword("no_directory_for_domain")
-        found = await self._directories[index].check(user, password, typed)
+        found = await self._directories[index].check(user, password, typed, before_bind=before_bind)
         if isinstance(found, RightPassword) and not self._owns(index, found.name):
             return RefusedPassword("name_outside_domains")
         return found
@@ -42,6 +44,12 @@ class Directories:
         if not self._owns(index, found.name):
             raise AmbiguousName
         return found
+
+    async def is_enabled(self, user: str, directory_id: str, now_s: float) -> bool:
+        index = responsible(self._tables, user)
+        if index is None:
+            raise NoDecision("no directory checks the passwords of this domain")
+        return await self._directories[index].is_enabled(directory_id, now_s)
 
     def _owns(self, index: int, name: str) -> bool:
         return not name or responsible(self._tables, name) == index

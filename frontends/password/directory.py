@@ -1,15 +1,26 @@
 """Checks passwords by binding to an LDAP directory (RFC 4513) over TLS, and finds users by their sign-in name."""
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
 from typing import TypeVar
 from unicodedata import normalize
 
 from structlog.typing import FilteringBoundLogger
 
-from connectors.ldap import Code, LdapError, Scope, Session, connected, open_connection
+from connectors.directory import account_marks, active_directory
+from connectors.ldap import (
+    GLOBAL_CATALOG_PORTS,
+    Code,
+    LdapError,
+    Scope,
+    Session,
+    connected,
+    endpoint_of,
+    open_connection,
+)
 from connectors.ldap_entries import LdapEntry, domain_of, escaped, escaped_in_name
 from connectors.outgoing import Failover, NoServerAnswered
 from frontends.errors import AmbiguousName, NoDecision
@@ -18,7 +29,7 @@ from frontends.password.access import LdapAccess
 from frontends.password.domains import split_domain
 from frontends.password.options import LdapOptions
 from frontends.password.refusals import refusal_of
-from frontends.password.results import RefusedPassword, RightPassword
+from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
 
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
@@ -45,7 +56,9 @@ class Directory:
         self._domain = domain_of(options.base)
         self._listed = {each.casefold() for each in options.domains}
 
-    async def check(self, user: str, password: str, typed: str = "") -> RightPassword | RefusedPassword:
+    async def check(
+        self, user: str, password: str, typed: str = "", *, before_bind: BeforeBind | None = None
+    ) -> RightPassword | RefusedPassword:
         """Check a password. `typed` is the name before `[domains]` changed it; an account that has it comes first.
 
         Raises NoDecision if no server answers, and AmbiguousName if several accounts have `typed`.
@@ -55,8 +68,8 @@ class Directory:
         if not password or "\0" in password or not user.isprintable():
             return RefusedPassword()
         if self._options.bind_name:
-            return await self._ask(lambda server: self._find_and_bind(server, (typed, user), password))
-        return await self._ask(lambda server: self._bind(server, user, password))
+            return await self._ask(lambda server: self._find_and_bind(server, (typed, user), password, before_bind))
+        return await self._ask(lambda server: self._bind(server, user, password, before_bind))
 
     async def look_up(self, user: str, typed: str = "") -> RightPassword:
         """Look up an account's names and ID, without a password. They are empty if no account matches.
@@ -95,6 +108,31 @@ class Directory:
 
         return await self._ask(find)
 
+    async def is_enabled(self, directory_id: str, now_s: float) -> bool:
+        """Whether the account with this permanent ID exists, and is neither disabled nor expired.
+
+        Raises NoDecision if no server answers, or if the service account may not read that.
+        """
+        is_guid = re.fullmatch("[0-9a-f]{32}", directory_id) is not None
+        value = re.sub("..", r"\\\g<0>", directory_id) if is_guid else escaped(directory_id)
+        condition = f"({_GUID if is_guid else _UUID}={value})"
+        wanted = active_directory.ATTRIBUTES if is_guid else account_marks.ATTRIBUTES
+
+        async def read(server: str) -> bool | None:
+            async with self._service_session(server) as session:
+                entries = await session.find(self._options.base, Scope.SUBTREE, condition, wanted)
+            if len(entries) != 1:
+                return False
+            if not is_guid:
+                return account_marks.is_enabled(entries[0], now_s)
+            is_catalog = endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
+            return active_directory.entry_of(entries[0], now_s, is_catalog=is_catalog).enabled
+
+        enabled = await self._ask(read) if self._options.bind_name else None
+        if enabled is None:
+            raise NoDecision("ldap.bind_name is missing, or may not read whether accounts are enabled")
+        return enabled
+
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Open a connection to the first server that responds. Raises NoDecision if none does."""
         options, ca_file = self._options, self._access.ca_file
@@ -129,7 +167,9 @@ class Directory:
         for server in before.keys() - self._logged.keys():
             self._log.info("directory_server_recovered", server=server)
 
-    async def _bind(self, server: str, user: str, password: str) -> RightPassword | RefusedPassword:
+    async def _bind(
+        self, server: str, user: str, password: str, before_bind: BeforeBind | None
+    ) -> RightPassword | RefusedPassword:
         """Bind with the name that the user entered, and look up the user's cluster name on that connection."""
         template, attributes = self._options.bind_as, self._options.name_attributes
         short, domain = split_domain(user)
@@ -137,20 +177,28 @@ class Directory:
             short = user
         name = template.replace("{user}", escaped_in_name(short) if "=" in template else short)
         try:
-            async with self._session(server, name, password) as session:
+            async with self._connected(server) as session:
+                if before_bind and (because := await before_bind(RightPassword())):
+                    return RefusedPassword(because)
+                await session.bind(name, password)
                 found = await self._search(session, attributes, [user, short]) if attributes else []
                 return self._right(found[0]) if len(found) == 1 else RightPassword()
         except LdapError as error:
             return _refused(error)
 
-    async def _find_and_bind(self, server: str, names: Sequence[str], password: str) -> RightPassword | RefusedPassword:
+    async def _find_and_bind(
+        self, server: str, names: Sequence[str], password: str, before_bind: BeforeBind | None
+    ) -> RightPassword | RefusedPassword:
         """Find the user's entry with the service account, and then bind as that entry."""
         async with self._service_session(server) as session:
             entry = await self._find(session, _searchable(names))
         if entry is None:
             return RefusedPassword("not_in_directory")
         try:
-            async with self._session(server, entry.name, password):
+            async with self._connected(server) as session:
+                if before_bind and (because := await before_bind(self._right(entry))):
+                    return RefusedPassword(because)
+                await session.bind(entry.name, password)
                 return self._right(entry)
         except LdapError as error:
             return _refused(error)
@@ -234,7 +282,8 @@ class Directory:
     @asynccontextmanager
     async def _service_session(self, server: str) -> AsyncIterator[Session]:
         try:
-            async with self._session(server, self._options.bind_name, self._access.password) as session:
+            async with self._connected(server) as session:
+                await session.bind(self._options.bind_name, self._access.password)
                 yield session
         except LdapError as error:
             if error.code != Code.INVALID_CREDENTIALS and error.policy is None:
@@ -242,15 +291,9 @@ class Directory:
             self._servers.failed(server, "it refuses ldap.bind_name, or its password")
             raise NoDecision("the directory refuses ldap.bind_name, or its password") from None
 
-    @asynccontextmanager
-    async def _session(self, server: str, name: str, password: str) -> AsyncIterator[Session]:
-        """Open a connection and bind with this name."""
-        options = self._options
-        async with connected(
-            server, ca_file=self._access.ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s
-        ) as session:
-            await session.bind(name, password)
-            yield session
+    def _connected(self, server: str) -> AbstractAsyncContextManager[Session]:
+        options, ca_file = self._options, self._access.ca_file
+        return connected(server, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s)
 
 
 def _refused(error: LdapError) -> RefusedPassword:

@@ -1,6 +1,9 @@
 """The results of a password check."""
 
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+
+PASSWORD_MAX = 1024  # characters, on web pages
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,3 +24,12 @@ class RefusedPassword:
     """A rejected password. `because` is the reason for the log, such as `password_expired`."""
 
     because: str = "wrong_password"
+
+    @property
+    def is_expired(self) -> bool:
+        """Whether the password must be changed. Directories say so only if it is correct."""
+        return self.because in {"password_expired", "password_must_be_changed"}
+
+
+# Called before each bind with the account, which is empty if it was not looked up. A returned reason stops the bind.
+BeforeBind = Callable[[RightPassword], Awaitable[str]]

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from frontends.web.languages import said
+from frontends.web.sign_in_flow import PASSWORD_EXPIRED
 from watchword.v1 import self_service_pb2 as self_service
 
 Pin = self_service.SetOwnPinResponse
@@ -35,6 +36,7 @@ WRONG: Final[Mapping[str, str]] = {
     "no_code": said("Enter your code."),
     "no_user": said("Enter your user name."),
     "password_wrong": said("That didn’t work. Check your password and try again."),
+    "password_expired": PASSWORD_EXPIRED,
     "no_directory": said("We can’t check your password right now. Try again in a minute."),
     "session_over": said("Your session has expired. Sign in again."),
     "not_confirmed": said("That didn’t work. Check your entry. After several failed attempts, you’ll have to wait."),

@@ -5,15 +5,12 @@ from uuid import uuid4
 
 from structlog.typing import FilteringBoundLogger
 
-from frontends.errors import NoDecision
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
-from frontends.password.results import RefusedPassword
+from frontends.password.results import PASSWORD_MAX, RefusedPassword, RightPassword
 from watchword.names import normalised_name
 from watchword.self_service_calls import SelfServiceCalls
-
-PASSWORD_MAX = 1024
 
 
 class Passwords:
@@ -28,33 +25,36 @@ class Passwords:
         """Create the checker from the `[ldap]` tables. Raises ConfigurationError."""
         return cls(Directories(tables_of(option), ldap_accesses(option, place), log), cluster)
 
-    async def check(self, password: str, request_id: str, *, session: bytes = b"", user: str = "") -> bool:
-        """Whether `refusal` finds nothing wrong."""
-        return await self.refusal(password, request_id, session=session, user=user) is None
-
     async def refusal(
-        self, password: str, request_id: str, *, session: bytes = b"", user: str = ""
+        self, user: str, password: str, *, session: bytes = b"", address: str = ""
     ) -> RefusedPassword | None:
-        """Check the password of the user of `session`, or of `user` if there is no session yet. None means correct.
+        """Check the password of a user, who has a `session` or else only an IP `address`. None means correct.
 
         Raises NoDecision if no directory responds.
         """
+        user, reserved, directory_id = normalised_name(user), "", ""
+
+        async def reserve(account: RightPassword) -> str:
+            nonlocal reserved, directory_id
+            if not _is_name(user, account.name):
+                return "not_in_directory"
+            reserved, directory_id = uuid4().hex, account.directory_id  # also for a form that arrives twice
+            begun = await self._cluster.begin_password(
+                session=session, user_id=user, directory_id=directory_id, user_address=address, request_id=reserved
+            )
+            return "" if begun.allowed and begun.user_id == user else "no_tries_left"
+
         if not 0 < len(password) <= PASSWORD_MAX:
             return RefusedPassword()
-        begun = await self._cluster.begin_password(session=session, user_id=user, request_id=request_id)
-        if not begun.allowed:
+        found = await self._directory.check(user, password, before_bind=reserve)
+        if isinstance(found, RightPassword) and not _is_name(user, found.name):
             return RefusedPassword()
-        try:
-            found = await self._directory.check(begun.user_id, password)
-        except NoDecision:
-            await self._cluster.finish_password(request_id, session=session, user_id=user, asked=False)
-            raise
-        if isinstance(found, RefusedPassword):
-            return found
-        if not _is_name(begun.user_id, found.name):
-            return RefusedPassword()
-        await self._cluster.finish_password(request_id, session=session, user_id=user)
-        return None
+        refusal = found if isinstance(found, RefusedPassword) else None
+        if refusal is None or refusal.is_expired:
+            await self._cluster.finish_password(
+                reserved, session=session, user_id=user, directory_id=directory_id, asked=refusal is None
+            )
+        return refusal
 
     async def confirm(self, session: bytes) -> bool:
         """Confirm a session whose user entered the correct password before a phone method. Returns True on success."""

@@ -19,12 +19,12 @@ from frontends.portal.sign_in import SignIn
 from frontends.portal.visit import Visit
 from frontends.sign_in_steps import Ask, Begin, Stage, next_step
 from frontends.web.forms import form_of
-from frontends.web.site import origin_at
+from frontends.web.site import origin_at, trusted_address_of
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import APP, CALL, TEXT
 
-# Every failure takes this long. The directory is queried only for users with a phone, and timing must not reveal that.
+# Every failure takes this long. A password is tried only for users with a phone, and timing must not reveal that.
 REFUSED_AFTER_S = 3.0
 
 
@@ -67,7 +67,7 @@ class PhoneSignIn:
     async def _call(self, request: Request, form: Mapping[str, str], visit: Visit) -> Visit | None:
         """Start a challenge after a correct PIN or password. Returns None if that is wrong or no challenge starts.
 
-        If the returned visit has no `call`, the PIN is required in addition to the password.
+        If the returned visit has no `call`, the password has expired, or the PIN is required in addition.
         """
         secret, method = form.get("secret", ""), APP if "app" in form else TEXT if "text" in form else CALL
         request_id = self.portal.request_id(form, "phone", visit.user, secret)
@@ -76,9 +76,10 @@ class PhoneSignIn:
             return None  # the cluster takes a request without a PIN to mean that a password was checked
         try:
             if self.portal.passwords is not None and not by_pin:
-                has_password = await self.portal.passwords.check(secret, request_id, user=visit.user)
-                if not has_password:
-                    return None
+                refusal = await self.portal.passwords.refusal(visit.user, secret, address=trusted_address_of(request))
+                has_password = refusal is None
+                if refusal is not None:
+                    return visit.but(call="", notice="password_expired") if refusal.is_expired else None
             begun = await self.portal.site.cluster.begin(
                 visit.user,
                 bytes.fromhex(request_id)[:SESSION_BYTES],

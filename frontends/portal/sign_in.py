@@ -110,14 +110,13 @@ class SignIn:
         if not visit.session or self.portal.passwords is None:
             return self.portal.go("/", visit)
         try:
-            password = form.get("password", "")
-            request_id = self.portal.request_id(form, visit.session.hex(), password)
-            is_right = await self.portal.passwords.check(password, request_id, session=visit.session)
+            refusal = await self.portal.passwords.refusal(visit.user, form.get("password", ""), session=visit.session)
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
             return self.portal.go("/password", visit.but(notice="no_directory"))
-        if not is_right:
-            return self.portal.go("/password", visit.but(notice="password_wrong"))
+        if refusal is not None:
+            notice = "password_expired" if refusal.is_expired else "password_wrong"
+            return self.portal.go("/password", visit.but(notice=notice))
         visit = visit.but(password_due=False)
         return self.portal.go(next_page(visit), visit)
 

@@ -134,7 +134,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),
     "radius": _service_table("radius"),
     "ldap": _service_table("ldap"),
-    "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients"})),
+    "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients", "ldap"})),
     "plugins": _table("plugins", *_of(PluginsOptions, but={"clients"})),
     **{name: _service_table(name) for name in CONNECTORS if name != "directory"},
     "backups": _table("backups", *_of(BackupOptions), ("offsite", OffsiteOptions | None, None)),

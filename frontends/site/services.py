@@ -147,12 +147,13 @@ def _check_directories(tables: Tables) -> None:
     is_asked = any("ldap" in {each.get("password"), each["kind"]} for each in tables["applications"].values()) or any(
         tables[each].get("ask_password", True) for each in ("portal", "console") if each in tables
     )
+    needs_ids = any(map(_asks_first_factor, tables["applications"].values()))
     taken: dict[str, str] = {}
     for name, each in _directories(tables).items():
         place = name.replace("directory-", "directories.", 1)
-        checks = is_asked and each.get("check_passwords", True)
+        checks = (is_asked or needs_ids) and each.get("check_passwords", True)
         needed: dict[str, str] = {}
-        if checks and not each.get("bind_as"):
+        if checks and (not each.get("bind_as") or (needs_ids and each.get("items"))):
             needed |= dict.fromkeys(("bind_name", "password"), "to check passwords, add it or bind_as")
             if not (base_of(each) or _is_global_catalog(each)):
                 needed["base"] = 'to check passwords, add it, such as base = "DC=corp,DC=example"'
@@ -363,6 +364,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
             {"id": name, "name": name, **each, "application_key": name} for name, each in _applications(tables, "oidc")
         ]
         options["oidc"] = {**tables.get("oidc", {}), "clients": clients, "signing_keys": _keys(SIGNING_KEYS["oidc"])}
+        if any(map(_asks_first_factor, clients)) and (checks := account_checks(tables)):
+            options["oidc"]["ldap"] = checks
     if "entra" in pages:
         name, own = next(_applications(tables, "entra"))
         options["entra"] = {**own, "application_key": name, "signing_keys": _keys(SIGNING_KEYS["entra"])}
@@ -409,6 +412,19 @@ def _password_checks(tables: Tables) -> list[Tables]:
             check.setdefault("name_attribute", names)  # a sign-in must find the name that was synchronized
         checks.append(check | {"timeout_s": each.get("password_timeout_s", 3.0)})
     return checks
+
+
+def account_checks(tables: Tables) -> list[Tables]:
+    """The tables `[[ldap]]` of `SignInFlow`. It needs accounts' permanent IDs, so `bind_as` is not enough for it."""
+    searching = {
+        name: _only(each, each.keys() - {"bind_as"}) if each.get("items") else each
+        for name, each in _directories(tables).items()
+    }
+    return _password_checks({"directories": searching})
+
+
+def _asks_first_factor(application: Tables) -> bool:
+    return application.get("first_factor") == "directory"
 
 
 def _synchronizations(tables: Tables) -> Iterator[Program]:

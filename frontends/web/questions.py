@@ -1,6 +1,7 @@
 """What a service asks of the sign-in page, and what it gets back."""
 
 from dataclasses import dataclass, field
+from enum import IntEnum
 
 import msgspec
 from starlette.requests import Request
@@ -13,6 +14,24 @@ from watchword.methods import ALL, BY_PHONE, CODE
 
 VALID_S = 300  # from the first page to the last answer
 ASKED_S = 20 * 60  # the whole sign-in, with an enrollment in between; a portal session lasts 15 minutes
+
+
+class FirstProof(IntEnum):
+    """What a user gives first in `SignInFlow`. Sealed pages contain these numbers."""
+
+    NONE = 0
+    PASSWORD = 1
+    PASSKEY = 2
+    PIN = 3  # it is checked later, with the code
+
+
+class FirstFactor(msgspec.Struct, frozen=True, array_like=True):
+    """What `SignInFlow` knows about a sign-in. `nonce` tells it from others with the same request."""
+
+    nonce: bytes
+    passwordless: bool
+    proof: FirstProof = FirstProof.NONE
+    directory_id: str = ""
 
 
 class Question(msgspec.Struct, frozen=True, array_like=True):
@@ -29,6 +48,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     - `needs_factor`: the application takes every acceptance as proof of a second factor, so no rule exempts the user.
     - `max_age_s`: a remembered browser counts only if its second factor is more recent than this.
     - `asked_s`: when the request arrived, with its proof of the password. Pages of release 0.3.0 lack it.
+    - `first` and the user's `permanent_id`: set only by `SignInFlow`.
     """
 
     user: str
@@ -44,6 +64,8 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     needs_factor: bool = False
     max_age_s: int | None = None
     asked_s: int = 0
+    first: FirstFactor | None = None
+    permanent_id: str = ""
 
     def dated(self, now_s: float) -> "Question":
         """The question with the time of its arrival, which never changes once it is set."""
@@ -91,3 +113,17 @@ class Answered:
     given_up: bool = False
     visit: bytes = field(default=b"", repr=False)
     proved_ms: int = 0
+
+    @property
+    def password_checked(self) -> bool:
+        """Whether Watchword itself has checked the directory password."""
+        return self.question.first is not None and self.question.first.proof is FirstProof.PASSWORD
+
+    @property
+    def pin_checked(self) -> bool:
+        """Whether a PIN was the first factor. It has been checked only if the user is `accepted`."""
+        return self.question.first is not None and self.question.first.proof is FirstProof.PIN
+
+    @property
+    def signed_in_s(self) -> int:
+        return self.remembered_s or self.at_s

@@ -312,9 +312,8 @@ class SecondFactor:
         A question that is asked twice has the same session, so the phone does not ring a second time.
         """
         question, who = page.question, page.question.sign_in(request)
-        session = self._site.forms.request_id(
-            "phone", self._purpose, question.user, question.context.hex(), str(page.phone.turn)
-        )
+        asked = question.context + (question.first.nonce if question.first else b"")
+        session = self._site.forms.request_id("phone", self._purpose, question.user, asked.hex(), str(page.phone.turn))
         challenge = await self._site.cluster.begin(
             question.user,
             bytes.fromhex(session)[:SESSION_BYTES],

@@ -24,7 +24,7 @@ from frontends.web.browsers import browser_name
 from frontends.web.form_pages import shown_time
 from frontends.web.forms import form_of
 from frontends.web.languages import said
-from frontends.web.questions import ASKED_S, VALID_S, Answered, Question
+from frontends.web.questions import ASKED_S, VALID_S, Answered, FirstProof, Question
 from frontends.web.second_factor import SecondFactor, expired
 from frontends.web.site import Site, until_upgraded
 from frontends.web.visits import put
@@ -93,6 +93,19 @@ class SignInPage:
             return answer
         return await self._after(await self._factor.answer(request), request)
 
+    async def accept(self, answered: Answered, request: Request) -> Response:
+        """End a sign-in whose second factor was given on an earlier page, if it still stands."""
+        return await self._after(answered, request)
+
+    async def first_factor_stands(self, question: Question) -> bool:
+        """Whether a first factor that was given in `SignInFlow` is still that of the user with this name."""
+        return question.first is None or await self._site.cluster.recheck_first_factor(
+            question.user,
+            question.permanent_id,
+            question.first.directory_id,
+            by_pin=question.first.proof is FirstProof.PIN,
+        )
+
     def _step(self, question: Question) -> _Step:
         now_s = int(self._site.now_s())
         return _Step(question.dated(now_s), now_s + VALID_S, os.urandom(cookies.SECRET_BYTES))
@@ -155,6 +168,8 @@ class SignInPage:
 
     async def _set_up(self, step: _Step, request: Request, *, by_email: bool) -> Response:
         """Get the user a setup link. The cluster checks again that a rule offers it."""
+        if not await self.first_factor_stands(step.question):
+            return expired(self._site)
         link = await self._site.cluster.request_setup_link(
             step.question.sign_in(request),
             by_email=by_email,

@@ -26,6 +26,7 @@ from watchword.challenge import Challenge
 from watchword.errors import FailedPrecondition
 from watchword.identity_calls import CLUSTER_VERSION
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
+from watchword.v1.first_factor_pb2 import IdentifyByPasskeyResponse, ReservePasswordTryResponse
 from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse, GetClaimsResponse
 from watchword.verification import Verification
 
@@ -72,6 +73,20 @@ class Cluster(Protocol):
     async def request_setup_link(
         self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
     ) -> RequestSetupLinkResponse: ...
+
+    async def reserve_password_try(
+        self, user_id: str, directory_id: str, *, request_id: str, user_address: str = "", passkey_user_id: str = ""
+    ) -> ReservePasswordTryResponse: ...
+
+    async def release_password_try(self, user_id: str, reserve_request_id: str, *, accepted: bool) -> None: ...
+
+    async def identify_by_passkey(
+        self, sign_in: SignIn, passkey: str, *, request_id: str | None = None
+    ) -> IdentifyByPasskeyResponse: ...
+
+    async def recheck_first_factor(
+        self, user_id: str, permanent_id: str, directory_id: str, *, by_pin: bool
+    ) -> bool: ...
 
     async def begin_passkey(self) -> str: ...
 

@@ -374,9 +374,11 @@ class Directory:
     def __init__(self) -> None:
         self.right, self.asked, self.is_there = "a password", 0, True
 
-    async def check(self, _user: str, password: str) -> RightPassword | RefusedPassword:
+    async def check(self, _user: str, password: str, before_bind) -> RightPassword | RefusedPassword:
         if not self.is_there:
             raise NoDecision("no directory answers")
+        if because := await before_bind(RightPassword()):
+            return RefusedPassword(because)
         self.asked += 1
         return RightPassword() if password == self.right else RefusedPassword()
 
@@ -409,7 +411,7 @@ def test_the_directory_is_asked_after_the_code_and_never_before(
     assert alert(visitor.post("/password", password="wrong")) == WRONG["password_wrong"]
     directory.is_there = False
     assert alert(visitor.post("/password", password="a password")) == WRONG["no_directory"]
-    assert ("finish_password", False) in cluster.calls
+    assert cluster.calls.count(("begin_password",)) == 1  # only the wrong password has used a try
     directory.is_there, cluster.password_allowed = True, False
     assert alert(visitor.post("/password", password="a password")) == WRONG["password_wrong"]
     assert directory.asked == 1

@@ -203,7 +203,7 @@ OF_WEB_PROGRAMS: Final = {
     "no_decision": "The cluster gave no answer in time, or refused the program's request.",
     "method_refused": "The cluster accepted a user by a method that the application does not allow. The page asks for"
     " another one.",
-    "no_directory": "No directory could check a password for the portal.",
+    "no_directory": "No directory could check a password or an account for a page.",
     "page_failed": "A page could not be rendered; this is a bug.",
     "page_refused": "A request was rejected before it reached a page.",
     "page_sent": "A request was answered. The event has neither path nor query.",
@@ -215,7 +215,7 @@ OF_WEB_PROGRAMS: Final = {
     "fraud_not_reported": "A user denied a sign-in, but the cluster could not record that for the helpdesk.",
     "sign_in_denied": "A user denied a sign-in as not their own.",
     "sign_in_refused": (
-        "A request from Microsoft or an application was rejected; `why` gives the reason. Microsoft's logs have the "
+        "A sign-in or an application's request was rejected; `why` gives the reason. Microsoft's logs have the "
         "same `correlation_id`."
     ),
 }

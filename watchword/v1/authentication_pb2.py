@@ -23,10 +23,11 @@ _sym_db = _symbol_database.Default()
 
 
 from google.rpc import status_pb2 as google_dot_rpc_dot_status__pb2
+from watchword.v1 import first_factor_pb2 as watchword_dot_v1_dot_first__factor__pb2
 from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!watchword/v1/authentication.proto\x12\x0cwatchword.v1\x1a\x17google/rpc/status.proto\x1a\x1dwatchword/v1/identities.proto\"{\n\nClientInfo\x12\x13\n\x0b\x61pplication\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x17\n\x0f\x61pplication_key\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x18\n\x10password_checked\x18\x05 \x01(\x08\"\xce\x01\n\rVerifyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x15\n\x08passcode\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x15\n\x08token_id\x18\x04 \x01(\tH\x00\x88\x01\x01\x12(\n\x06\x63lient\x18\x05 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x18\n\x10without_password\x18\x06 \x01(\x08\x12\x14\n\x07passkey\x18\x07 \x01(\tB\x03\x80\x01\x01\x42\x0b\n\t_token_id\"\xe4\x01\n\x0eVerifyResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x02 \x01(\x0e\x32\x14.watchword.v1.Reason\x12$\n\x06\x61\x64vice\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Advice\x12\x10\n\x08token_id\x18\x04 \x01(\t\x12\r\n\x05group\x18\x05 \x01(\t\x12\x16\n\x0e\x66urther_groups\x18\x06 \x01(\t\x12#\n\x06method\x18\x07 \x01(\x0e\x32\x13.watchword.v1.Proof\"\x15\n\x13\x42\x65ginPasskeyRequest\"\'\n\x14\x42\x65ginPasskeyResponse\x12\x0f\n\x07options\x18\x01 \x01(\t\"\x96\x01\n\x13VerifyMsChapRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tchallenge\x18\x03 \x01(\x0c\x12\x18\n\x0bnt_response\x18\x04 \x01(\x0c\x42\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x05 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\"\x84\x01\n\x14VerifyMsChapResponse\x12.\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0b\x32\x1c.watchword.v1.VerifyResponse\x12#\n\x16\x61uthenticator_response\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x17\n\nmaster_key\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\"\xa5\x01\n\x10\x43hangePinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07old_pin\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x11\n\x04\x63ode\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07new_pin\x18\x05 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x06 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\"\x89\x01\n\x11\x43hangePinResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x02 \x01(\x0e\x32\x14.watchword.v1.Reason\x12$\n\x06\x61\x64vice\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Advice\"j\n\x16PutContinuationRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x15\n\x08\x63ontents\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\x12\x0f\n\x07seconds\x18\x04 \x01(\r\"2\n\x17PutContinuationResponse\x12\x17\n\x0f\x63ontinuation_id\x18\x01 \x01(\x0c\"_\n\x16GetContinuationRequest\x12\x17\n\x0f\x63ontinuation_id\x18\x01 \x01(\x0c\x12\x16\n\x0eput_request_id\x18\x02 \x01(\t\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"0\n\x17GetContinuationResponse\x12\x15\n\x08\x63ontents\x18\x01 \x01(\x0c\x42\x03\x80\x01\x01\"F\n\x17TakeContinuationRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x17\n\x0f\x63ontinuation_id\x18\x02 \x01(\x0c\"1\n\x18TakeContinuationResponse\x12\x15\n\x08\x63ontents\x18\x01 \x01(\x0c\x42\x03\x80\x01\x01\"P\n\x0bVerifyBatch\x12-\n\x08requests\x18\x01 \x03(\x0b\x32\x1b.watchword.v1.VerifyRequest\x12\x12\n\ntimeout_ms\x18\x02 \x01(\r\"\x84\x01\n\x0cVerifyResult\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x30\n\x08response\x18\x02 \x01(\x0b\x32\x1c.watchword.v1.VerifyResponseH\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.google.rpc.StatusH\x00\x42\t\n\x07outcome\"<\n\rVerifyResults\x12+\n\x07results\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.VerifyResult*|\n\x08\x44\x65\x63ision\x12\x18\n\x14\x44\x45\x43ISION_UNSPECIFIED\x10\x00\x12\x13\n\x0f\x44\x45\x43ISION_ACCEPT\x10\x01\x12\x13\n\x0f\x44\x45\x43ISION_REJECT\x10\x02\x12\x16\n\x12\x44\x45\x43ISION_CHALLENGE\x10\x03\x12\x14\n\x10\x44\x45\x43ISION_PENDING\x10\x04*\x8d\x05\n\x06Reason\x12\x16\n\x12REASON_UNSPECIFIED\x10\x00\x12\x13\n\x0fREASON_ACCEPTED\x10\x01\x12\x10\n\x0cREASON_WRONG\x10\x02\x12\x13\n\x0fREASON_REPLAYED\x10\x03\x12\x12\n\x0eREASON_TOO_OLD\x10\x04\x12\x11\n\rREASON_LOCKED\x10\x05\x12\x13\n\x0fREASON_DISABLED\x10\x06\x12\x13\n\x0fREASON_NO_TOKEN\x10\x07\x12\x17\n\x13REASON_UNKNOWN_USER\x10\x08\x12\x11\n\rREASON_NO_PIN\x10\t\x12\x12\n\x0eREASON_PIN_DUE\x10\n\x12\x13\n\x0fREASON_RESTORED\x10\x0b\x12\x13\n\x0fREASON_NO_PHONE\x10\x14\x12\x1d\n\x19REASON_METHOD_NOT_ALLOWED\x10\x15\x12\x17\n\x13REASON_NO_CONNECTOR\x10\x16\x12\x19\n\x15REASON_COUNTRY_CLOSED\x10\x17\x12\x12\n\x0eREASON_LIMITED\x10\x18\x12\x11\n\rREASON_PAUSED\x10\x19\x12\x12\n\x0eREASON_BLOCKED\x10\x1a\x12\x11\n\rREASON_DENIED\x10\x1b\x12\x16\n\x12REASON_NOT_REACHED\x10\x1c\x12\x14\n\x10REASON_CANCELLED\x10\x1d\x12\x12\n\x0eREASON_EXPIRED\x10\x1e\x12\x19\n\x15REASON_CONNECTOR_LOST\x10\x1f\x12\x16\n\x12REASON_PIN_MISSING\x10 \x12\x14\n\x10REASON_CONTESTED\x10!\x12\x18\n\x14REASON_NUMBER_NEEDED\x10\"\x12\x16\n\x12REASON_RULE_DENIED\x10(\x12\x16\n\x12REASON_RULE_METHOD\x10)*\x92\x01\n\x06\x41\x64vice\x12\x16\n\x12\x41\x44VICE_UNSPECIFIED\x10\x00\x12\x14\n\x10\x41\x44VICE_TRY_AGAIN\x10\x01\x12\x15\n\x11\x41\x44VICE_CHANGE_PIN\x10\x02\x12\x17\n\x13\x41\x44VICE_OTHER_METHOD\x10\x03\x12\x16\n\x12\x41\x44VICE_BEGIN_AGAIN\x10\x04\x12\x12\n\x0e\x41\x44VICE_ASK_PIN\x10\x05*\xb9\x01\n\x05Proof\x12\x15\n\x11PROOF_UNSPECIFIED\x10\x00\x12\x0e\n\nPROOF_CODE\x10\x01\x12\x11\n\rPROOF_PASSKEY\x10\x02\x12\x14\n\x10PROOF_PHONE_CALL\x10\x03\x12\x16\n\x12PROOF_TEXT_MESSAGE\x10\x04\x12\x17\n\x13PROOF_RECOVERY_CODE\x10\x05\x12\x10\n\x0cPROOF_BYPASS\x10\x06\x12\x0e\n\nPROOF_LINK\x10\x07\x12\r\n\tPROOF_APP\x10\x08\x32\xe7\x08\n\x0e\x41uthentication\x12\x43\n\x06Verify\x12\x1b.watchword.v1.VerifyRequest\x1a\x1c.watchword.v1.VerifyResponse\x12U\n\x0cVerifyMsChap\x12!.watchword.v1.VerifyMsChapRequest\x1a\".watchword.v1.VerifyMsChapResponse\x12L\n\tChangePin\x12\x1e.watchword.v1.ChangePinRequest\x1a\x1f.watchword.v1.ChangePinResponse\x12U\n\x0c\x42\x65ginPasskey\x12!.watchword.v1.BeginPasskeyRequest\x1a\".watchword.v1.BeginPasskeyResponse\x12^\n\x0fPutContinuation\x12$.watchword.v1.PutContinuationRequest\x1a%.watchword.v1.PutContinuationResponse\x12^\n\x0fGetContinuation\x12$.watchword.v1.GetContinuationRequest\x1a%.watchword.v1.GetContinuationResponse\x12\x61\n\x10TakeContinuation\x12%.watchword.v1.TakeContinuationRequest\x1a&.watchword.v1.TakeContinuationResponse\x12R\n\x0b\x46indAccount\x12 .watchword.v1.FindAccountRequest\x1a!.watchword.v1.FindAccountResponse\x12R\n\x0b\x42indAccount\x12 .watchword.v1.BindAccountRequest\x1a!.watchword.v1.BindAccountResponse\x12[\n\x0eGetPermanentId\x12#.watchword.v1.GetPermanentIdRequest\x1a$.watchword.v1.GetPermanentIdResponse\x12L\n\tGetClaims\x12\x1e.watchword.v1.GetClaimsRequest\x1a\x1f.watchword.v1.GetClaimsResponse\x12R\n\x0bGetAcrRules\x12 .watchword.v1.GetAcrRulesRequest\x1a!.watchword.v1.GetAcrRulesResponse\x12J\n\x0cVerifyStream\x12\x19.watchword.v1.VerifyBatch\x1a\x1b.watchword.v1.VerifyResults(\x01\x30\x01\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!watchword/v1/authentication.proto\x12\x0cwatchword.v1\x1a\x17google/rpc/status.proto\x1a\x1fwatchword/v1/first_factor.proto\x1a\x1dwatchword/v1/identities.proto\"{\n\nClientInfo\x12\x13\n\x0b\x61pplication\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x17\n\x0f\x61pplication_key\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x18\n\x10password_checked\x18\x05 \x01(\x08\"\xce\x01\n\rVerifyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x15\n\x08passcode\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x15\n\x08token_id\x18\x04 \x01(\tH\x00\x88\x01\x01\x12(\n\x06\x63lient\x18\x05 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x18\n\x10without_password\x18\x06 \x01(\x08\x12\x14\n\x07passkey\x18\x07 \x01(\tB\x03\x80\x01\x01\x42\x0b\n\t_token_id\"\xe4\x01\n\x0eVerifyResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x02 \x01(\x0e\x32\x14.watchword.v1.Reason\x12$\n\x06\x61\x64vice\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Advice\x12\x10\n\x08token_id\x18\x04 \x01(\t\x12\r\n\x05group\x18\x05 \x01(\t\x12\x16\n\x0e\x66urther_groups\x18\x06 \x01(\t\x12#\n\x06method\x18\x07 \x01(\x0e\x32\x13.watchword.v1.Proof\"\x15\n\x13\x42\x65ginPasskeyRequest\"\'\n\x14\x42\x65ginPasskeyResponse\x12\x0f\n\x07options\x18\x01 \x01(\t\"\x96\x01\n\x13VerifyMsChapRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x11\n\tchallenge\x18\x03 \x01(\x0c\x12\x18\n\x0bnt_response\x18\x04 \x01(\x0c\x42\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x05 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\"\x84\x01\n\x14VerifyMsChapResponse\x12.\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0b\x32\x1c.watchword.v1.VerifyResponse\x12#\n\x16\x61uthenticator_response\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x17\n\nmaster_key\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\"\xa5\x01\n\x10\x43hangePinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07old_pin\x18\x03 \x01(\tB\x03\x80\x01\x01\x12\x11\n\x04\x63ode\x18\x04 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x07new_pin\x18\x05 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x06 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\"\x89\x01\n\x11\x43hangePinResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12$\n\x06reason\x18\x02 \x01(\x0e\x32\x14.watchword.v1.Reason\x12$\n\x06\x61\x64vice\x18\x03 \x01(\x0e\x32\x14.watchword.v1.Advice\"j\n\x16PutContinuationRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x15\n\x08\x63ontents\x18\x03 \x01(\x0c\x42\x03\x80\x01\x01\x12\x0f\n\x07seconds\x18\x04 \x01(\r\"2\n\x17PutContinuationResponse\x12\x17\n\x0f\x63ontinuation_id\x18\x01 \x01(\x0c\"_\n\x16GetContinuationRequest\x12\x17\n\x0f\x63ontinuation_id\x18\x01 \x01(\x0c\x12\x16\n\x0eput_request_id\x18\x02 \x01(\t\x12\x14\n\x07user_id\x18\x03 \x01(\tB\x03\x80\x01\x01\"0\n\x17GetContinuationResponse\x12\x15\n\x08\x63ontents\x18\x01 \x01(\x0c\x42\x03\x80\x01\x01\"F\n\x17TakeContinuationRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x17\n\x0f\x63ontinuation_id\x18\x02 \x01(\x0c\"1\n\x18TakeContinuationResponse\x12\x15\n\x08\x63ontents\x18\x01 \x01(\x0c\x42\x03\x80\x01\x01\"P\n\x0bVerifyBatch\x12-\n\x08requests\x18\x01 \x03(\x0b\x32\x1b.watchword.v1.VerifyRequest\x12\x12\n\ntimeout_ms\x18\x02 \x01(\r\"\x84\x01\n\x0cVerifyResult\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x30\n\x08response\x18\x02 \x01(\x0b\x32\x1c.watchword.v1.VerifyResponseH\x00\x12#\n\x05\x65rror\x18\x03 \x01(\x0b\x32\x12.google.rpc.StatusH\x00\x42\t\n\x07outcome\"<\n\rVerifyResults\x12+\n\x07results\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.VerifyResult\"n\n\x18IdentifyByPasskeyRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07passkey\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo*|\n\x08\x44\x65\x63ision\x12\x18\n\x14\x44\x45\x43ISION_UNSPECIFIED\x10\x00\x12\x13\n\x0f\x44\x45\x43ISION_ACCEPT\x10\x01\x12\x13\n\x0f\x44\x45\x43ISION_REJECT\x10\x02\x12\x16\n\x12\x44\x45\x43ISION_CHALLENGE\x10\x03\x12\x14\n\x10\x44\x45\x43ISION_PENDING\x10\x04*\x8d\x05\n\x06Reason\x12\x16\n\x12REASON_UNSPECIFIED\x10\x00\x12\x13\n\x0fREASON_ACCEPTED\x10\x01\x12\x10\n\x0cREASON_WRONG\x10\x02\x12\x13\n\x0fREASON_REPLAYED\x10\x03\x12\x12\n\x0eREASON_TOO_OLD\x10\x04\x12\x11\n\rREASON_LOCKED\x10\x05\x12\x13\n\x0fREASON_DISABLED\x10\x06\x12\x13\n\x0fREASON_NO_TOKEN\x10\x07\x12\x17\n\x13REASON_UNKNOWN_USER\x10\x08\x12\x11\n\rREASON_NO_PIN\x10\t\x12\x12\n\x0eREASON_PIN_DUE\x10\n\x12\x13\n\x0fREASON_RESTORED\x10\x0b\x12\x13\n\x0fREASON_NO_PHONE\x10\x14\x12\x1d\n\x19REASON_METHOD_NOT_ALLOWED\x10\x15\x12\x17\n\x13REASON_NO_CONNECTOR\x10\x16\x12\x19\n\x15REASON_COUNTRY_CLOSED\x10\x17\x12\x12\n\x0eREASON_LIMITED\x10\x18\x12\x11\n\rREASON_PAUSED\x10\x19\x12\x12\n\x0eREASON_BLOCKED\x10\x1a\x12\x11\n\rREASON_DENIED\x10\x1b\x12\x16\n\x12REASON_NOT_REACHED\x10\x1c\x12\x14\n\x10REASON_CANCELLED\x10\x1d\x12\x12\n\x0eREASON_EXPIRED\x10\x1e\x12\x19\n\x15REASON_CONNECTOR_LOST\x10\x1f\x12\x16\n\x12REASON_PIN_MISSING\x10 \x12\x14\n\x10REASON_CONTESTED\x10!\x12\x18\n\x14REASON_NUMBER_NEEDED\x10\"\x12\x16\n\x12REASON_RULE_DENIED\x10(\x12\x16\n\x12REASON_RULE_METHOD\x10)*\x92\x01\n\x06\x41\x64vice\x12\x16\n\x12\x41\x44VICE_UNSPECIFIED\x10\x00\x12\x14\n\x10\x41\x44VICE_TRY_AGAIN\x10\x01\x12\x15\n\x11\x41\x44VICE_CHANGE_PIN\x10\x02\x12\x17\n\x13\x41\x44VICE_OTHER_METHOD\x10\x03\x12\x16\n\x12\x41\x44VICE_BEGIN_AGAIN\x10\x04\x12\x12\n\x0e\x41\x44VICE_ASK_PIN\x10\x05*\xb9\x01\n\x05Proof\x12\x15\n\x11PROOF_UNSPECIFIED\x10\x00\x12\x0e\n\nPROOF_CODE\x10\x01\x12\x11\n\rPROOF_PASSKEY\x10\x02\x12\x14\n\x10PROOF_PHONE_CALL\x10\x03\x12\x16\n\x12PROOF_TEXT_MESSAGE\x10\x04\x12\x17\n\x13PROOF_RECOVERY_CODE\x10\x05\x12\x10\n\x0cPROOF_BYPASS\x10\x06\x12\x0e\n\nPROOF_LINK\x10\x07\x12\r\n\tPROOF_APP\x10\x08\x32\x88\x0c\n\x0e\x41uthentication\x12\x43\n\x06Verify\x12\x1b.watchword.v1.VerifyRequest\x1a\x1c.watchword.v1.VerifyResponse\x12U\n\x0cVerifyMsChap\x12!.watchword.v1.VerifyMsChapRequest\x1a\".watchword.v1.VerifyMsChapResponse\x12L\n\tChangePin\x12\x1e.watchword.v1.ChangePinRequest\x1a\x1f.watchword.v1.ChangePinResponse\x12U\n\x0c\x42\x65ginPasskey\x12!.watchword.v1.BeginPasskeyRequest\x1a\".watchword.v1.BeginPasskeyResponse\x12^\n\x0fPutContinuation\x12$.watchword.v1.PutContinuationRequest\x1a%.watchword.v1.PutContinuationResponse\x12^\n\x0fGetContinuation\x12$.watchword.v1.GetContinuationRequest\x1a%.watchword.v1.GetContinuationResponse\x12\x61\n\x10TakeContinuation\x12%.watchword.v1.TakeContinuationRequest\x1a&.watchword.v1.TakeContinuationResponse\x12R\n\x0b\x46indAccount\x12 .watchword.v1.FindAccountRequest\x1a!.watchword.v1.FindAccountResponse\x12R\n\x0b\x42indAccount\x12 .watchword.v1.BindAccountRequest\x1a!.watchword.v1.BindAccountResponse\x12[\n\x0eGetPermanentId\x12#.watchword.v1.GetPermanentIdRequest\x1a$.watchword.v1.GetPermanentIdResponse\x12L\n\tGetClaims\x12\x1e.watchword.v1.GetClaimsRequest\x1a\x1f.watchword.v1.GetClaimsResponse\x12R\n\x0bGetAcrRules\x12 .watchword.v1.GetAcrRulesRequest\x1a!.watchword.v1.GetAcrRulesResponse\x12g\n\x12ReservePasswordTry\x12\'.watchword.v1.ReservePasswordTryRequest\x1a(.watchword.v1.ReservePasswordTryResponse\x12g\n\x12ReleasePasswordTry\x12\'.watchword.v1.ReleasePasswordTryRequest\x1a(.watchword.v1.ReleasePasswordTryResponse\x12\x64\n\x11IdentifyByPasskey\x12&.watchword.v1.IdentifyByPasskeyRequest\x1a\'.watchword.v1.IdentifyByPasskeyResponse\x12g\n\x12RecheckFirstFactor\x12\'.watchword.v1.RecheckFirstFactorRequest\x1a(.watchword.v1.RecheckFirstFactorResponse\x12J\n\x0cVerifyStream\x12\x19.watchword.v1.VerifyBatch\x1a\x1b.watchword.v1.VerifyResults(\x01\x30\x01\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -65,50 +66,54 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_GETCONTINUATIONRESPONSE'].fields_by_name['contents']._serialized_options = b'\200\001\001'
   _globals['_TAKECONTINUATIONRESPONSE'].fields_by_name['contents']._loaded_options = None
   _globals['_TAKECONTINUATIONRESPONSE'].fields_by_name['contents']._serialized_options = b'\200\001\001'
-  _globals['_DECISION']._serialized_start=2041
-  _globals['_DECISION']._serialized_end=2165
-  _globals['_REASON']._serialized_start=2168
-  _globals['_REASON']._serialized_end=2821
-  _globals['_ADVICE']._serialized_start=2824
-  _globals['_ADVICE']._serialized_end=2970
-  _globals['_PROOF']._serialized_start=2973
-  _globals['_PROOF']._serialized_end=3158
-  _globals['_CLIENTINFO']._serialized_start=107
-  _globals['_CLIENTINFO']._serialized_end=230
-  _globals['_VERIFYREQUEST']._serialized_start=233
-  _globals['_VERIFYREQUEST']._serialized_end=439
-  _globals['_VERIFYRESPONSE']._serialized_start=442
-  _globals['_VERIFYRESPONSE']._serialized_end=670
-  _globals['_BEGINPASSKEYREQUEST']._serialized_start=672
-  _globals['_BEGINPASSKEYREQUEST']._serialized_end=693
-  _globals['_BEGINPASSKEYRESPONSE']._serialized_start=695
-  _globals['_BEGINPASSKEYRESPONSE']._serialized_end=734
-  _globals['_VERIFYMSCHAPREQUEST']._serialized_start=737
-  _globals['_VERIFYMSCHAPREQUEST']._serialized_end=887
-  _globals['_VERIFYMSCHAPRESPONSE']._serialized_start=890
-  _globals['_VERIFYMSCHAPRESPONSE']._serialized_end=1022
-  _globals['_CHANGEPINREQUEST']._serialized_start=1025
-  _globals['_CHANGEPINREQUEST']._serialized_end=1190
-  _globals['_CHANGEPINRESPONSE']._serialized_start=1193
-  _globals['_CHANGEPINRESPONSE']._serialized_end=1330
-  _globals['_PUTCONTINUATIONREQUEST']._serialized_start=1332
-  _globals['_PUTCONTINUATIONREQUEST']._serialized_end=1438
-  _globals['_PUTCONTINUATIONRESPONSE']._serialized_start=1440
-  _globals['_PUTCONTINUATIONRESPONSE']._serialized_end=1490
-  _globals['_GETCONTINUATIONREQUEST']._serialized_start=1492
-  _globals['_GETCONTINUATIONREQUEST']._serialized_end=1587
-  _globals['_GETCONTINUATIONRESPONSE']._serialized_start=1589
-  _globals['_GETCONTINUATIONRESPONSE']._serialized_end=1637
-  _globals['_TAKECONTINUATIONREQUEST']._serialized_start=1639
-  _globals['_TAKECONTINUATIONREQUEST']._serialized_end=1709
-  _globals['_TAKECONTINUATIONRESPONSE']._serialized_start=1711
-  _globals['_TAKECONTINUATIONRESPONSE']._serialized_end=1760
-  _globals['_VERIFYBATCH']._serialized_start=1762
-  _globals['_VERIFYBATCH']._serialized_end=1842
-  _globals['_VERIFYRESULT']._serialized_start=1845
-  _globals['_VERIFYRESULT']._serialized_end=1977
-  _globals['_VERIFYRESULTS']._serialized_start=1979
-  _globals['_VERIFYRESULTS']._serialized_end=2039
-  _globals['_AUTHENTICATION']._serialized_start=3161
-  _globals['_AUTHENTICATION']._serialized_end=4288
+  _globals['_IDENTIFYBYPASSKEYREQUEST'].fields_by_name['passkey']._loaded_options = None
+  _globals['_IDENTIFYBYPASSKEYREQUEST'].fields_by_name['passkey']._serialized_options = b'\200\001\001'
+  _globals['_DECISION']._serialized_start=2186
+  _globals['_DECISION']._serialized_end=2310
+  _globals['_REASON']._serialized_start=2313
+  _globals['_REASON']._serialized_end=2966
+  _globals['_ADVICE']._serialized_start=2969
+  _globals['_ADVICE']._serialized_end=3115
+  _globals['_PROOF']._serialized_start=3118
+  _globals['_PROOF']._serialized_end=3303
+  _globals['_CLIENTINFO']._serialized_start=140
+  _globals['_CLIENTINFO']._serialized_end=263
+  _globals['_VERIFYREQUEST']._serialized_start=266
+  _globals['_VERIFYREQUEST']._serialized_end=472
+  _globals['_VERIFYRESPONSE']._serialized_start=475
+  _globals['_VERIFYRESPONSE']._serialized_end=703
+  _globals['_BEGINPASSKEYREQUEST']._serialized_start=705
+  _globals['_BEGINPASSKEYREQUEST']._serialized_end=726
+  _globals['_BEGINPASSKEYRESPONSE']._serialized_start=728
+  _globals['_BEGINPASSKEYRESPONSE']._serialized_end=767
+  _globals['_VERIFYMSCHAPREQUEST']._serialized_start=770
+  _globals['_VERIFYMSCHAPREQUEST']._serialized_end=920
+  _globals['_VERIFYMSCHAPRESPONSE']._serialized_start=923
+  _globals['_VERIFYMSCHAPRESPONSE']._serialized_end=1055
+  _globals['_CHANGEPINREQUEST']._serialized_start=1058
+  _globals['_CHANGEPINREQUEST']._serialized_end=1223
+  _globals['_CHANGEPINRESPONSE']._serialized_start=1226
+  _globals['_CHANGEPINRESPONSE']._serialized_end=1363
+  _globals['_PUTCONTINUATIONREQUEST']._serialized_start=1365
+  _globals['_PUTCONTINUATIONREQUEST']._serialized_end=1471
+  _globals['_PUTCONTINUATIONRESPONSE']._serialized_start=1473
+  _globals['_PUTCONTINUATIONRESPONSE']._serialized_end=1523
+  _globals['_GETCONTINUATIONREQUEST']._serialized_start=1525
+  _globals['_GETCONTINUATIONREQUEST']._serialized_end=1620
+  _globals['_GETCONTINUATIONRESPONSE']._serialized_start=1622
+  _globals['_GETCONTINUATIONRESPONSE']._serialized_end=1670
+  _globals['_TAKECONTINUATIONREQUEST']._serialized_start=1672
+  _globals['_TAKECONTINUATIONREQUEST']._serialized_end=1742
+  _globals['_TAKECONTINUATIONRESPONSE']._serialized_start=1744
+  _globals['_TAKECONTINUATIONRESPONSE']._serialized_end=1793
+  _globals['_VERIFYBATCH']._serialized_start=1795
+  _globals['_VERIFYBATCH']._serialized_end=1875
+  _globals['_VERIFYRESULT']._serialized_start=1878
+  _globals['_VERIFYRESULT']._serialized_end=2010
+  _globals['_VERIFYRESULTS']._serialized_start=2012
+  _globals['_VERIFYRESULTS']._serialized_end=2072
+  _globals['_IDENTIFYBYPASSKEYREQUEST']._serialized_start=2074
+  _globals['_IDENTIFYBYPASSKEYREQUEST']._serialized_end=2184
+  _globals['_AUTHENTICATION']._serialized_start=3306
+  _globals['_AUTHENTICATION']._serialized_end=4850
 # @@protoc_insertion_point(module_scope)

@@ -4,6 +4,7 @@ import grpc
 import warnings
 
 from watchword.v1 import authentication_pb2 as watchword_dot_v1_dot_authentication__pb2
+from watchword.v1 import first_factor_pb2 as watchword_dot_v1_dot_first__factor__pb2
 from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
@@ -94,6 +95,26 @@ class AuthenticationStub:
                 '/watchword.v1.Authentication/GetAcrRules',
                 request_serializer=watchword_dot_v1_dot_identities__pb2.GetAcrRulesRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_identities__pb2.GetAcrRulesResponse.FromString,
+                _registered_method=True)
+        self.ReservePasswordTry = channel.unary_unary(
+                '/watchword.v1.Authentication/ReservePasswordTry',
+                request_serializer=watchword_dot_v1_dot_first__factor__pb2.ReservePasswordTryRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.ReservePasswordTryResponse.FromString,
+                _registered_method=True)
+        self.ReleasePasswordTry = channel.unary_unary(
+                '/watchword.v1.Authentication/ReleasePasswordTry',
+                request_serializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryResponse.FromString,
+                _registered_method=True)
+        self.IdentifyByPasskey = channel.unary_unary(
+                '/watchword.v1.Authentication/IdentifyByPasskey',
+                request_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.IdentifyByPasskeyResponse.FromString,
+                _registered_method=True)
+        self.RecheckFirstFactor = channel.unary_unary(
+                '/watchword.v1.Authentication/RecheckFirstFactor',
+                request_serializer=watchword_dot_v1_dot_first__factor__pb2.RecheckFirstFactorRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecheckFirstFactorResponse.FromString,
                 _registered_method=True)
         self.VerifyStream = channel.stream_stream(
                 '/watchword.v1.Authentication/VerifyStream',
@@ -202,6 +223,34 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReservePasswordTry(self, request, context):
+        """Counts a try of a directory password against the allowance that all pages share. Call it before each bind.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ReleasePasswordTry(self, request, context):
+        """Gives a try back after a correct password.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def IdentifyByPasskey(self, request, context):
+        """Verifies a passkey without a user name, and says whose it is and what it is worth.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def RecheckFirstFactor(self, request, context):
+        """Tells whether a first factor still counts for the user with this name. It verifies no factor itself.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def VerifyStream(self, request_iterator, context):
         """Verify for clients with many requests: one message carries several, which costs less than a call for each.
 
@@ -281,6 +330,26 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.GetAcrRules,
                     request_deserializer=watchword_dot_v1_dot_identities__pb2.GetAcrRulesRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_identities__pb2.GetAcrRulesResponse.SerializeToString,
+            ),
+            'ReservePasswordTry': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReservePasswordTry,
+                    request_deserializer=watchword_dot_v1_dot_first__factor__pb2.ReservePasswordTryRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.ReservePasswordTryResponse.SerializeToString,
+            ),
+            'ReleasePasswordTry': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReleasePasswordTry,
+                    request_deserializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryResponse.SerializeToString,
+            ),
+            'IdentifyByPasskey': grpc.unary_unary_rpc_method_handler(
+                    servicer.IdentifyByPasskey,
+                    request_deserializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.IdentifyByPasskeyResponse.SerializeToString,
+            ),
+            'RecheckFirstFactor': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecheckFirstFactor,
+                    request_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecheckFirstFactorRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.RecheckFirstFactorResponse.SerializeToString,
             ),
             'VerifyStream': grpc.stream_stream_rpc_method_handler(
                     servicer.VerifyStream,
@@ -612,6 +681,114 @@ class Authentication:
             '/watchword.v1.Authentication/GetAcrRules',
             watchword_dot_v1_dot_identities__pb2.GetAcrRulesRequest.SerializeToString,
             watchword_dot_v1_dot_identities__pb2.GetAcrRulesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReservePasswordTry(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/ReservePasswordTry',
+            watchword_dot_v1_dot_first__factor__pb2.ReservePasswordTryRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.ReservePasswordTryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReleasePasswordTry(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/ReleasePasswordTry',
+            watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def IdentifyByPasskey(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/IdentifyByPasskey',
+            watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.IdentifyByPasskeyResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecheckFirstFactor(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/RecheckFirstFactor',
+            watchword_dot_v1_dot_first__factor__pb2.RecheckFirstFactorRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.RecheckFirstFactorResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -10,6 +10,7 @@ reason, and depending on the error BadRequest, RetryInfo, ResourceInfo or Precon
 from collections import abc as _abc
 from grpc import aio as _aio
 from watchword.v1 import authentication_pb2 as _authentication_pb2
+from watchword.v1 import first_factor_pb2 as _first_factor_pb2
 from watchword.v1 import identities_pb2 as _identities_pb2
 import abc as _abc_1
 import grpc as _grpc
@@ -80,6 +81,14 @@ class AuthenticationStub:
     """Returns the name, email address and groups of a user who has just signed in through this client."""
     GetAcrRules: _grpc.UnaryUnaryMultiCallable[_identities_pb2.GetAcrRulesRequest, _identities_pb2.GetAcrRulesResponse]
     """Returns the settings that decide what an OpenID provider may claim in `acr`."""
+    ReservePasswordTry: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.ReservePasswordTryRequest, _first_factor_pb2.ReservePasswordTryResponse]
+    """Counts a try of a directory password against the allowance that all pages share. Call it before each bind."""
+    ReleasePasswordTry: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.ReleasePasswordTryRequest, _first_factor_pb2.ReleasePasswordTryResponse]
+    """Gives a try back after a correct password."""
+    IdentifyByPasskey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]
+    """Verifies a passkey without a user name, and says whose it is and what it is worth."""
+    RecheckFirstFactor: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]
+    """Tells whether a first factor still counts for the user with this name. It verifies no factor itself."""
     VerifyStream: _grpc.StreamStreamMultiCallable[_authentication_pb2.VerifyBatch, _authentication_pb2.VerifyResults]
     """Verify for clients with many requests: one message carries several, which costs less than a call for each.
 
@@ -141,6 +150,14 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Returns the name, email address and groups of a user who has just signed in through this client."""
     GetAcrRules: _aio.UnaryUnaryMultiCallable[_identities_pb2.GetAcrRulesRequest, _identities_pb2.GetAcrRulesResponse]  # type: ignore[assignment]
     """Returns the settings that decide what an OpenID provider may claim in `acr`."""
+    ReservePasswordTry: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.ReservePasswordTryRequest, _first_factor_pb2.ReservePasswordTryResponse]  # type: ignore[assignment]
+    """Counts a try of a directory password against the allowance that all pages share. Call it before each bind."""
+    ReleasePasswordTry: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.ReleasePasswordTryRequest, _first_factor_pb2.ReleasePasswordTryResponse]  # type: ignore[assignment]
+    """Gives a try back after a correct password."""
+    IdentifyByPasskey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]  # type: ignore[assignment]
+    """Verifies a passkey without a user name, and says whose it is and what it is worth."""
+    RecheckFirstFactor: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]  # type: ignore[assignment]
+    """Tells whether a first factor still counts for the user with this name. It verifies no factor itself."""
     VerifyStream: _aio.StreamStreamMultiCallable[_authentication_pb2.VerifyBatch, _authentication_pb2.VerifyResults]  # type: ignore[assignment]
     """Verify for clients with many requests: one message carries several, which costs less than a call for each.
 
@@ -271,6 +288,38 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_identities_pb2.GetAcrRulesResponse, _abc.Awaitable[_identities_pb2.GetAcrRulesResponse]]:
         """Returns the settings that decide what an OpenID provider may claim in `acr`."""
+
+    @_abc_1.abstractmethod
+    def ReservePasswordTry(
+        self,
+        request: _first_factor_pb2.ReservePasswordTryRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.ReservePasswordTryResponse, _abc.Awaitable[_first_factor_pb2.ReservePasswordTryResponse]]:
+        """Counts a try of a directory password against the allowance that all pages share. Call it before each bind."""
+
+    @_abc_1.abstractmethod
+    def ReleasePasswordTry(
+        self,
+        request: _first_factor_pb2.ReleasePasswordTryRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.ReleasePasswordTryResponse, _abc.Awaitable[_first_factor_pb2.ReleasePasswordTryResponse]]:
+        """Gives a try back after a correct password."""
+
+    @_abc_1.abstractmethod
+    def IdentifyByPasskey(
+        self,
+        request: _authentication_pb2.IdentifyByPasskeyRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.IdentifyByPasskeyResponse, _abc.Awaitable[_first_factor_pb2.IdentifyByPasskeyResponse]]:
+        """Verifies a passkey without a user name, and says whose it is and what it is worth."""
+
+    @_abc_1.abstractmethod
+    def RecheckFirstFactor(
+        self,
+        request: _first_factor_pb2.RecheckFirstFactorRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.RecheckFirstFactorResponse, _abc.Awaitable[_first_factor_pb2.RecheckFirstFactorResponse]]:
+        """Tells whether a first factor still counts for the user with this name. It verifies no factor itself."""
 
     @_abc_1.abstractmethod
     def VerifyStream(

@@ -370,19 +370,27 @@ class BeginPasswordRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     SESSION_FIELD_NUMBER: _builtins.int
     USER_ID_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    USER_ADDRESS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     session: _builtins.bytes
     user_id: _builtins.str
+    directory_id: _builtins.str
+    """The account's permanent ID in the directory, if it was looked up."""
+    user_address: _builtins.str
+    """As in ClientInfo."""
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         session: _builtins.bytes = ...,
         user_id: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
+        user_address: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["person", b"person", "session", b"session", "user_id", b"user_id"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["person", b"person", "request_id", b"request_id", "session", b"session", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory_id", b"directory_id", "person", b"person", "request_id", b"request_id", "session", b"session", "user_address", b"user_address", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_person: _TypeAlias = _typing.Literal["session", "user_id"]  # noqa: Y015
     _WhichOneofArgType_person: _TypeAlias = _typing.Literal["person", b"person"]  # noqa: Y015
@@ -397,8 +405,8 @@ class BeginPasswordResponse(_message.Message):
     ALLOWED_FIELD_NUMBER: _builtins.int
     USER_ID_FIELD_NUMBER: _builtins.int
     allowed: _builtins.bool
-    """Whether the password may be checked. After two wrong passwords, checks are paused for the duration of the setting
-    self_password_pause_ms. Without a session, they are allowed only for users who can get calls or text messages.
+    """Whether the password may be checked. All pages share one allowance, which stays below the setting
+    directory_lockout_threshold. Without a session, checks are allowed only for users who can get calls or text messages.
     """
     user_id: _builtins.str
     """The user name to send to the directory."""
@@ -439,12 +447,15 @@ class FinishPasswordRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     BEGIN_REQUEST_ID_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
     SESSION_FIELD_NUMBER: _builtins.int
     USER_ID_FIELD_NUMBER: _builtins.int
     OUTCOME_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     begin_request_id: _builtins.str
     """The request_id of BeginPassword."""
+    directory_id: _builtins.str
+    """As in that request."""
     session: _builtins.bytes
     user_id: _builtins.str
     outcome: Global___FinishPasswordRequest.Outcome.ValueType
@@ -453,13 +464,14 @@ class FinishPasswordRequest(_message.Message):
         *,
         request_id: _builtins.str = ...,
         begin_request_id: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
         session: _builtins.bytes = ...,
         user_id: _builtins.str = ...,
         outcome: Global___FinishPasswordRequest.Outcome.ValueType = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["person", b"person", "session", b"session", "user_id", b"user_id"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["begin_request_id", b"begin_request_id", "outcome", b"outcome", "person", b"person", "request_id", b"request_id", "session", b"session", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["begin_request_id", b"begin_request_id", "directory_id", b"directory_id", "outcome", b"outcome", "person", b"person", "request_id", b"request_id", "session", b"session", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_person: _TypeAlias = _typing.Literal["session", "user_id"]  # noqa: Y015
     _WhichOneofArgType_person: _TypeAlias = _typing.Literal["person", b"person"]  # noqa: Y015

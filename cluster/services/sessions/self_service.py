@@ -28,6 +28,7 @@ from cluster.state.browsers.commands import ForgetOwnBrowser
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.commands import BeginByLink
 from cluster.state.core import expiring
+from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Code, Reason, Refused, Result
 from cluster.state.sessions import links, own_rights, second_proof, sessions
 from cluster.state.sessions.commands import (
@@ -37,6 +38,7 @@ from cluster.state.sessions.commands import (
     ConfirmByMail,
     ConfirmOwnApp,
     ConfirmOwnPhone,
+    CountAccountPassword,
     CountPassword,
     IssueOwnRecoveryCodes,
     MailConfirmation,
@@ -198,7 +200,9 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         self, request: messages.BeginPasswordRequest, context: Context
     ) -> messages.BeginPasswordResponse:
         session, user_id = _details(request)
-        result = await self._gateway.change(CountPassword(session, user_id), request.request_id, context)
+        access = AccessContext("", fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX))
+        command = self._password_command(request, PasswordStep.COUNT, "")
+        result = await self._gateway.change(command, request.request_id, context, access=access)
         if session and (found := self._gateway.state.read(SESSIONS, session)) is not None:
             user_id = found.user_id
         return messages.BeginPasswordResponse(allowed=result.reason is Reason.ACCEPTED, user_id=user_id)
@@ -209,9 +213,17 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if request.outcome not in _STEPS:
             raise invalid("outcome", "must be OUTCOME_RIGHT or OUTCOME_NOT_ASKED")
         begun = fields.visible_ascii("begin_request_id", request.begin_request_id, limits.REQUEST_ID_CHARACTERS_MAX)
-        command = CountPassword(*_details(request), _STEPS[request.outcome], begun)
+        command = self._password_command(request, _STEPS[request.outcome], begun)
         await self._gateway.change(command, request.request_id, context)
         return messages.FinishPasswordResponse()
+
+    def _password_command(
+        self, request: messages.BeginPasswordRequest | messages.FinishPasswordRequest, step: PasswordStep, begun: str
+    ) -> CountPassword:
+        directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+        if directory_id and self._gateway.state.identity.command_version >= CountAccountPassword.SINCE:
+            return CountAccountPassword(*_details(request), step, begun, directory_id)
+        return CountPassword(*_details(request), step, begun)
 
     # Other second proofs
 

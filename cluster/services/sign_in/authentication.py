@@ -13,6 +13,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
+from cluster.services.sign_in.first_factor import FirstFactorCalls, identified
 from cluster.services.sign_in.ms_chap import no_code
 from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, without_pin
 from cluster.services.sign_in.streams import StreamLimits, VerifyStreams
@@ -20,6 +21,7 @@ from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
 from cluster.state.core.records import NO_ACCESS, AccessContext, Role
 from cluster.state.core.results import Decision, Reason, Result
+from cluster.state.first_factor.commands import IdentifyByPasskey
 from cluster.state.sign_in import commands
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation, Verify, VerifyApart, VerifyPasskey
 from cluster.state.sign_in.continuations import continuation_of, find_continuation
@@ -31,13 +33,14 @@ from factors.ms_chap import Exchange
 from factors.passcode import normalise
 from watchword.names import normalised_name
 from watchword.v1 import authentication_pb2 as messages
+from watchword.v1.first_factor_pb2 import IdentifyByPasskeyResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 
-class AuthenticationService(IdentityAuthentication):
+class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     def __init__(
         self, gateway: StateGateway, sign_ins: SignIns, passkeys: Passkeys, stream_limits: StreamLimits | None = None
     ) -> None:
@@ -64,6 +67,15 @@ class AuthenticationService(IdentityAuthentication):
         answer = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
         command = VerifyPasskey(user_id, answer.token_id, answer.challenge, application, address)
         return await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
+
+    async def IdentifyByPasskey(
+        self, request: messages.IdentifyByPasskeyRequest, context: Context
+    ) -> IdentifyByPasskeyResponse:
+        origin = origin_of(request.request_id, context, access_of(request.client))
+        answer = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
+        command = IdentifyByPasskey(answer.token_id, answer.challenge, *client_info(request.client))
+        result = await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
+        return identified(self._gateway.state, result)
 
     async def VerifyMsChap(
         self, request: messages.VerifyMsChapRequest, context: Context

@@ -28,7 +28,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.requirements import Requirement
-from cluster.state.sign_in import attempts
+from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.proofs import method_used
 from cluster.state.sign_in.records import ATTEMPTS, Attempt
 from cluster.state.tokens.records import TOKENS
@@ -96,6 +96,7 @@ def use_browser(transaction: Transaction, command: UseBrowser, context: Context)
     who = (context.client_short, command.application, command.address)
     attempt = Attempt(context.now_ms, Reason.ACCEPTED, REMEMBERED_BROWSER, *who, enforcement.note_of(verdict))
     attempts.remember(transaction, command.user_id.encode(), attempt)
+    failure_budget.note_browser(transaction, command.user_id.encode(), context)
     event = context.change("exempted", browser.id, command.user_id, REMEMBERED_BROWSER)
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)
     events = enforcement.events_of(event, verdict, browser.proof)

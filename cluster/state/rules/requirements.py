@@ -34,7 +34,7 @@ from cluster.state.rules.records import (
 from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
-from cluster.state.sign_in import attempts, working_factors
+from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, BYPASSES, RECOVERY_CODES, Attempt
 from cluster.state.site.records import NEEDS
 from cluster.state.staff import protection as staff_protection
@@ -288,6 +288,8 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
         who = (context.client_short, command.application, command.address)
         attempt = Attempt(context.now_ms, reason, required.token_id, *who, enforcement.note_of(verdict))
         attempts.remember(transaction, key, attempt)
+        if required.outcome is Outcome.ACCEPT and not asks.without_passkeys:
+            failure_budget.note_browser(transaction, key, context)
     event = replace(
         context.event(kind, command.user_id, required.token_id),
         reason=reason,

@@ -103,6 +103,15 @@ class CountPassword(Command, frozen=True):
     begun: str = ""
 
 
+class CountAccountPassword(CountPassword, frozen=True):
+    """As CountPassword, if the page has looked up the account's permanent ID."""
+
+    KIND = 663
+    SINCE = 8
+    ACCESS = CountPassword.ACCESS
+    directory_id: str = ""
+
+
 class AddOwnApp(OfSession, frozen=True):
     """Adds an authenticator app that waits for its first code. `generated` as for AddToken."""
 

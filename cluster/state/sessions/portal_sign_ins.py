@@ -24,10 +24,13 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.first_factor import allowance
+from cluster.state.first_factor.records import Source
 from cluster.state.rules import enforcement
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.commands import (
     CloseSession,
+    CountAccountPassword,
     CountPassword,
     OpenByCall,
     OpenByCode,
@@ -38,7 +41,7 @@ from cluster.state.sessions.commands import (
     PasswordStep,
 )
 from cluster.state.sessions.records import PASSWORD_TRIES, SESSIONS, Proof, Session
-from cluster.state.sign_in import authentication, pins, working_factors
+from cluster.state.sign_in import authentication, failure_budget, pins, working_factors
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.staff import console as staff_console
 from cluster.state.staff.records import WAITING_CHANGES
@@ -144,6 +147,7 @@ def open_by_link(transaction: Transaction, command: OpenByLink, context: Context
         return Result(Code.OK, reason, events=enforcement.events_of(replace(event, address=command.address), verdict))
     used = () if link.holder else (context.event("link_used", link.user_id),)
     links.hold(transaction, command.link, link, command.browser)
+    failure_budget.note_browser(transaction, link.user_id.encode(), context)
     accepted = Result(Code.OK, Reason.ACCEPTED, events=used)
     return _opened(transaction, link.user_id, accepted, context, confirmed=False, proof=Proof.LINK)
 
@@ -188,11 +192,12 @@ def close_session(transaction: Transaction, command: CloseSession, _context: Con
     return Result(Code.OK)
 
 
-@handles(CountPassword)
+@handles(CountPassword, CountAccountPassword)
 def count_password(transaction: Transaction, command: CountPassword, context: Context) -> Result:
     """Count an attempt at the directory password. The reason is ACCEPTED if the directory may be asked.
 
-    RIGHT confirms the session and clears the attempts. NOT_ASKED withdraws the attempt.
+    RIGHT confirms the session and clears the attempts. NOT_ASKED withdraws the attempt. Before `allowance.SINCE`, the
+    attempts are counted in the user's OwnAccess.
     """
     session = _session_of(transaction, command.session, context)
     user_id = command.user_id if session is None else session.user_id
@@ -200,25 +205,42 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
     waiting = transaction.read(WAITING_CHANGES, user_id.encode())
     if waiting is not None and waiting.renamed:  # the new name's password may be another user's
         return Result(Code.OK, Reason.LIMITED)
+    directory_id = command.directory_id if isinstance(command, CountAccountPassword) else ""
+    holder = allowance.holder_of(transaction, user_id, directory_id)
     if command.step is PasswordStep.COUNT:
-        since_ms = context.now_ms - context.rules.own.password_pause_ms
-        tries = tuple(each for each in own.passwords if each[0] > since_ms)
-        reachable = set(working_factors.methods(transaction, user_id.encode(), context.now_ms)) - {Method.OATH_TOKEN}
-        if len(tries) >= PASSWORD_TRIES or (session is None and not reachable):
-            return Result(Code.OK, Reason.LIMITED)
-        tries = (*tries, (context.now_ms, _short(context.request_id)))
-        sessions.write_access(transaction, user_id, replace(own, passwords=tries))
-        return Result(Code.OK, Reason.ACCEPTED)
-    begun = _short(command.begun)
-    if all(request != begun for _, request in own.passwords):
+        is_allowed = _reserve_password(transaction, user_id, holder, session, context)
+        return Result(Code.OK, Reason.ACCEPTED if is_allowed else Reason.LIMITED)
+    begun, is_right = _short(command.begun), command.step is PasswordStep.RIGHT
+    is_released = allowance.release(transaction, holder, command.begun, context, accepted=is_right)
+    if not is_released and all(request != begun for _, request in own.passwords):
         raise Refused(Code.FAILED_PRECONDITION, "password_not_begun")
-    is_right = command.step is PasswordStep.RIGHT
     left = () if is_right else tuple(each for each in own.passwords if each[1] != begun)
     password_ms = context.now_ms if is_right and session is None and context.is_strict else own.password_ms
     sessions.write_access(transaction, user_id, replace(own, passwords=left, password_ms=password_ms))
     if is_right and session is not None:
         sessions.confirm(transaction, command.session, session)
     return Result(Code.OK)
+
+
+def _reserve_password(
+    transaction: Transaction, user_id: str, holder: str, session: Session | None, context: Context
+) -> bool:
+    reachable = set(working_factors.methods(transaction, user_id.encode(), context.now_ms)) - {Method.OATH_TOKEN}
+    if session is None and not reachable:
+        return False
+    if context.command_version >= allowance.SINCE:
+        if session is None:
+            source = allowance.source_of(transaction, user_id, context.access.user_address, context.now_ms)
+        else:
+            source = Source.PASSKEY if session.proof is Proof.PASSKEY else Source.FAMILIAR
+        return allowance.reserve(transaction, holder, source, context)
+    own, since_ms = sessions.access_of(transaction, user_id), context.now_ms - context.rules.own.password_pause_ms
+    tries = tuple(each for each in own.passwords if each[0] > since_ms)
+    if len(tries) >= PASSWORD_TRIES:
+        return False
+    tries = (*tries, (context.now_ms, _short(context.request_id)))
+    sessions.write_access(transaction, user_id, replace(own, passwords=tries))
+    return True
 
 
 def _session_of(transaction: Transaction, key: bytes, context: Context) -> Session | None:

@@ -11,7 +11,7 @@ SESSIONS_MAX: Final = 100_000
 SESSIONS_OF_A_USER_MAX: Final = 8  # one more ends the oldest
 LINKS_MAX: Final = 1_000_000
 SPENT_MAX: Final = 200_000
-PASSWORD_TRIES: Final = 2  # wrong passwords before a pause (the setting self_password_pause_ms)
+PASSWORD_TRIES: Final = 2  # wrong passwords before a pause, up to command version 7
 PHONE_TRIES: Final = (
     3  # calls, texts, approvals and confirmation emails that a portal begins for a user, in PHONE_TRIES_MS
 )

@@ -415,9 +415,9 @@ class Settings(Record, frozen=True):
         _HOUR,
         Range(_MINUTE, _DAY),
         Group.SELF_SERVICE,
-        said("Pause after two incorrect directory passwords"),
-        meaning="The portal tries at most two wrong passwords of a user at the directory within this time. Set it"
-        " longer than the directory's own lockout observation window.",
+        said("Pause after incorrect directory passwords"),
+        meaning="How long an account's wrong passwords count toward `directory_lockout_threshold` after the latest one."
+        " Set it longer than the directory's own lockout observation window.",
         since=6,
     )
     passkey_domain: str = _declare(
@@ -630,6 +630,17 @@ class Settings(Record, frozen=True):
         initial=0,
         risk="without console_url, a machine that is given only the portal can take over staff sessions",
         needs_certificate=True,
+    )
+    directory_lockout_threshold: int = _declare(
+        3,
+        Range(3, 100),
+        Group.LOCKOUT,
+        said("Account lockout threshold of the directory"),
+        meaning="The number of wrong passwords that lock an account in the directory. All pages together"
+        " [try fewer](first-factor.md#prevent-directory-lockouts). It is 3 in a cluster that was upgraded from 0.3.0"
+        " or earlier.",
+        since=8,
+        initial=5,
     )
 
     @property

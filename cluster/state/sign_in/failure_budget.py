@@ -22,6 +22,7 @@ from cluster.state.sign_in.records import FAILURE_BUDGETS, RECENT_ADDRESSES
 APPLICATIONS_MAX: Final = 1_000  # in an hour; further ones share one budget
 ADDRESSES_KEPT: Final = 8  # of a user
 RECENT_DAYS: Final = 30
+ALWAYS_NOTED_SINCE: Final = 8  # the command version from which `first_factor.allowance` needs addresses, too
 _DAY_MS: Final = 24 * HOUR_MS
 _HOUR_BYTES: Final = 4
 _DAY_BYTES: Final = 3
@@ -33,8 +34,13 @@ def is_refused(reads: Reads, key: bytes, application: str, address: str, context
     budget = context.rules.failure_budget_hour
     if not budget or (reads.read(FAILURE_BUDGETS, _key(reads, application, context)) or 0) < budget:
         return False
-    digest, oldest = _digest(address), context.now_ms // _DAY_MS - RECENT_DAYS
-    return not any(
+    return not is_familiar(reads, key, address, context.now_ms)
+
+
+def is_familiar(reads: Reads, key: bytes, address: str, now_ms: int) -> bool:
+    """Whether the user has signed in from this address recently."""
+    digest, oldest = _digest(address), now_ms // _DAY_MS - RECENT_DAYS
+    return any(
         each.startswith(digest) and int.from_bytes(each[_DIGEST_BYTES:], "big") >= oldest
         for each in reads.read(RECENT_ADDRESSES, key) or ()
     )
@@ -58,7 +64,7 @@ def count(transaction: Transaction, application: str, context: Context) -> tuple
 
 def note_address(transaction: Transaction, key: bytes, address: str, context: Context) -> None:
     """Remember that the user was accepted from this address. It writes once a day for each address."""
-    if not address or not context.rules.failure_budget_hour:
+    if not address or not (context.rules.failure_budget_hour or context.command_version >= ALWAYS_NOTED_SINCE):
         return
     digest = _digest(address)
     latest = digest + (context.now_ms // _DAY_MS).to_bytes(_DAY_BYTES, "big")
@@ -66,6 +72,12 @@ def note_address(transaction: Transaction, key: bytes, address: str, context: Co
     if latest not in known and is_real_address(address):
         others = (each for each in known if not each.startswith(digest))
         transaction.write(RECENT_ADDRESSES, key, (*others, latest)[-ADDRESSES_KEPT:])
+
+
+def note_browser(transaction: Transaction, key: bytes, context: Context) -> None:
+    """Remember the address of a browser whose sign-in is completed by something other than a second factor."""
+    if context.command_version >= ALWAYS_NOTED_SINCE:
+        note_address(transaction, key, context.access.user_address, context)
 
 
 def failures(reads: Reads, now_ms: int) -> Iterator[tuple[str, int]]:

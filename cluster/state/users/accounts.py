@@ -12,6 +12,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import OF_A_USER, Transaction
 from cluster.state.core.vocabulary import handles
+from cluster.state.first_factor import allowance
 from cluster.state.mail import outbox
 from cluster.state.rules import named_users
 from cluster.state.rules.records import FORWARDED, MEMBERSHIPS
@@ -151,4 +152,5 @@ def unlock_user(transaction: Transaction, command: UnlockUser, context: Context)
     for table in (FAILURES, FAILURES_APART, FAILED_CONFIRMATIONS):
         transaction.delete(table, command.user_id.encode())
     rate_limits.end_pause(transaction, command.user_id.encode())
+    allowance.forgive(transaction, command.user_id)
     return context.done("user_unlocked", command.user_id)

@@ -53,6 +53,12 @@ def resolve(reads: Reads, name: str, directory_id: str = "", other_names: Sequen
     return Identity(Match.AMBIGUOUS if is_ambiguous else Match.NOBODY, name)
 
 
+def bound_account(reads: Reads, user_id: str) -> str:
+    """The permanent ID of the account from which a connector synchronizes the user; empty if there is none."""
+    details = reads.read(USER_DETAILS, user_id.encode()) or NOBODY
+    return details.source_id if details.source else ""
+
+
 def spelled_like(reads: Reads, name: str) -> list[str]:
     """The users whose names are this name or may be another spelling of it, in order."""
     key = name.encode()

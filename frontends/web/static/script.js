@@ -10,9 +10,9 @@ const toBase64 = data => btoa(Array.from(new Uint8Array(data), each => String.fr
 // used: Safari lacks them before 18.4, and toJSON throws on the credentials that password managers' extensions return.
 const withId = each => ({...each, id: fromBase64(each.id)});
 const use = {
-  async get({challenge, allowCredentials = [], ...rest}) {
+  async get({challenge, allowCredentials = [], ...rest}, how = {}) {
     const publicKey = {...rest, challenge: fromBase64(challenge), allowCredentials: allowCredentials.map(withId)};
-    const credential = await navigator.credentials.get({publicKey});
+    const credential = await navigator.credentials.get({publicKey, ...how});
     return asJson(credential, ["clientDataJSON", "authenticatorData", "signature", "userHandle"]);
   },
   async create({challenge, user, excludeCredentials = [], ...rest}) {
@@ -45,8 +45,10 @@ function offerPasskeys() {
   for (const form of document.querySelectorAll("form[data-passkey]")) {
     form.hidden = false;
     if ("focus" in form.dataset) form.querySelector("button").focus();
+    let stopAutofill = autofill(form);
     form.addEventListener("submit", async event => {
       event.preventDefault();
+      stopAutofill(); // a browser handles one request at a time
       const button = form.querySelector("button");
       button.disabled = true;
       try {
@@ -56,9 +58,33 @@ function offerPasskeys() {
       } catch (error) {
         say(form, error.name === "InvalidStateError" && form.dataset.known || form.dataset.failed);
         button.disabled = false;
+        stopAutofill = autofill(form);
       }
     });
   }
+}
+
+// Offers passkeys in the suggestions of the field for the user name. Returns a function that ends the offer.
+function autofill(form) {
+  if (!("autofill" in form.dataset)) return () => {};
+  let waiting;
+  async function offer() {
+    waiting?.abort();
+    const {signal} = waiting = new AbortController();
+    try {
+      if (!await PublicKeyCredential.isConditionalMediationAvailable?.()) return;
+      form.passkey.value = JSON.stringify(await use.get(await optionsOf(form), {mediation: "conditional", signal}));
+      form.submit();
+    } catch {
+      // the button and the password still work
+    }
+  }
+  offer();
+  const renewal = setInterval(offer, 4 * 60 * 1000); // a challenge is valid for five minutes
+  return () => {
+    clearInterval(renewal);
+    waiting.abort();
+  };
 }
 
 async function optionsOf(form) {

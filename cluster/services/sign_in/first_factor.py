@@ -1,0 +1,71 @@
+"""The calls of first_factor.proto."""
+
+from typing import Any, TypeAlias
+
+from grpc import aio
+
+from cluster.services import limits
+from cluster.services.core import fields
+from cluster.services.core.state_gateway import StateGateway
+from cluster.state.apply import State
+from cluster.state.core.results import Reason, Result
+from cluster.state.first_factor import deciding
+from cluster.state.first_factor.commands import IdentifyByPasskey, PasskeyWorth, ReleasePasswordTry, ReservePasswordTry
+from cluster.state.users.resolver import bound_account
+from watchword.v1 import authentication_pb2_grpc
+from watchword.v1 import first_factor_pb2 as messages
+
+# ruff: noqa: N802 - methods are named as in the contract
+
+Context: TypeAlias = aio.ServicerContext[Any, Any]
+
+
+class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
+    """A part of `AuthenticationService`."""
+
+    _gateway: StateGateway
+
+    async def ReservePasswordTry(
+        self, request: messages.ReservePasswordTryRequest, context: Context
+    ) -> messages.ReservePasswordTryResponse:
+        command = ReservePasswordTry(
+            fields.user_id(request.user_id),
+            fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
+            fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX),
+            fields.bounded("passkey_user_id", request.passkey_user_id, limits.USER_ID_BYTES_MAX),
+        )
+        result = await self._gateway.change(command, request.request_id, context)
+        return messages.ReservePasswordTryResponse(
+            allowed=result.reason is Reason.ACCEPTED, user_id=command.ANSWER.of(result)
+        )
+
+    async def ReleasePasswordTry(
+        self, request: messages.ReleasePasswordTryRequest, context: Context
+    ) -> messages.ReleasePasswordTryResponse:
+        command = ReleasePasswordTry(
+            fields.user_id(request.user_id),
+            fields.visible_ascii("reserve_request_id", request.reserve_request_id, limits.REQUEST_ID_CHARACTERS_MAX),
+            request.accepted,
+        )
+        await self._gateway.change(command, request.request_id, context)
+        return messages.ReleasePasswordTryResponse()
+
+    async def RecheckFirstFactor(
+        self, request: messages.RecheckFirstFactorRequest, context: Context
+    ) -> messages.RecheckFirstFactorResponse:
+        user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
+        stands = deciding.stands(state, user_id, request.permanent_id, request.directory_id, by_pin=request.by_pin)
+        return messages.RecheckFirstFactorResponse(stands=stands)
+
+
+def identified(state: State, result: Result) -> messages.IdentifyByPasskeyResponse:
+    if (found := IdentifyByPasskey.ANSWER.of(result)) is None:
+        return messages.IdentifyByPasskeyResponse()
+    worth, user_id = found
+    return messages.IdentifyByPasskeyResponse(
+        user_id=user_id,
+        directory_id=bound_account(state, user_id),
+        accepted=worth >= PasskeyWorth.SECOND_FACTOR,
+        sufficient=worth is PasskeyWorth.BOTH_FACTORS,
+        proved_ms=state.position.stamp_ms,
+    )

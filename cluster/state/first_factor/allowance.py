@@ -1,0 +1,88 @@
+"""The allowance of password tries, which all pages share so that they can't lock a directory account.
+
+An account has one try less than the setting `directory_lockout_threshold`. Unknown addresses may use half of them. The
+rest is kept for familiar addresses, and the last one for the user's passkey.
+
+Active Directory forgets failures only when its observation window has passed since the latest one. So tries expire all
+at once, too: if each expired by itself, a steady trickle would add up to a lockout.
+"""
+
+from hashlib import blake2b
+from typing import Final
+
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.store import SINGLE, Transaction
+from cluster.state.first_factor.records import TRIES, PasswordTry, Source
+from cluster.state.settings.records import SETTINGS
+from cluster.state.sign_in import failure_budget, working_factors
+from cluster.state.users import resolver
+from cluster.state.users.records import USER_DETAILS
+
+SINCE: Final = 8  # the command version
+_REQUEST_BYTES: Final = 8
+
+
+def holder_of(reads: Reads, user_id: str, directory_id: str) -> str:
+    """The user under whom the account's tries are stored. The portal also serves users who are bound to no account."""
+    owners = [key.decode() for key in reads.find(USER_DETAILS, directory_id.encode())] if directory_id else []
+    names = owners or [user_id, *resolver.namesakes(reads, user_id)]
+    return min(names, key=lambda name: (not resolver.bound_account(reads, name), name))
+
+
+def source_of(reads: Reads, user_id: str, address: str, now_ms: int) -> Source:
+    return Source.FAMILIAR if failure_budget.is_familiar(reads, user_id.encode(), address, now_ms) else Source.UNKNOWN
+
+
+def reserve(transaction: Transaction, holder: str, source: Source, context: Context) -> bool:
+    """Count a try for this request. Returns False if none is left for the source."""
+    key, settings = holder.encode(), transaction.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    tries = transaction.read(TRIES, key) or ()
+    if tries and tries[-1].at_ms + settings.self_password_pause_ms <= context.now_ms:
+        tries = ()
+    most = settings.directory_lockout_threshold - 1
+    for_unknown = most // 2
+    if source is Source.UNKNOWN and sum(each.source is Source.UNKNOWN for each in tries) >= for_unknown:
+        return False
+    if source is not Source.PASSKEY and most - for_unknown > 1 and working_factors.has_passkey(transaction, key):
+        most -= 1
+    if len(tries) >= most:
+        return False
+    transaction.write(TRIES, key, (*tries, PasswordTry(context.now_ms, source, _digest(context.request_id, context))))
+    return True
+
+
+def release(transaction: Transaction, holder: str, reserved: str, context: Context, *, accepted: bool) -> bool:
+    """Give back the try of the request `reserved`. Returns False if this client has no such try.
+
+    If the directory has `accepted` the password, it has reset its own count, and so the user's earlier mistakes end.
+    """
+    tries, request = transaction.read(TRIES, holder.encode()) or (), _digest(reserved, context)
+    index = next((index for index, each in enumerate(tries) if each.request == request), None)
+    if index is None:
+        return False
+    _write(transaction, holder, (*(_of_strangers(tries[:index]) if accepted else tries[:index]), *tries[index + 1 :]))
+    return True
+
+
+def forgive(transaction: Transaction, user_id: str) -> None:
+    """End the user's own mistakes, for a helpdesk that has reset the password."""
+    holder = holder_of(transaction, user_id, "")
+    if tries := transaction.read(TRIES, holder.encode()):
+        _write(transaction, holder, _of_strangers(tries))
+
+
+def _of_strangers(tries: tuple[PasswordTry, ...]) -> tuple[PasswordTry, ...]:
+    """Only time ends these. They may still be on their way, or count at another domain controller."""
+    return tuple(each for each in tries if each.source is Source.UNKNOWN)
+
+
+def _write(transaction: Transaction, holder: str, tries: tuple[PasswordTry, ...]) -> None:
+    if tries:
+        transaction.write(TRIES, holder.encode(), tries)
+    else:
+        transaction.delete(TRIES, holder.encode())
+
+
+def _digest(request_id: str, context: Context) -> bytes:
+    return blake2b(f"{context.client_short} {request_id}".encode(), digest_size=_REQUEST_BYTES).digest()

@@ -1,0 +1,54 @@
+"""The commands of the first factor, with the roles that may propose them. first_factor.proto describes the fields."""
+
+from enum import IntEnum
+
+from cluster.state.core import answers
+from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.records import Role
+
+
+class PasskeyWorth(IntEnum):
+    """What a valid passkey earns. Each value includes the lower ones."""
+
+    PASSWORD_TRY = 1
+    SECOND_FACTOR = 2
+    BOTH_FACTORS = 3
+
+
+class ReservePasswordTry(Command, frozen=True):
+    """Counts a bind before it is sent. The reason is ACCEPTED, LIMITED or UNKNOWN_USER."""
+
+    KIND = 660
+    SINCE = 8
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+    ANSWER = answers.TEXT  # the user who is bound to the account
+    COST = 3
+    user_id: str
+    directory_id: str
+    user_address: str = ""
+    passkey_user: str = ""
+
+
+class ReleasePasswordTry(Command, frozen=True):
+    """Gives back the try of the request `reserved`, because its password was correct."""
+
+    KIND = 661
+    SINCE = 8
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+    user_id: str
+    reserved: str
+    accepted: bool
+
+
+class IdentifyByPasskey(Command, frozen=True):
+    """Verifies a passkey before the user is known. The fields and `generated` are as in VerifyPasskey."""
+
+    KIND = 662
+    SINCE = 8
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+    ANSWER = answers.optional(answers.pair(answers.numbered(PasskeyWorth), answers.TEXT))  # with its user
+    COST = 3
+    token_id: str
+    challenge: bytes
+    application: str = ""
+    address: str = ""

@@ -1,0 +1,66 @@
+"""Decides whose first factor a password, a passkey or a PIN is. frontends/DESIGN.md lists the proof of each path."""
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import RESULT_OK, Code, Reason, Result
+from cluster.state.core.store import SINGLE, Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.first_factor import allowance
+from cluster.state.first_factor.commands import IdentifyByPasskey, PasskeyWorth, ReleasePasswordTry, ReservePasswordTry
+from cluster.state.first_factor.records import Source
+from cluster.state.rules import enforcement
+from cluster.state.settings.records import SETTINGS, OathPin
+from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
+from cluster.state.tokens import device_trust, passkeys
+from cluster.state.tokens.records import TOKENS
+from cluster.state.users import identities, resolver
+
+
+@handles(ReservePasswordTry)
+def reserve_password_try(transaction: Transaction, command: ReservePasswordTry, context: Context) -> Result:
+    """An account that is bound to no user gets no try, since its password would prove nothing."""
+    user_id = resolver.resolve(transaction, command.user_id, command.directory_id).user_id
+    is_bound = bool(command.directory_id) and resolver.bound_account(transaction, user_id) == command.directory_id
+    if not is_bound or command.passkey_user not in ("", user_id):
+        return Result(Code.OK, Reason.UNKNOWN_USER)
+    by_address = allowance.source_of(transaction, user_id, command.user_address, context.now_ms)
+    holder = allowance.holder_of(transaction, user_id, command.directory_id)
+    is_allowed = allowance.reserve(transaction, holder, Source.PASSKEY if command.passkey_user else by_address, context)
+    return Result(Code.OK, Reason.ACCEPTED if is_allowed else Reason.LIMITED, command.ANSWER.encode(user_id))
+
+
+@handles(ReleasePasswordTry)
+def release_password_try(transaction: Transaction, command: ReleasePasswordTry, context: Context) -> Result:
+    """It also succeeds if another sign-in has ended the try already."""
+    holder = allowance.holder_of(transaction, command.user_id, resolver.bound_account(transaction, command.user_id))
+    allowance.release(transaction, holder, command.reserved, context, accepted=command.accepted)
+    return RESULT_OK
+
+
+@handles(IdentifyByPasskey)
+def identify_by_passkey(transaction: Transaction, command: IdentifyByPasskey, context: Context) -> Result:
+    """A valid passkey earns a try even if the rules want another method."""
+    asked = VerifyPasskey("", command.token_id, command.challenge, command.application, command.address)
+    result = passkeys.verify_passkey(transaction, asked, context)
+    token, found = transaction.read(TOKENS, command.token_id.encode()), None
+    if token is not None and result.reason is Reason.ACCEPTED:
+        worth = PasskeyWorth.BOTH_FACTORS if device_trust.is_trusted(token) else PasskeyWorth.SECOND_FACTOR
+        found = worth, token.user_id
+    elif token is not None and result.reason in enforcement.REFUSALS:
+        facts = msgspec.msgpack.decode(context.generated, type=PasskeyFacts)
+        if passkeys.decide(transaction, token, token.user_id, command.challenge, facts, context) is Reason.ACCEPTED:
+            found = PasskeyWorth.PASSWORD_TRY, token.user_id
+    return replace(result, value=command.ANSWER.encode(found))
+
+
+def stands(reads: Reads, user_id: str, permanent_id: str, directory_id: str, *, by_pin: bool) -> bool:
+    """Whether the name still has the user and the account that gave the first factor, and passcodes have a PIN."""
+    settings = reads.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    return (
+        identities.permanent_id(reads, user_id).hex() == permanent_id
+        and resolver.bound_account(reads, user_id) == directory_id
+        and (not by_pin or settings.oath_pin == OathPin.REQUIRED)
+    )

@@ -1,0 +1,26 @@
+"""The records and the table of password tries. The rules in `core.records` apply."""
+
+from enum import IntEnum
+from typing import Final
+
+from cluster.state.core.records import Record
+from cluster.state.core.store import Table
+
+
+class Source(IntEnum):
+    """What is known about the sender of a password. It decides which part of the allowance is open."""
+
+    UNKNOWN = 0
+    FAMILIAR = 1  # an IP address from which the user has signed in, or a session
+    PASSKEY = 2
+
+
+class PasswordTry(Record, frozen=True):
+    """A bind that the directory may have counted as a failure. `request` is a digest of the client and its request."""
+
+    at_ms: int
+    source: Source
+    request: bytes
+
+
+TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=True)  # by `allowance.holder_of`, oldest first

@@ -1,0 +1,238 @@
+"""The complete sign-in of SAML and OpenID Connect: the first factor, and then `SignInPage`.
+
+frontends/DESIGN.md says which proof each path rests on. Until a proof is given, every name gets the same pages.
+"""
+
+import asyncio
+import os
+from typing import Final
+from uuid import uuid4
+
+import msgspec
+from msgspec.structs import replace
+from starlette.requests import Request
+from starlette.responses import Response
+
+from frontends.errors import AmbiguousName, NoDecision
+from frontends.names import Domains
+from frontends.password.access import ldap_accesses
+from frontends.password.directories import Directories
+from frontends.password.options import LdapTables, tables_of
+from frontends.password.results import PASSWORD_MAX, RefusedPassword, RightPassword
+from frontends.web.forms import form_of
+from frontends.web.languages import said
+from frontends.web.passkeys import PasskeyDomain
+from frontends.web.questions import VALID_S, Answered, FirstFactor, FirstProof, Question
+from frontends.web.second_factor import NOT_ALLOWED, NOT_BY_PASSKEY, expired
+from frontends.web.sign_in_page import Finish, SignInPage
+from frontends.web.site import Site, trusted_address_of
+from watchword import errors
+from watchword.methods import CODE, FALLBACKS, PASSKEY
+from watchword.names import is_visible, normalised_name
+
+NAME_BYTES_MAX: Final = 256
+REFUSED_AFTER_S = 2.0  # every refusal of a password takes this long, so that timing doesn't reveal who exists
+_NONCE_BYTES: Final = 16
+
+WRONG: Final = said(
+    "Your user name or password is incorrect. After repeated attempts, you’ll have to wait, use a passkey, or sign in"
+    " from a network that you’ve used before."
+)
+PASSWORD_EXPIRED: Final = said("Your password has expired. Change it on your work computer, or contact your helpdesk.")
+NO_ANSWER: Final = said("Sign-in is temporarily unavailable. Try again in a minute.")
+NOT_ENABLED: Final = said("Your account can’t be used to sign in. Contact your helpdesk.")
+NOT_ALONE: Final = said("This passkey isn’t enough to sign in here. Contact your helpdesk.")
+NOT_BY_PIN: Final = said("You can’t sign in here with a PIN and code. Use your password or a passkey.")
+NO_NAME: Final = said("This isn’t a valid user name.")
+
+
+class _Page(msgspec.Struct, frozen=True, array_like=True):
+    """The sealed state of the first page. The question has a user once a passkey has identified one.
+
+    `passkey_ms` is the cluster's time of that passkey, if it counts as the second factor.
+    """
+
+    question: Question
+    first: FirstFactor
+    shown_s: int
+    passkey_ms: int = 0
+
+    def __repr__(self) -> str:
+        return "_Page()"  # without names
+
+
+class SignInFlow:
+    """Signs a user in from the start. The arguments are as for `SignInPage`. Raises ConfigurationError.
+
+    `prompt` is for applications that want only a second factor.
+    """
+
+    def __init__(
+        self, site: Site, purpose: str, action: str, finish: Finish, ldap: LdapTables, domains: Domains
+    ) -> None:
+        self._site = site
+        self._purpose = f"{purpose} first factor"
+        self._action = action
+        self._finish = finish
+        self._domains = domains
+        self._directories = Directories(tables_of(ldap), ldap_accesses(ldap, site.directory), site.log)
+        self._passkey_domain = PasskeyDomain(site.cluster.begin_passkey)
+        self.prompt = SignInPage(site, purpose, action, self._finished)
+
+    async def start(self, question: Question, _request: Request, *, passwordless: bool = False) -> Response:
+        """Respond to the application's request. `question.shown` only fills in the field for the name."""
+        return await self._show(self._first_page(question, FirstFactor(os.urandom(_NONCE_BYTES), passwordless)))
+
+    async def answer(self, request: Request) -> Response:
+        """Respond to any request to `action`. Raises FormError or HTTPException if it is not one of the pages'."""
+        if request.method != "POST" or "first" not in (form := await form_of(request)):
+            return await self.prompt.answer(request)
+        page = self._site.forms.open(self._purpose, form["first"], _Page)
+        if page is None:
+            return expired(self._site)
+        if "user" in form and not page.question.user:
+            page = replace(page, question=replace(page.question, shown=form["user"].strip()[: NAME_BYTES_MAX + 1]))
+        try:
+            return await self._take(page, form, request)
+        except NoDecision as error:
+            self._site.log.warning("no_directory", why=str(error))
+        except errors.WatchwordError as error:
+            self._site.log.warning("no_decision", why=error.reason)
+        return await self._show(page, NO_ANSWER, 503)
+
+    def _first_page(self, question: Question, first: FirstFactor) -> _Page:
+        now_s = int(self._site.now_s())
+        unproved = replace(question, user="", without_password=True, phones=False, passkeys=False, first=None)
+        return _Page(unproved.dated(now_s), first, now_s)
+
+    async def _take(self, page: _Page, form: dict[str, str], request: Request) -> Response:
+        if form.get("do") == "back":
+            return await self._finish(request, Answered(False, page.question, page.shown_s, given_up=True))
+        if passkey := form.get("passkey"):
+            return await self._by_passkey(page, passkey, request)
+        name = page.question.user or self._domains.full_name(page.question.shown)
+        user = normalised_name(name)
+        if not user or not is_visible(user) or len(user.encode()) > NAME_BYTES_MAX:
+            return await self._show(page, NO_NAME)
+        if form.get("do") == "pin":
+            return await self.prompt.ask(await self._question(page, user, FirstProof.PIN, ""), request)
+        return await self._by_password(page, name, form.get("password", ""), request)
+
+    async def _by_password(self, page: _Page, name: str, password: str, request: Request) -> Response:
+        loop = asyncio.get_running_loop()
+        refused_s = loop.time() + REFUSED_AFTER_S
+        found = await self._check(page.question, name, password, trusted_address_of(request))
+        if isinstance(found, RefusedPassword):
+            await asyncio.sleep(refused_s - loop.time())
+            return await self._refuse(page, found.because, PASSWORD_EXPIRED if found.is_expired else WRONG)
+        question = await self._question(page, found.name, FirstProof.PASSWORD, found.directory_id)
+        question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
+        if page.passkey_ms:
+            return await self._accept_passkey(page, question, request)
+        return await self.prompt.ask(question, request)
+
+    async def _check(
+        self, question: Question, name: str, password: str, address: str
+    ) -> RightPassword | RefusedPassword:
+        """Check a password within the allowance. The name in the result is that of the account's user."""
+        cluster, user, reserved = self._site.cluster, "", ""
+
+        async def reserve(account: RightPassword) -> str:
+            nonlocal user, reserved
+            reserved = uuid4().hex  # a form that arrives twice causes two binds, and so needs two tries
+            answer = await cluster.reserve_password_try(
+                account.name or name,
+                account.directory_id,
+                request_id=reserved,
+                user_address=address,
+                passkey_user_id=question.user,
+            )
+            user = answer.user_id
+            return "" if answer.allowed else "no_tries_left" if user else "account_not_synchronized"
+
+        if len(password) > PASSWORD_MAX:
+            return RefusedPassword()
+        try:
+            found = await self._directories.check(name, password, question.shown, before_bind=reserve)
+        except AmbiguousName:
+            found = RefusedPassword("ambiguous_name")
+        if isinstance(found, RightPassword):
+            await cluster.release_password_try(user, reserved, accepted=True)
+            return RightPassword(user, directory_id=found.directory_id)
+        if found.is_expired:
+            await cluster.release_password_try(user, reserved, accepted=False)
+        elif not reserved:
+            await cluster.get_permanent_id(name)  # while the cluster is down, unknown names must fail like others
+        return found
+
+    async def _by_passkey(self, page: _Page, passkey: str, request: Request) -> Response:
+        request_id = self._site.forms.request_id("identify", page.first.nonce.hex(), str(page.shown_s), passkey)
+        try:
+            found = await self._site.cluster.identify_by_passkey(
+                page.question.sign_in(request), passkey, request_id=request_id
+            )
+        except errors.InvalidArgument:
+            found = None
+        if found is None or not found.user_id:
+            return await self._show(page, NOT_BY_PASSKEY)
+        user, account, now_s = found.user_id, found.directory_id, self._site.now_s()
+        counts = found.accepted and PASSKEY in page.question.methods
+        named = replace(page.question, user=user, shown=user)
+        identified = replace(page, question=named, passkey_ms=found.proved_ms if counts else 0)
+        if counts and found.sufficient and (page.first.passwordless or not account):
+            if account and not await self._directories.is_enabled(user, account, now_s):
+                return await self._refuse(page, "account_disabled", NOT_ENABLED)
+            question = await self._question(identified, user, FirstProof.PASSKEY, account)
+            return await self._accept_passkey(identified, question, request)
+        if not account:
+            return await self._refuse(page, "passkey_not_sufficient", NOT_ALONE if counts else NOT_ALLOWED)
+        return await self._show(replace(identified, shown_s=int(now_s)))
+
+    async def _question(self, page: _Page, user: str, proof: FirstProof, directory_id: str) -> Question:
+        first = replace(page.first, proof=proof, directory_id=directory_id)
+        permanent_id = await self._site.cluster.get_permanent_id(user)
+        return replace(page.question, user=user, permanent_id=permanent_id, first=first)
+
+    async def _accept_passkey(self, page: _Page, question: Question, request: Request) -> Response:
+        return await self.prompt.accept(
+            Answered(True, question, page.shown_s, PASSKEY, visit=page.first.nonce, proved_ms=page.passkey_ms), request
+        )
+
+    async def _finished(self, request: Request, answered: Answered) -> Response:
+        """Every path ends here. Only now may a user learn that a PIN is not enough."""
+        question = answered.question
+        if answered.accepted and question.first is not None:
+            stands = await self.prompt.first_factor_stands(question)
+            if answered.pin_checked and not (stands and answered.method in {CODE, *FALLBACKS}):
+                return await self._refuse(self._first_page(question, question.first), "pin_not_sufficient", NOT_BY_PIN)
+            if not stands:
+                return expired(self._site)
+        return await self._finish(request, answered)
+
+    async def _refuse(self, page: _Page, why: str, problem: str) -> Response:
+        self._site.log.warning("sign_in_refused", why=why, application=page.question.key)
+        return await self._show(page, problem)
+
+    async def _show(self, page: _Page, problem: str = "", status: int = 200) -> Response:
+        question, now_s = page.question, int(self._site.now_s())
+        left_s = (
+            min(question.left_s(now_s), page.shown_s + VALID_S - now_s) if question.user else question.left_s(now_s)
+        )
+        try:
+            has_passkeys = not question.user and await self._passkey_domain.is_set()
+        except errors.WatchwordError:
+            has_passkeys = False
+        return self._site.pages.answer(
+            "web/pages/first-factor.html",
+            status,
+            form_action=question.form_action,
+            action=self._action,
+            first=self._site.forms.seal(self._purpose, page, left_s),
+            application=question.application,
+            shown=question.shown,
+            is_identified=bool(question.user),
+            has_passkeys=has_passkeys,
+            autofill=has_passkeys and page.first.passwordless,
+            has_codes=CODE in question.methods,
+            problem=problem,
+        )

@@ -1,0 +1,217 @@
+"""The complete sign-in, with the real state and a real OpenLDAP server."""
+
+import re
+import time
+from contextlib import closing
+from unittest.mock import AsyncMock
+from uuid import NAMESPACE_X500, uuid5
+
+import pytest
+
+from connectors.ldap import Session
+from frontends.web import sign_in_flow as pages
+from tests.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
+from tests.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, UMLAUTS, OpenLdap
+from tests.rules.directory import Connector
+from tests.rules.test_enforcement import rule
+from watchword.client import Client
+from watchword.errors import Unavailable
+from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
+
+PIN = "739184"
+
+
+def id_of(name):
+    return str(uuid5(NAMESPACE_X500, name))
+
+
+@pytest.fixture(scope="module")
+def ldap(tmp_path_factory):
+    people = re.sub(r"dn: uid=(\w+),dc=example\n", lambda found: f"{found[0]}entryUUID: {id_of(found[1])}\n", PEOPLE)
+    with closing(OpenLdap(tmp_path_factory.mktemp("ldap"), people)) as server:
+        yield server
+
+
+@pytest.fixture
+async def connector(org):
+    return await Connector.of(org)
+
+
+@pytest.fixture
+async def wiki(org, connector, ldap, tmp_path):
+    for name in ("alice", "asmith", "expired", "locked"):
+        await connector.put(name, id_of(name))
+    await org.operator.set_settings(Settings(directory_lockout_threshold=5))
+    await org.manage(oidc=["wiki", "passwordless", "codes"], portal=[])
+    table = (
+        f'servers = ["{ldap.tls}", "{ldap.plain}"]\nca_file = "{ldap.ca_file}"\n'
+        'bind_name = "cn=service,dc=example"\nbase = "dc=example"'
+    )
+    return Wiki.of(tmp_path, await org.service("oidc"), table, SERVICE_PASSWORD, now_s=lambda: org.node.now_ms / 1000)
+
+
+@pytest.fixture
+def binds(monkeypatch):
+    """The users' binds. The server's answer to the password "lost" never arrives."""
+    sent, bind = [], Session.bind
+
+    async def recording(session, name, password):
+        sent.extend([name] if name.startswith("uid=") else [])
+        if password == "lost":
+            raise TimeoutError
+        await bind(session, name, password)
+
+    monkeypatch.setattr(Session, "bind", recording)
+    return sent
+
+
+async def passkey_of(org, user):
+    return (await org.add_passkey(await org.session_by_link(user)))[0]
+
+
+async def test_strangers_get_two_binds_and_the_owner_signs_in(org, wiki, binds):
+    await org.add("asmith")
+    assert is_in(await wiki.send(await wiki.password("alice@example.test", UMLAUTS), code=org.code("asmith")))
+    binds.clear()
+    page = await wiki.arrive()
+    for name in ("asmith", "asmith", "asmith", "ASmith", "alice@example.test", "example\\asmith"):
+        assert says(await wiki.at(CAFE).send(page, user=name, password="guess"), pages.WRONG)
+    assert len(binds) == 2, LET_IN
+    assert says(await wiki.at(CAFE).password("asmith", UMLAUTS), pages.WRONG)
+    assert is_in(await wiki.send(await wiki.password("asmith", UMLAUTS), code=org.code("asmith")))
+
+
+async def test_an_unanswered_bind_counts_at_each_server(wiki, binds):
+    assert says(await wiki.password("alice", "lost"), pages.NO_ANSWER)
+    assert says(await wiki.password("alice", PASSWORD), pages.WRONG), LET_IN
+    assert len(binds) == 2
+
+
+async def test_a_passkey_earns_a_try_for_its_own_user(org, wiki):
+    device = await passkey_of(org, "alice")
+    page = await wiki.passkey(device, "wiki")
+    assert says(page, "Now enter your password"), LET_IN
+    for _ in range(4):
+        await wiki.password("alice", "guess")
+    assert is_in(await wiki.at(CAFE).send(page, password=PASSWORD))
+    assert says(await wiki.send(page, user="asmith", password=UMLAUTS), pages.WRONG)
+    await org.operator.disable_user("alice")
+    assert (await wiki.send(page, password=PASSWORD)).status_code == 410, LET_IN
+
+
+async def test_only_the_password_of_the_bound_account_counts(org, connector, wiki, binds):
+    await org.apply(rule('action = "skip"'))
+    await org.add("thomas")
+    await connector.put("tmeier", id_of("a former employee"))
+    await connector.put("former-name", id_of("jmueller"))
+    assert says(await wiki.password("thomas", PASSWORD), pages.WRONG), LET_IN
+    assert says(await wiki.password("tmeier", UMLAUTS), pages.WRONG), LET_IN
+    assert not binds
+    assert is_in(await wiki.password("jmueller", UMLAUTS))
+
+
+async def test_a_password_does_not_pass_to_the_next_user_of_the_name(org, connector, wiki):
+    await org.apply(rule('unenrolled = "enroll"'))
+    page = await wiki.password("alice", PASSWORD)
+    assert (await wiki.send(page, do="enroll")).headers["location"].startswith("/enrol")
+    await connector.put("married", id_of("alice"), former="alice")
+    org.node.now_ms += 1
+    await connector.put("alice", id_of("newcomer"))
+    assert (await wiki.send(page, do="enroll")).status_code == 410, LET_IN
+    await org.apply(rule('action = "skip"'))
+    assert (await wiki.send(page, do="again")).status_code == 410, LET_IN
+
+
+async def test_refusals_do_not_reveal_who_exists(wiki, monkeypatch):
+    monkeypatch.setattr(pages, "REFUSED_AFTER_S", 0.2)
+    seen = set()
+    for name in ("alice", "alice", "alice", "nobody", "thomas", "locked", "expired", "jmueller@twins.test"):
+        began_s = time.monotonic()
+        answer = await wiki.password(name, "guess")
+        assert time.monotonic() - began_s >= 0.2
+        seen.add((answer.status_code, re.sub(r'value="[^"]*"', "", answer.text)))
+    assert len(seen) == 1
+    page = await wiki.arrive()
+    monkeypatch.setattr(Client, "_call", AsyncMock(side_effect=Unavailable("no quorum")))
+    for name in ("alice", "nobody"):
+        assert says(await wiki.send(page, user=name, password="guess"), pages.NO_ANSWER), LET_IN
+
+
+async def test_an_expired_password_is_explained_and_costs_no_try(wiki):
+    for _ in range(3):
+        assert says(await wiki.password("expired", PASSWORD), pages.PASSWORD_EXPIRED)
+
+
+async def test_malformed_input_is_refused_and_cancel_returns(wiki, binds):
+    page = await wiki.arrive()
+    for name in ("", "a" * 300, "a\0b"):
+        assert says(await wiki.send(page, user=name, password=PASSWORD), pages.NO_NAME)
+    for password in ("", "\0", "p" * 1025):
+        assert says(await wiki.send(page, user="alice", password=password), pages.WRONG)
+    assert says(await wiki.send(page, passkey="{"), pages.NOT_BY_PASSKEY)
+    assert not binds
+    assert "error=access_denied" in (await wiki.send(page, do="back")).headers["location"]
+
+
+async def test_a_pin_is_only_for_users_without_an_account_and_unlocks_no_rule(org, wiki):
+    async def by_pin(user):
+        return await wiki.send(await wiki.arrive(), user=user, do="pin")
+
+    await org.add("guest", token=False)
+    device = await passkey_of(org, "guest")
+    for name in ("guest", "alice"):
+        await org.add(name)
+        await org.operator.set_pin(name, PIN, must_change=False)
+    assert says(await wiki.send(await by_pin("guest"), code=org.code("guest")), pages.NOT_BY_PIN), LET_IN
+    await org.operator.set_settings(Settings(oath_pin=OATH_PIN_REQUIRED))
+    assert is_in(await wiki.send(await by_pin("guest"), code=PIN + org.code("guest")))
+    assert says(await wiki.send(await by_pin("alice"), code=PIN + org.code("alice")), pages.NOT_BY_PIN), LET_IN
+    assert not is_in(await wiki.send(await by_pin("guest"), passkey=await wiki.signed(device))), LET_IN
+    await org.add("new", token=False)
+    await org.operator.set_pin("new", PIN, must_change=False)
+    for line in ('action = "skip"', f'unenrolled = "allow"\nuntil = {org.date(5)}', 'unenrolled = "enroll"'):
+        await org.apply(rule(line))
+        assert is_prompt(page := await by_pin("new")), LET_IN
+        assert is_prompt(await wiki.send(page, code=PIN)), LET_IN
+
+
+async def test_passwordless_needs_the_directory_to_say_enabled(org, connector, wiki, monkeypatch):
+    await connector.put("thomas", id_of("a former employee"))
+    for name in ("locked", "thomas"):
+        assert says(await wiki.passkey(await passkey_of(org, name)), pages.NOT_ENABLED), LET_IN
+    device = await passkey_of(org, "alice")
+    signed = await wiki.signed(device)
+    assert is_in(await wiki.send(await wiki.arrive("passwordless"), passkey=signed))
+    assert not is_in(await wiki.send(await wiki.arrive("passwordless"), passkey=signed)), LET_IN
+    monkeypatch.setattr(Session, "find", AsyncMock(side_effect=TimeoutError))
+    assert says(await wiki.passkey(device), pages.NO_ANSWER), LET_IN
+
+
+@pytest.mark.parametrize(("user", "text"), [("alice", "Now enter your password"), ("guest", pages.NOT_ALONE)])
+async def test_a_passkey_that_one_proof_has_added_needs_approval(org, wiki, user, text):
+    await org.add(user)
+    session = (await org.role("portal").open_session(user, passcode=org.code(user))).session
+    device, token_id = await org.add_passkey(session)
+    assert says(await wiki.passkey(device), text), LET_IN
+    await org.operator.approve_devices(user, [token_id])
+    assert is_in(await wiki.passkey(device))
+
+
+async def test_a_passkey_that_is_not_allowed_here_earns_only_a_try(org, wiki):
+    device = await passkey_of(org, "alice")
+    await org.add("alice")
+    for client in ("codes", "passwordless"):
+        assert says(page := await wiki.passkey(device, client), "Now enter your password"), LET_IN
+        assert is_prompt(await wiki.send(page, password=PASSWORD)), LET_IN
+        await org.apply(rule('methods = ["code"]'))
+    signed = await wiki.signed(device)
+    await wiki.send(await wiki.arrive(), passkey=signed)
+    assert says(await wiki.send(await wiki.arrive(), passkey=signed), pages.NOT_BY_PASSKEY), LET_IN
+
+
+async def test_two_browsers_with_the_same_request_do_not_share_a_call(org, wiki, monkeypatch):
+    await org.add("alice")
+    monkeypatch.setattr(Client, "begin", begin := AsyncMock(side_effect=Unavailable("no quorum")))
+    for _ in range(2):
+        await wiki.password("alice", PASSWORD)
+    assert len({each.args[1] for each in begin.call_args_list}) == 2, LET_IN

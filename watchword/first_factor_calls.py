@@ -1,0 +1,56 @@
+"""The client's calls for sign-in pages that ask for the first factor themselves."""
+
+from watchword.browser_calls import SignIn
+from watchword.calls import Calls, newer_call
+from watchword.v1 import first_factor_pb2 as messages
+from watchword.v1.authentication_pb2 import IdentifyByPasskeyRequest
+from watchword.verification import describe_client, text
+
+
+class FirstFactorCalls(Calls):
+    """A part of `watchword.client.Client`. first_factor.proto describes the arguments."""
+
+    async def reserve_password_try(
+        self, user_id: str, directory_id: str, *, request_id: str, user_address: str = "", passkey_user_id: str = ""
+    ) -> messages.ReservePasswordTryResponse:
+        """Count one bind at the directory. Send it only if the response has `allowed` set."""
+        request = messages.ReservePasswordTryRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            directory_id=text("directory_id", directory_id),
+            user_address=text("user_address", user_address),
+            passkey_user_id=text("passkey_user_id", passkey_user_id),
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.authentication.ReservePasswordTry, request)
+
+    async def release_password_try(self, user_id: str, reserve_request_id: str, *, accepted: bool) -> None:
+        """Give a try back after a correct password. A wrong password or an unanswered bind needs no call."""
+        request = messages.ReleasePasswordTryRequest(
+            request_id=self._request_id(None),
+            user_id=text("user_id", user_id),
+            reserve_request_id=text("reserve_request_id", reserve_request_id),
+            accepted=accepted,
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)
+
+    async def identify_by_passkey(
+        self, sign_in: SignIn, passkey: str, *, request_id: str | None = None
+    ) -> messages.IdentifyByPasskeyResponse:
+        """Verify a passkey, and return its user. `sign_in.user_id` is ignored."""
+        request = IdentifyByPasskeyRequest(request_id=self._request_id(request_id), passkey=text("passkey", passkey))
+        describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.authentication.IdentifyByPasskey, request)
+
+    async def recheck_first_factor(self, user_id: str, permanent_id: str, directory_id: str, *, by_pin: bool) -> bool:
+        """Whether a first factor still counts for the user who has this name now."""
+        request = messages.RecheckFirstFactorRequest(
+            user_id=text("user_id", user_id),
+            permanent_id=text("permanent_id", permanent_id),
+            directory_id=text("directory_id", directory_id),
+            by_pin=by_pin,
+        )
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.authentication.RecheckFirstFactor, request)).stands
