@@ -128,7 +128,7 @@ async def test_refusals_do_not_reveal_who_exists(wiki, monkeypatch):
     for name in ("alice", "alice", "alice", "nobody", "thomas", "locked", "expired", "jmueller@twins.test"):
         began_s = time.monotonic()
         answer = await wiki.password(name, "guess")
-        assert time.monotonic() - began_s >= 0.2
+        assert time.monotonic() - began_s >= 0.2, LET_IN
         seen.add((answer.status_code, re.sub(r'value="[^"]*"', "", answer.text)))
     assert len(seen) == 1
     page = await wiki.arrive()

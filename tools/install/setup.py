@@ -92,7 +92,10 @@ async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool
     present, found = await client.get_site(), await client.list_machines()
     text = present.file.decode()
     if not (is_first and present.revision):
+        if GATEWAY in draft.used_secrets() and await changes.unfinished_upgrade(client):
+            draft.tables["applications"][GATEWAY].pop("method_in_password", None)  # the dialog's own default
         text = texts.with_tables(text, _with_recipient(draft.tables, found.kit.recipient))
+        await changes.check_new_options(client, text)
         for name, value in draft.used_secrets().items():
             await changes.store_secret(client, name, value)
     settings = changes.settings_to_change(

@@ -1,6 +1,7 @@
 """`watchword application …`: the VPNs, gateways and other programs that ask for a second factor."""
 
 from collections.abc import Callable
+from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
@@ -36,6 +37,11 @@ LABELS: Final = {
 }
 
 
+class FirstFactor(StrEnum):
+    DIRECTORY = "directory"
+    APPLICATION = "application"
+
+
 def register(app: typer.Typer) -> None:
     app.add_typer(application)
 
@@ -56,6 +62,8 @@ async def add(
     service_account: Annotated[
         list[str] | None, _repeated("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
     ] = None,
+    first_factor: Annotated[FirstFactor | None, typer.Option(help="With --oidc: who checks the password.")] = None,
+    passwordless: Annotated[bool, typer.Option("--passwordless", help="Also accept a passkey alone.")] = False,
 ) -> ExitCode:
     """Add an application, and print what to enter on its side.
 
@@ -78,7 +86,8 @@ async def add(
         )
     if service_account and not ldap:
         raise InvalidArgument("--service-account is for LDAP applications", advice="add --ldap, or remove it")
-    further = {"service_accounts": service_account} if service_account else {}
+    further = _sign_in_options(first_factor, passwordless=passwordless)
+    further |= {"service_accounts": service_account} if service_account else {}
     ((kind, peers),) = given.items()
     secret = None if kind in {"entra", "ldap"} else changes.new_value(name).decode()
     is_stored = secret is None
@@ -90,6 +99,7 @@ async def add(
             raise AlreadyExists(f"there is an application {name} already", advice="choose another name")
         text = texts.with_application(text, name, _new_options(name, kind, peers, tables) | further)
         await changes.check_secrets(client, services.validated(text.encode()), coming={name})
+        await changes.check_new_options(client, text)
         if secret is not None and not is_stored:
             await _store_new(client, name, secret)
             is_stored = True
@@ -106,9 +116,15 @@ async def add(
     document = _details(name, reading.parsed(text.encode()), found, secret)
     once = " The secret is not shown again." if secret else ""
     session.output.answer(document, f"Enter this in {name}.{once}", *_lines(document))
+    changes.warn_without_password(text, session.output, name)
     if failure is not None:
         raise failure
     return ExitCode.OK
+
+
+def _sign_in_options(first_factor: FirstFactor | None, *, passwordless: bool) -> dict[str, Any]:
+    options = {"first_factor": "directory", "passwordless": True} if passwordless else {}
+    return options | ({"first_factor": first_factor.value} if first_factor else {})
 
 
 def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any]) -> dict[str, Any]:

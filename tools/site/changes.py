@@ -9,13 +9,14 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from cluster.services.problems.applications import without_password
 from cluster.services.site.secret_values import generated_value
-from cluster.state.site import directories
-from cluster.state.site.declarations import SERVICES
-from cluster.state.site.records import GENERATED, GUARDED_SINCE
+from cluster.state.site import directories, upgrades
+from cluster.state.site.records import GENERATED
 from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
-from frontends.site.reading import SiteError, Tables
+from frontends.site.new_options import new_options
+from frontends.site.reading import SiteError, Tables, parsed
 from tools.cluster import settings as setting_words
 from tools.cluster.services_view import is_pending, is_silent, problems_of
 from tools.output import Output
@@ -53,21 +54,36 @@ async def check_secrets(client: Client, tables: Tables, *, coming: Collection[st
     return missing
 
 
-async def check_cluster(client: Client, tables: Tables) -> None:
-    """Raises FailedPrecondition if the site needs a command version that the cluster does not have yet."""
-    needed = {name: SERVICES[name].since for name in services.services_in(tables)}
-    needed |= {"console_url": GUARDED_SINCE} if console_url(tables) else {}
+async def unfinished_upgrade(client: Client) -> str:
+    """Why the site can't have new options yet, or an empty string if it can."""
+    machines = (await client.list_machines()).machines
+    if old := upgrades.outdated({each.name: each.report.release for each in machines}):
+        return f"an earlier release runs on {', '.join(old)}"
     version = (await client.get_status()).command_version
-    for name, since in needed.items():
-        if version < since:
-            problem = f"{name} needs command version {since}, and the cluster has {version}"
-            raise FailedPrecondition(problem, reason="CLUSTER_VERSION", advice="finish the upgrade of all nodes first")
+    return f"the cluster has command version {version}" if version < upgrades.SINCE else ""
+
+
+async def check_new_options(client: Client, text: str) -> None:
+    """Raises FailedPrecondition if a valid site file adds an option that a node or a machine doesn't support yet."""
+    used = set(new_options(parsed(text.encode())))
+    if not used or not (why := await unfinished_upgrade(client)):
+        return
+    if added := used - set(new_options(parsed((await client.get_site()).file))):
+        advice = "finish the upgrade of all machines first"
+        raise FailedPrecondition(f"{min(added)} is new, and {why}", reason="CLUSTER_VERSION", advice=advice)
+
+
+def warn_without_password(text: str, output: Output, only: str = "") -> None:
+    for each in without_password(text.encode()):
+        if only in {"", each.subject}:
+            output.note(f"warning: {each.text}")
 
 
 async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevision | None = None) -> int:
     """Validate a site file, generate the keys that it needs, and store it as the next revision. Returns its number."""
     text = texts.repaired(text)
     tables = services.validated(text.encode())
+    await check_new_options(client, text)
     for name in await check_secrets(client, tables, coming=kept.secrets if kept else ()):
         try:
             await client.set_secret(name, new_value(name), 0)

@@ -106,7 +106,7 @@ async def apply_written(
             reason="SITE_CHANGED",
             advice="get the present file with `watchword site show`, and make your change there",
         )
-    await changes.check_cluster(client, tables)
+    await changes.check_new_options(client, given.text)
     await changes.check_secrets(client, tables, coming=kept.secrets if kept else ())
     rule_lines, rules_revision = await _checked_rules(client, given, output)
     after = settings_document(settings)
@@ -132,6 +132,7 @@ async def apply_written(
             output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
     if not dry_run and rule_lines:
         await replaced(client, given.rules or "", rules_revision, output)
+    changes.warn_without_password(given.text, output)
     verdict = "The file is valid. Nothing was changed." if dry_run else f"Revision {revision} is active."
     document = {"revision": revision, "changed": not dry_run and bool(is_new or names or rule_lines), "diff": diff}
     document["destinations"] = destinations

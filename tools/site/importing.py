@@ -51,6 +51,7 @@ async def _store(client: Client, imported: Imported, replaces: int, stored: set[
     if (await client.get_site()).revision != replaces:
         advice = "run the import again"
         raise FailedPrecondition("another operator has changed the site", reason="SITE_CHANGED", advice=advice)
+    await changes.check_new_options(client, imported.text)
     for name, values in imported.secrets.items():
         if name in stored:  # a generated key that no service uses; it must not remain as the previous value
             await client.remove_secret(name)

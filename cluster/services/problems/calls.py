@@ -1,5 +1,6 @@
 """The calls of the Site service for the list of problems."""
 
+import asyncio
 from collections.abc import Callable
 from typing import Final
 
@@ -9,11 +10,14 @@ from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
+from cluster.services.problems.applications import without_password
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.site import Context, SiteService
+from cluster.state.site import revisions, upgrades
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
 from cluster.state.site.commands import AcknowledgeProblem
-from cluster.state.site.records import PROBLEM_BYTES_MAX
+from cluster.state.site.contents import content_of
+from cluster.state.site.records import PROBLEM_BYTES_MAX, REVISIONS, Parts
 from watchword.machines import is_silent
 from watchword.problems import MACHINE_PROBLEMS_MAX, notice, of_node, warning
 from watchword.v1 import problems_pb2 as messages
@@ -32,6 +36,16 @@ class SiteWithProblems(SiteService):
         super().__init__(gateway, authority, wall_ms)
         self._source = source
         self._reported: dict[str, list[messages.SiteProblem]] = {}
+        self._file: Parts = ()
+        self._of_file: list[messages.SiteProblem] = []
+
+    async def _read_file(self) -> None:
+        """Parse each revision once, in a thread. Agents' reports keep this current for the console and the metrics."""
+        state = self._gateway.state
+        present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
+        parts = present.parts if present and upgrades.takes_new_options(state) else ()  # until then, there is no fix
+        if parts != self._file:
+            self._file, self._of_file = parts, await asyncio.to_thread(without_password, content_of(state, parts))
 
     def problems(self) -> Listing:
         found = self.machine_list()
@@ -39,11 +53,14 @@ class SiteWithProblems(SiteService):
             each.name: self._reported.get(each.name, []) for each in found.machines if not is_silent(each)
         }
         reported = [each for report in self._reported.values() for each in report]
-        return all_problems(self._source.cluster_status(), found, reported, self._gateway.state, self._wall_ms())
+        return all_problems(
+            self._source.cluster_status(), found, reported, self._gateway.state, self._wall_ms(), self._of_file
+        )
 
     async def ListProblems(
         self, request: messages.ListProblemsRequest, context: Context
     ) -> messages.ListProblemsResponse:
+        await self._read_file()
         return await in_slices(self.problems())
 
     async def AcknowledgeProblem(
@@ -62,6 +79,7 @@ class SiteWithProblems(SiteService):
         if len(request.problems) > MACHINE_PROBLEMS_MAX:
             raise invalid("problems", f"must have at most {MACHINE_PROBLEMS_MAX} entries")
         self._reported[name] = [_checked(each, name) for each in request.problems]
+        await self._read_file()
         node = self._source.cluster_status().node
         return messages.ReportProblemsResponse(problems=of_node(node) if node.id == name else ())
 

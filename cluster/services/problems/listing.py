@@ -24,13 +24,15 @@ def all_problems(
     reported: Iterable[SiteProblem],
     state: State,
     now_ms: int,
+    of_file: Iterable[SiteProblem] = (),
 ) -> Listing:
-    """`reported` has what the machines' agents have told this node."""
+    """`reported` has what the machines' agents have told this node, and `of_file` what it has read in the site file."""
     created_ms = state.identity.created_ms
     found = [
         *completed({status.node.address: status}, reported),
         *nodes.of_status(status, created_ms, now_ms),
         *site.of_site(machines),
+        *of_file,
         *site.of_kit(machines, status.keys.kek_id, now_ms),
         *site.of_schedule(machines, has_archive=status.node.HasField("archive")),
         *site.of_drill(machines, created_ms, now_ms),

@@ -29,10 +29,18 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
     return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))
 
 
+def applications_in(file: bytes) -> dict[str, dict[str, Any]]:
+    return _applications(_tables(file))
+
+
+def _applications(tables: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    found = tables.get("applications")
+    return {name: each for name, each in found.items() if isinstance(each, dict)} if isinstance(found, dict) else {}
+
+
 def _groups(tables: dict[str, Any]) -> Iterator[str]:
-    applications = tables.get("applications")
-    for options in applications.values() if isinstance(applications, dict) else ():
-        groups = options.get("groups") if isinstance(options, dict) else None
+    for options in _applications(tables).values():
+        groups = options.get("groups")
         for text in groups if isinstance(groups, list) else ():
             if isinstance(text, str) and SOURCED_GROUP.fullmatch(text):
                 yield str(SourcedGroup.of(text))

@@ -1,0 +1,94 @@
+"""All pages share one allowance of password tries for each directory account."""
+
+from random import Random
+from uuid import uuid4
+
+import pytest
+
+from tests.first_factor.wiki import CAFE, HOME, LET_IN
+from tests.rules.directory import Connector
+from tests.rules.organization import DAY_MS, PHONE
+from tests.rules.test_browsers import WEEK
+from tests.rules.test_enforcement import rule
+from watchword.access import AccessContext
+from watchword.browser_calls import SignIn
+from watchword.v1.people_pb2 import METHOD_PHONE_CALL
+from watchword.v1.settings_pb2 import Settings
+
+HOUR_MS = DAY_MS // 24
+
+
+@pytest.fixture(autouse=True)
+async def anna(org):
+    await (await Connector.of(org)).put("anna", "1")
+    await org.add_passkey(await org.session_by_link("anna"))
+    await org.add("anna")
+    await org.operator.set_settings(Settings(directory_lockout_threshold=5, failure_budget_hour=0))
+    await org.frontend.verify("anna", org.code("anna"), address=HOME)
+
+
+async def reserve(org, address, passkey=""):
+    request_id = uuid4().hex
+    answer = await org.frontend.reserve_password_try(
+        "anna", "1", request_id=request_id, user_address=address, passkey_user_id=passkey
+    )
+    return request_id if answer.allowed else ""
+
+
+async def tries(org, address, passkey=""):
+    return sum([bool(await reserve(org, address, passkey)) for _ in range(6)])
+
+
+@pytest.mark.parametrize(("threshold", "parts"), [(3, [1, 1, 0]), (5, [2, 1, 1]), (10, [4, 4, 1])])
+async def test_each_source_keeps_its_part(org, threshold, parts):
+    await org.operator.set_settings(Settings(directory_lockout_threshold=threshold))
+    assert await tries(org, CAFE, "another user") == 0, LET_IN
+    assert [await tries(org, CAFE), await tries(org, HOME), await tries(org, CAFE, "anna")] == parts, LET_IN
+    await org.operator.unlock_user("anna")
+    assert [await tries(org, CAFE), await tries(org, HOME)] == [0, parts[1]], LET_IN
+    org.node.now_ms += HOUR_MS
+    assert await tries(org, "") == parts[0]
+
+
+async def test_no_sequence_of_tries_reaches_the_threshold(org):
+    random, failures, failed_ms, most = Random(1), 0, 0, 0  # as Active Directory counts
+    for _ in range(150):
+        org.node.now_ms += random.choice([1, HOUR_MS // 4, HOUR_MS // 2])
+        if not (reserved := await reserve(org, *random.choice([(CAFE,), (HOME,), (CAFE, "anna")]))):
+            continue
+        outcome = random.choice(["right", "expired", *["wrong"] * 4])
+        if outcome == "wrong":
+            failures, failed_ms = 1 + failures * (org.node.now_ms < failed_ms + HOUR_MS), org.node.now_ms
+        else:
+            await org.frontend.release_password_try("anna", reserved, accepted=outcome == "right")
+            failures *= outcome == "expired"
+        most = max(most, failures)
+    assert most == 4, LET_IN
+
+
+@pytest.mark.parametrize(("name", "directory_id"), [("anna", ""), ("anna@corp.example", ""), ("alias", "1")])
+async def test_the_portal_shares_the_allowance_under_any_name(org, name, directory_id):
+    async def allowed(**who):
+        return (await org.role("portal").begin_password(directory_id=directory_id, **who)).allowed
+
+    await org.open_phones()
+    await org.add(name, token=name != "anna", phone=PHONE, method=METHOD_PHONE_CALL)
+    assert await allowed(user_id=name, user_address=CAFE)
+    assert await tries(org, CAFE) == 1, LET_IN
+    assert not await allowed(user_id=name, user_address=CAFE), LET_IN
+    assert await allowed(session=(await org.role("portal").open_session(name, passcode=org.code(name))).session)
+    assert await tries(org, HOME) == 0
+
+
+@pytest.mark.parametrize("how", ["skip", "remembered"])
+async def test_a_sign_in_without_a_second_factor_makes_its_address_familiar(org, how):
+    await org.apply(rule('action = "skip"') if how == "skip" else WEEK)
+    await tries(org, CAFE)
+    await org.assess("anna", "wiki", CAFE)
+    if how == "remembered":
+        assert not await reserve(org, CAFE), LET_IN
+        at_home, away = (SignIn("anna", AccessContext("wiki", each, True), "wiki") for each in (HOME, CAFE))
+        await org.frontend.verify("anna", org.code("anna"), application="wiki", access=at_home.access)
+        assert await org.frontend.remember_browser(at_home, bytes(32), "CODE")
+        assert await org.frontend.use_browser(away, bytes(32), ["CODE"])
+    assert await reserve(org, CAFE), "the owner was kept out"

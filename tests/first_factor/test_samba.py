@@ -1,0 +1,81 @@
+"""The complete sign-in against Active Directory (Samba), with its own lockout policy."""
+
+import asyncio
+from contextlib import AsyncExitStack, closing
+
+import pytest
+
+from frontends.password.access import LdapAccess
+from frontends.password.directory import Directory
+from frontends.password.options import LdapOptions
+from frontends.web import sign_in_flow as pages
+from tests.connectors.directory import samba
+from tests.connectors.directory.servers import modification
+from tests.connectors.directory.site import Site
+from tests.connectors.directory.test_directories import DISABLED, ENABLED, STAFF, active_directory
+from tests.connectors.directory.test_hidden import COMPATIBLE, Connector, binary, domain
+from tests.end_to_end.running import SECRET_BYTES, Cluster, code
+from tests.first_factor.wiki import Wiki, is_in, says
+from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
+
+__all__ = ["domain"]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+ANNA, USER, PASSWORD = f"CN=Anna,{STAFF}", "anna@example.test", "Correct-horse-1"
+SPELLINGS = ("anna", "ANNA", USER, "EXAMPLE\\anna", "example.test\\Anna")
+
+
+@pytest.fixture(autouse=True)
+def policy(domain):
+    domain.change(binary(ANNA, "unicodePwd", f'"{PASSWORD}"'.encode("utf-16-le")))
+    domain.change(modification(samba.BASE, "lockoutThreshold", "5"))
+
+
+def wiki_of(folder, cluster, domain):
+    table = (
+        f'servers = ["{domain.url}"]\nca_file = "{domain.ca_file}"\nbind_name = "{samba.READER}"\nbase = "{samba.BASE}"'
+    )
+    return Wiki.of(folder, cluster, table, samba.READER_PASSWORD)
+
+
+async def test_two_hundred_wrong_passwords_do_not_lock_the_account(domain, tmp_path):
+    async with AsyncExitStack() as stack:
+        cluster = stack.enter_context(closing(Cluster.start(tmp_path / "cluster")))
+        site = Site(cluster, tmp_path, "ad", samba.READER_PASSWORD)
+        await site.sync(site.configured(active_directory(domain)))
+        clients = [await stack.enter_async_context(cluster.client(60, node)) for node in (1, 2, 3)]
+        await clients[0].add_token(USER, TOKEN_TYPE_HOTP, secret=SECRET_BYTES)
+        wikis = [wiki_of(tmp_path, each, domain) for each in clients]
+        for counter, name in enumerate(SPELLINGS):
+            assert is_in(await wikis[0].send(await wikis[0].password(name, PASSWORD), code=code(counter)))
+
+        for first in range(0, 200, 20):
+            guesses = (
+                wikis[number % 3].at(f"203.0.113.{number}").password(SPELLINGS[number % 5], f"Guess-{number}")
+                for number in range(first, first + 20)
+            )
+            assert all(says(each, pages.WRONG) for each in await asyncio.gather(*guesses))
+        assert says(await wikis[1].password("anna", "a typo"), pages.WRONG)
+        assert is_in(await wikis[2].send(await wikis[1].password("anna", PASSWORD), code=code(5)))
+
+    options = LdapOptions((domain.url,), bind_as="{user}", timeout_s=30)
+    direct = Directory(options, LdapAccess(domain.ca_file))
+    for number in range(5):
+        await direct.check(USER, f"Guess-{number}")
+    assert (await direct.check(USER, PASSWORD)).because == "account_locked", "the domain has no lockout policy"
+
+
+async def test_the_state_of_the_account_counts_before_the_next_synchronization(domain, org, tmp_path):
+    await Connector(org, tmp_path, samba.READER_PASSWORD, active_directory(domain)).sync()
+    device, _ = await org.add_passkey(await org.session_by_link(USER))
+    wiki = wiki_of(tmp_path, org.frontend, domain)
+    domain.change(modification(ANNA, "pwdLastSet", "0"))
+    assert says(await wiki.password("anna", PASSWORD), pages.PASSWORD_EXPIRED)
+    assert says(await wiki.password("anna", "a guess"), pages.WRONG)
+    domain.change(modification(ANNA, "userPrincipalName", "married@example.test"))
+    for attribute, barred, usual in (("userAccountControl", DISABLED, ENABLED), ("accountExpires", "1", "0")):
+        assert is_in(await wiki.passkey(device))
+        domain.change(modification(ANNA, attribute, barred))
+        assert says(await wiki.passkey(device), pages.NOT_ENABLED)
+        domain.change(modification(ANNA, attribute, usual))
+    domain.change(modification(COMPATIBLE, "member"))  # hides the state from the service account
+    assert says(await wiki.passkey(device), pages.NO_ANSWER)

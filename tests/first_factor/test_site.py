@@ -1,0 +1,93 @@
+"""The commands warn about applications without a password, and refuse new options during an upgrade."""
+
+import asyncio
+from unittest.mock import AsyncMock
+
+import pytest
+
+from cluster.state.site.upgrades import takes_new_options
+from frontends.site import reading, services
+from frontends.site.new_options import new_options
+from tests.first_factor.wiki import LET_IN
+from tools.site import changes
+from watchword.errors import FailedPrecondition
+from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.site_pb2 import MachineReport
+from watchword.version import __version__
+
+WEB = '[web]\naddress = "https://mfa.example.org"\n'
+WIKI = f'{WEB}[applications.wiki]\nkind = "oidc"\nredirect_uris = ["https://wiki.example.org/"]\n'
+COMPLETE = f'{WIKI}first_factor = "directory"\n'
+ADD = ("application", "add", "wiki", "--oidc", "https://wiki.example.org/")
+WARNING = "wiki signs users in without a password"
+
+
+async def test_commands_and_status_warn_until_a_password_is_checked(org, tmp_path, capsys):
+    await changes.activate(org.operator, WEB, 0)
+    assert await org.command(*ADD) == 0
+    assert WARNING in capsys.readouterr().err
+    for line in ('first_factor = "directory"', "", 'first_factor = "application"', "password_checked = true"):
+        (tmp_path / "site.toml").write_text(WIKI + line)
+        assert await org.command("site", "apply", str(tmp_path / "site.toml")) == 0
+        assert (WARNING in capsys.readouterr().err) == (not line)
+        assert any(WARNING in each.text for each in await org.operator.list_problems()) == (not line)
+
+
+async def test_new_options_wait_for_every_machine(org, capsys):
+    await changes.activate(org.operator, WEB, 0)
+    agent = org.client(await org.machine("dmz"))
+    await agent.report_machine(MachineReport(release="0.3.0"))
+    assert not takes_new_options(org.node.state), LET_IN
+    (refusal,) = await asyncio.gather(changes.activate(org.operator, COMPLETE, 1), return_exceptions=True)
+    assert "applications.wiki.first_factor" in str(refusal), LET_IN
+    assert await org.command(*ADD, "--passwordless") != 0
+    assert "dmz" in capsys.readouterr().err
+    assert "wiki" not in str(await org.operator.list_secrets())
+    await agent.report_machine(MachineReport(release=__version__))
+    assert takes_new_options(org.node.state)
+    await changes.activate(org.operator, COMPLETE, 1)
+    await agent.report_machine(MachineReport(release="0.3.0"))
+    await changes.activate(org.operator, f"{COMPLETE}[portal]", 2)  # other changes remain possible
+
+
+async def test_new_options_wait_for_the_command_version(org, monkeypatch):
+    operator = org.operator
+    monkeypatch.setattr(operator, "get_status", AsyncMock(return_value=GetStatusResponse(command_version=7)))
+    await changes.check_new_options(operator, WIKI)
+    with pytest.raises(FailedPrecondition, match="command version 7"):
+        await changes.check_new_options(operator, COMPLETE)
+
+
+@pytest.mark.parametrize(
+    ("text", "found"),
+    [
+        ("alerts.to = []", ["alerts"]),
+        ('web = {console_url = "", acme.eab_key_id = ""}', ["web.console_url", "web.acme.eab_key_id"]),
+        ('applications.a.kind = "saml"', ["applications.a"]),
+        ('applications.a = {kind = "ldap", port = 1, code_digits = 6}', ["applications.a.port"]),
+        (
+            'applications.a = {kind = "radius", nas_identifiers = [], groups.x.y = 1}',
+            ["applications.a.nas_identifiers"],
+        ),
+        ('directories.b.items = [{method = "token"}, {method = "code"}]', ['directories.b.items.method = "code"']),
+        ("texts.http.fields.messages = [{to = {number = 1}}]", []),
+    ],
+)
+def test_what_the_previous_release_does_not_know_is_found(text, found):
+    assert list(new_options(reading.parsed(text.encode()))) == found
+
+
+@pytest.mark.parametrize("text", [f"{WIKI}passwordless = true", f"{COMPLETE}password_checked = true"])
+def test_contradictory_options_are_refused(text):
+    with pytest.raises(reading.SiteError, match="needs first_factor"):
+        services.validated(text.encode())
+
+
+def test_only_the_complete_sign_in_gets_the_service_account_even_with_bind_as():
+    directory = (
+        '[directory]\nkind = "ldap"\nservers = ["ldaps://dc.example"]\nbind_as = "{user}"\nbase = "dc=example"\n'
+        'bind_name = "cn=reader"\npassword = "secret:reader"\nitems = [{name = "all", base = "dc=example"}]'
+    )
+    for text in (WIKI, COMPLETE):
+        needs = services.needs_of(services.validated((text + directory).encode()))
+        assert ("reader" in needs["secrets"]["oidc"]) == (text == COMPLETE)

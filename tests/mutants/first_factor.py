@@ -1,0 +1,81 @@
+"""Mutants for the guards of the complete sign-in, of the allowance of password tries, and of new options."""
+
+from cluster.state.browsers import remembering
+from cluster.state.first_factor import allowance, deciding
+from cluster.state.rules import requirements
+from cluster.state.sessions import portal_sign_ins
+from cluster.state.sign_in import failure_budget
+from cluster.state.site import upgrades
+from frontends.password.directory import Directory
+from frontends.web.second_factor import SecondFactor
+from frontends.web.sign_in_flow import SignInFlow as Flow
+from frontends.web.sign_in_page import SignInPage
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+from tools.site import changes
+
+_GUARDS = {
+    "flow": "a complete sign-in rests on two proofs of one user",
+    "allowance": "strangers can neither lock a directory account nor keep out its owner",
+    "site": "no machine gets an option that it doesn't know",
+}
+
+
+def _row(name, function, old, new, test, message="it was let in"):
+    file, case = test
+    found = Test(f"tests/first_factor/test_{file}.py::test_{case}")
+    return Mutant(f"first_factor_{name}", _GUARDS[file], editing(function, old, new), found, message)
+
+
+_BINDS = "flow", "strangers_get_two_binds_and_the_owner_signs_in"
+_EARNS = "flow", "a_passkey_earns_a_try_for_its_own_user"
+_BOUND = "flow", "only_the_password_of_the_bound_account_counts"
+_NAME = "flow", "a_password_does_not_pass_to_the_next_user_of_the_name"
+_PIN = "flow", "a_pin_is_only_for_users_without_an_account_and_unlocks_no_rule"
+_ENABLED = "flow", "passwordless_needs_the_directory_to_say_enabled"
+_TRUST = "flow", "a_passkey_that_one_proof_has_added_needs_approval"
+_METHOD = "flow", "a_passkey_that_is_not_allowed_here_earns_only_a_try"
+_EXISTS = "flow", "refusals_do_not_reveal_who_exists"
+_CALL = "flow", "two_browsers_with_the_same_request_do_not_share_a_call"
+_PARTS = "allowance", "each_source_keeps_its_part"
+_SEQUENCE = "allowance", "no_sequence_of_tries_reaches_the_threshold"
+_PORTAL = "allowance", "the_portal_shares_the_allowance_under_any_name"
+_FAMILIAR = "allowance", "a_sign_in_without_a_second_factor_makes_its_address_familiar"
+_WAIT = "site", "new_options_wait_for_every_machine"
+
+# fmt: off
+MUTANTS = (
+    _row("repeated_form_is_free", Flow._check, "uuid4().hex", "password.encode().hex()", _BINDS),
+    _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
+    _row("passes_with_the_name", Flow._finished, "if not stands", "if False", _NAME),
+    _row("enrolls_the_next_user", SignInPage._set_up, "await self.first_factor_stands(step.question)", "True", _NAME),
+    _row("code_without_pin", deciding.stands, "not by_pin or", "True or", _PIN),
+    _row("pin_for_password", deciding.stands, "== directory_id", "is not None", _PIN),
+    _row("passkey_for_pin", Flow._finished, "{CODE,", "{CODE, PASSKEY,", _PIN),
+    _row("pin_unlocks_rules", Flow._first_page, "without_password=True", "without_password=False", _PIN),
+    _row("always_passwordless", Flow._by_passkey, "page.first.passwordless", "True", _EARNS),
+    _row("passkey_not_rechecked", SignInPage.accept, "_after(answered, request)", "_finish(request, answered)", _EARNS),
+    _row("directory_not_asked", Flow._by_passkey, "if account and", "if False and", _ENABLED),
+    _row("deleted_account", Directory.is_enabled, "return False", "return True", _ENABLED),
+    _row("any_passkey", deciding.identify_by_passkey, "device_trust.is_trusted(token)", "True", _TRUST),
+    _row("any_method", Flow._by_passkey, "PASSKEY in page.question.methods", "True", _METHOD),
+    _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),
+    _row("outage_reveals_names", Flow._check, "elif not reserved", "elif False", _EXISTS),
+    _row("time_reveals_names", Flow._by_password, "+ REFUSED_AFTER_S", "", _EXISTS),
+    _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
+    _row("reaches_threshold", allowance.reserve, "threshold - 1", "threshold", _SEQUENCE),
+    _row("trickle", allowance.reserve, "tries[-1]", "tries[0]", _SEQUENCE),
+    _row("expired_resets", allowance.release, "if accepted else", "if True else", _SEQUENCE),
+    _row("strangers_take_all", allowance.reserve, ">= for_unknown", ">= most", _PARTS),
+    _row("no_try_for_passkey", allowance.reserve, "most -= 1", "pass", _PARTS),
+    _row("strangers_forgiven", allowance._of_strangers, "each.source is Source.UNKNOWN", "False", _PARTS),
+    _row("others_passkey", deciding.reserve_password_try, "or command.passkey_user not", "and 0 not", _PARTS),
+    _row("familiar_needs_budget", failure_budget.note_address, ">= ALWAYS_NOTED_SINCE", "< 0", _PARTS),
+    _row("portal_apart", portal_sign_ins._reserve_password, ">= allowance.SINCE", "< 0", _PORTAL),
+    _row("tries_per_spelling", allowance.holder_of, "names = owners", "names = [user_id]", _PORTAL),
+    _row("skip_not_familiar", requirements.assess, "failure_budget.note_browser", "", _FAMILIAR, "kept out"),
+    _row("cookie_not_familiar", remembering.use_browser, "failure_budget.note_browser", "", _FAMILIAR, "kept out"),
+    _row("old_agent_ignored", upgrades.outdated, "release.startswith(PREVIOUS_RELEASE)", "False", _WAIT),
+    _row("options_not_checked", changes.activate, "await check_new_options(client, text)", "pass", _WAIT),
+)
+# fmt: on
