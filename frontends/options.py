@@ -14,6 +14,7 @@ Seconds = Annotated[float, Meta(gt=0, le=30)]  # request ids are remembered for 
 Text = Annotated[str, Meta(min_length=1, max_length=200)]
 Domain = Annotated[str, Meta(pattern=r"^([A-Za-z0-9][A-Za-z0-9._-]{0,63})?\Z")]  # empty: the domain is removed
 DomainAliases = Annotated[dict[str, str], Meta(max_length=100)]
+Groups = Annotated[tuple[str, ...], Meta(max_length=100)]  # `frontends.web.claims` checks them
 Word = Annotated[str, Meta(pattern=r"^[^\W\d_]{1,32}\Z")]  # only letters, so that a code is never mistaken for it
 if TYPE_CHECKING:
     MethodName = str

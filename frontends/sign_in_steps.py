@@ -49,6 +49,8 @@ class Obstacle(Enum):
     NO_FACTOR = auto()  # the user has no method that works here, and must ask the helpdesk
     EMAIL_LINK = auto()  # the user has never had a factor; a page offers to send a setup link
     ENROLL = auto()  # the user has never had a factor; a page lets the user set one up now
+    DISABLED = auto()  # this and BLOCKED are flags of the requirement, which only pages tell
+    BLOCKED = auto()
 
 
 class _Value(Struct, frozen=True):

@@ -39,6 +39,7 @@ class Requirement:
     - `token_id`, `group`, `further_groups`: after "ACCEPT", as in `Verification`.
     - `user_id`: the name to use for the rest of the sign-in, if `directory_id` belongs to a user with another name.
     - `ambiguous`: with `only_by_rule`, the name must not be admitted as unknown or unenrolled.
+    - `disabled`, `blocked`: after a checked password, why every second factor will be rejected.
     """
 
     kind: str = "SECOND_FACTOR"
@@ -53,6 +54,8 @@ class Requirement:
     last_method: str = ""
     user_id: str = ""
     ambiguous: bool = False
+    disabled: bool = False
+    blocked: bool = False
 
     @property
     def accepted(self) -> bool:

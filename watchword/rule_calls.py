@@ -185,4 +185,6 @@ def requirement_of(message: challenges.Requirement) -> Requirement:
         last_method=name_of(authentication.Proof, message.last_method, "PROOF_"),
         user_id=message.user_id,
         ambiguous=message.ambiguous,
+        disabled=message.disabled,
+        blocked=message.blocked,
     )

@@ -21,8 +21,8 @@ from frontends.web.pages import ANY_SITE
 from frontends.web.questions import VALID_S, Answered, Question
 from frontends.web.sign_in_page import SignInPage
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Service, Site, address_of, until_upgraded
-from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
+from frontends.web.site import Service, Site, until_upgraded
+from watchword.errors import FailedPrecondition, Unavailable
 
 DISCOVERY = "/entra/.well-known/openid-configuration"
 AUTHORIZE = "/entra/authorize"
@@ -150,24 +150,13 @@ class EntraPages:
         """Handle the user's input, and respond to Microsoft once the sign-in is complete."""
         return await self.page.answer(request)
 
-    async def _finish(self, request: Request, answered: Answered) -> Response:
+    async def _finish(self, _request: Request, answered: Answered) -> Response:
         wanted = msgspec.msgpack.decode(answered.question.context, type=Asked)
-        if answered.given_up or not answered.method:  # Microsoft takes any token for a second factor
+        if not answered.accepted or not answered.method:  # Microsoft takes any token for a second factor
             return self._back("web/pages/onward.html", wanted, error="access_denied")
-        if not answered.accepted:
-            self.site.log.warning("sign_in_denied", application=self._name, address=address_of(request))
-            await self._report_fraud(answered.question, address_of(request))
-            return self._back("entra/pages/denied.html", wanted, error="access_denied")
         if wanted.unbound and not await self._bind(wanted.unbound, answered.question.user):
             return self._refuse(bound_otherwise())
         return self._back("entra/pages/accepted.html", wanted, id_token=self._token(wanted, answered))
-
-    async def _report_fraud(self, question: Question, address: str) -> None:
-        """Tell the helpdesk, since Microsoft has accepted the password. The sign-in is denied in any case."""
-        try:
-            await self.site.cluster.report_fraud(question.user, application=question.application, address=address)
-        except WatchwordError as error:
-            self.site.log.warning("fraud_not_reported", why=error.reason)
 
     async def _bind(self, account: str, user: str) -> bool:
         """Bind an account at its first sign-in. False if another account got the user while the page was open."""

@@ -41,8 +41,14 @@ class AcrValues:
                     " remove them from its list"
                 )
 
-    async def methods(self) -> Mapping[str, frozenset[str]]:
-        """Return the methods that satisfy each offered value. Raises WatchwordError."""
+    async def methods(self, *, strict: bool) -> Mapping[str, frozenset[str]]:
+        """Return the methods that satisfy each offered value. Raises WatchwordError.
+
+        If `strict`, only a passkey is phishing-resistant, whatever was configured for earlier applications.
+        """
+        if strict:
+            found = {acr: default_methods(acr, any_method=False) for acr in self._others} | self._listed
+            return {acr: each & {PASSKEY} if is_phishing_resistant(acr) else each for acr, each in found.items()}
         any_method = True  # as in a cluster whose nodes don't know the setting yet
         if any(map(is_phishing_resistant, self._others)):
             with until_upgraded():

@@ -5,16 +5,17 @@ import json
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any
-from urllib.parse import urlencode
 
 from msgspec import Struct
 
+from frontends.oidc import user_claims
 from frontends.oidc.clients import OidcClient
 from frontends.web.languages import said
 
 STATE_LENGTH_MAX = 2_048
 NONCE_LENGTH_MAX = 512
 LOGIN_HINT_LENGTH_MAX = 256
+RESPONSE_MODES = ("query", "form_post")
 # RFC 7636, section 4.2: the base64url of a SHA-256 digest.
 _CHALLENGE = re.compile(r"[A-Za-z0-9_-]{43}")
 
@@ -25,7 +26,8 @@ class Asked(Struct, frozen=True, array_like=True):
     `password_checked` means that the application has verified this user's password. `acrs` holds the acceptable `acr`
     values in order of preference, and `acr` is the first. If `essential`, the user must satisfy one of them. `subject`
     is the only `sub` that the application accepts, or empty for any. `permanent_id` is the user's permanent ID, if the
-    application receives it. `max_age_s` limits the age of a remembered sign-in.
+    application receives it. `max_age_s` limits the age of a remembered sign-in. `challenge` is empty without PKCE.
+    `claims` names the claims about the user that the application gets.
     """
 
     client: str
@@ -41,6 +43,8 @@ class Asked(Struct, frozen=True, array_like=True):
     subject: str = ""
     permanent_id: str = ""
     max_age_s: int | None = None
+    form_post: bool = False
+    claims: tuple[str, ...] = ()
 
 
 class Unanswerable(Exception):
@@ -54,8 +58,9 @@ class Unanswerable(Exception):
 class Refused(Exception):
     """An error that is returned to the application. `error` is the OpenID Connect code, and `text` its description."""
 
-    def __init__(self, error: str, text: str, client: str, redirect_uri: str, state: str) -> None:
+    def __init__(self, error: str, text: str, client: str, redirect_uri: str, state: str, form_post: bool) -> None:
         self.error, self.text, self.client, self.redirect_uri, self.state = error, text, client, redirect_uri, state
+        self.form_post = form_post
         super().__init__(error)
 
 
@@ -63,6 +68,7 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     """Validate a request, ignoring unknown parameters. Raises Unanswerable or Refused."""
     client = clients.get(fields.get("client_id", ""))
     redirect_uri, state = fields.get("redirect_uri", ""), fields.get("state", "")
+    mode = fields.get("response_mode") or "query"
     if client is None:
         raise Unanswerable("unknown_client", said("The application that sent you here isn’t registered."))
     if not client.may_redirect_to(redirect_uri):
@@ -72,7 +78,7 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
 
     def refuse_if(wrong: bool, error: str, text: str) -> None:
         if wrong:
-            raise Refused(error, text, client.options.id, redirect_uri, state)
+            raise Refused(error, text, client.options.id, redirect_uri, state, mode == "form_post")
 
     refuse_if(
         "request" in fields, "request_not_supported", "request objects are not supported; send the parameters directly"
@@ -84,12 +90,13 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     )
     refuse_if("response_type" not in fields, "invalid_request", "response_type is missing")
     refuse_if(fields.get("response_type") != "code", "unsupported_response_type", "use the code flow")
-    refuse_if(fields.get("response_mode", "query") != "query", "invalid_request", "response_mode must be query")
+    refuse_if(mode not in RESPONSE_MODES, "invalid_request", "response_mode must be query or form_post")
     refuse_if("openid" not in fields.get("scope", "").split(), "invalid_scope", "scope must include openid")
     refuse_if("none" in fields.get("prompt", "").split(), "login_required", "user interaction is always required")
     nonce, challenge, user = (fields.get(each, "") for each in ("nonce", "code_challenge", "login_hint"))
-    refuse_if(fields.get("code_challenge_method") != "S256", "invalid_request", "PKCE with S256 is required")
-    refuse_if(not _CHALLENGE.fullmatch(challenge), "invalid_request", "code_challenge must be a digest in base64url")
+    if (method := fields.get("code_challenge_method")) or challenge or client.needs_pkce:
+        refuse_if(method != "S256", "invalid_request", "PKCE with S256 is required")
+        refuse_if(not _CHALLENGE.fullmatch(challenge), "invalid_request", "code_challenge must be a base64url digest")
     refuse_if(len(nonce) > NONCE_LENGTH_MAX, "invalid_request", f"nonce must be at most {NONCE_LENGTH_MAX} characters")
     refuse_if(
         len(user) > LOGIN_HINT_LENGTH_MAX,
@@ -117,7 +124,17 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
         essential,
         subject,
         max_age_s=_max_age(fields),
+        form_post=mode == "form_post",
+        claims=_wanted_claims(fields, client),
     )
+
+
+def _wanted_claims(fields: Mapping[str, str], client: OidcClient) -> tuple[str, ...]:
+    """Groups follow the configuration alone, since they have no standard scope, and a browser could remove one."""
+    wanted = {name for scope in fields.get("scope", "").split() for name in user_claims.BY_SCOPE.get(scope, ())}
+    wanted |= {*_requested(fields, "id_token"), *_requested(fields, "userinfo")}
+    names = wanted.intersection(user_claims.NAMES) - {"groups"} if client.options.first_factor else set()
+    return tuple(sorted(names | {"groups"} if client.options.groups else names))
 
 
 def _max_age(fields: Mapping[str, str]) -> int | None:
@@ -128,12 +145,18 @@ def _max_age(fields: Mapping[str, str]) -> int | None:
     return int(limit) if limit else None
 
 
-def _claim(fields: Mapping[str, str], name: str) -> dict[str, Any]:
-    """What the `claims` parameter asks of a claim of the ID token (section 5.5); empty if nothing."""
+def _requested(fields: Mapping[str, str], place: str) -> dict[str, Any]:
+    """The claims that the `claims` parameter requests for `id_token` or `userinfo` (section 5.5)."""
     try:
-        claim = json.loads(fields.get("claims") or "{}")["id_token"][name]
+        found = json.loads(fields.get("claims") or "{}")[place]
     except (ValueError, KeyError, TypeError, RecursionError):
         return {}
+    return found if isinstance(found, dict) else {}
+
+
+def _claim(fields: Mapping[str, str], name: str) -> dict[str, Any]:
+    """What the request asks of a claim of the ID token; empty if nothing."""
+    claim = _requested(fields, "id_token").get(name)
     return claim if isinstance(claim, dict) else {}
 
 
@@ -161,9 +184,3 @@ def _wanted_subjects(fields: Mapping[str, str]) -> set[str]:
         each if isinstance(each, str) and len(each) <= LOGIN_HINT_LENGTH_MAX and each.isprintable() else ""
         for each in found
     }
-
-
-def back(redirect_uri: str, issuer: str, **answer: str) -> str:
-    """Add the response parameters and the issuer (RFC 9207) to the redirect URI."""
-    parameters = {name: value for name, value in answer.items() if value} | {"iss": issuer}
-    return f"{redirect_uri}{'&' if '?' in redirect_uri else '?'}{urlencode(parameters)}"

@@ -12,6 +12,7 @@ from urllib.parse import unquote_plus, urlsplit
 from connectors.configuration import read_secret_bytes
 from frontends.errors import ConfigurationError
 from frontends.oidc.options import OidcClientOptions
+from frontends.web.claims import check_groups
 
 LOOPBACK_PORT = re.compile(r"\A(http://(?:127\.0\.0\.1|\[::1\]|localhost))(?::([0-9]{1,5}))?(?=[/?]|\Z)")
 PORT_MAX = 65_535
@@ -23,6 +24,11 @@ class OidcClient:
 
     options: OidcClientOptions
     secret: bytes = field(repr=False)
+
+    @property
+    def needs_pkce(self) -> bool:
+        """Without `first_factor`, PKCE also keeps out ordinary applications, at which nobody would check a password."""
+        return not self.secret or self.options.first_factor is None
 
     def may_redirect_to(self, uri: str) -> bool:
         """Whether the URI is registered. A native application may use any loopback port (RFC 8252, section 7.3)."""
@@ -53,6 +59,7 @@ def load_clients(options: Iterable[OidcClientOptions], directory: Path) -> dict[
                 raise ConfigurationError(
                     f"{where}: {address} can't be a redirect address; write https://HOST/PATH (http: only for loopback)"
                 )
+        check_groups(each.groups, where)
         secret = read_secret_bytes(each.secret, directory, where) if each.secret else b""
         clients[each.id] = OidcClient(each, secret)
     return clients

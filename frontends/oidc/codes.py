@@ -7,6 +7,7 @@ import hmac
 import msgspec
 from msgspec import Struct
 
+from frontends.oidc.user_claims import UserClaims
 from frontends.web.forms import FormSealer
 from frontends.web.site import Cluster
 from watchword import errors
@@ -21,7 +22,8 @@ class Answered(Struct, frozen=True, array_like=True):
 
     For a recovery code or a bypass, `method` is CODE and `fallback` says which one was used, since web servers of
     release 0.2.0 don't know these methods. `method` is empty if a rule has exempted the user. In a remembered browser,
-    `remembered_s` is the time of the original sign-in.
+    `remembered_s` is the time of the original sign-in. `claims` has those about the user, and the `amr` of a sign-in
+    that began with the first factor.
     """
 
     client: str
@@ -34,6 +36,7 @@ class Answered(Struct, frozen=True, array_like=True):
     fallback: str = ""
     permanent_id: str = ""
     remembered_s: int = 0
+    claims: UserClaims = msgspec.field(default_factory=dict)
 
     @property
     def subject(self) -> str:
@@ -47,7 +50,8 @@ class Codes:
 
     async def issue(self, answered: Answered, request_id: str) -> str:
         """Issue a code. The same `request_id` gives the same code, so a resubmitted form yields only one."""
-        contents = msgspec.msgpack.encode(answered)
+        # Without claims, these are the bytes that release 0.3.0 stores if it gets the same form.
+        contents = msgspec.msgpack.encode(answered if answered.claims else msgspec.structs.astuple(answered)[:-1])
         stored = await self._cluster.put_continuation(answered.user, contents, seconds=VALID_S, request_id=request_id)
         return base64.urlsafe_b64encode(stored + self._proof(stored)).decode().rstrip("=")
 
@@ -69,7 +73,9 @@ class Codes:
         answered = msgspec.msgpack.decode(contents, type=Answered)
         digest = base64.urlsafe_b64encode(hashlib.sha256(verifier.encode(errors="replace")).digest()).rstrip(b"=")
         fits = (answered.client, answered.redirect_uri) == (client, redirect_uri)
-        return answered if fits and hmac.compare_digest(digest, answered.challenge.encode()) else None
+        # A verifier without a challenge means that the challenge was removed on its way (RFC 9700, section 4.8).
+        is_proved = hmac.compare_digest(digest, answered.challenge.encode()) if answered.challenge else not verifier
+        return answered if fits and is_proved else None
 
     def _proof(self, stored: bytes) -> bytes:
         """Compute a MAC that only a web server can produce. The stored ID alone has too little entropy."""

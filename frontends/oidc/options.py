@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct, field
 
 from connectors.configuration import Secret
-from frontends.options import DomainAliases, MethodNames, Name, Text
+from frontends.options import DomainAliases, Groups, MethodNames, Name, Text
 from frontends.password.options import LdapTables
 from watchword.methods import ALL_NAMES
 
@@ -29,6 +29,7 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     application_key: Annotated[str, Meta(pattern=r"^[A-Za-z0-9._-]{0,64}\Z")] = ""
     first_factor: Literal["directory", "application"] | None = None
     passwordless: bool = False
+    groups: Groups = ()
 
     def __post_init__(self) -> None:
         if self.passwordless and self.first_factor != "directory":
@@ -38,7 +39,7 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
-    """[oidc] Applications that ask for a second factor by OpenID Connect."""
+    """[oidc] Applications that sign users in by OpenID Connect."""
 
     signing_keys: Annotated[tuple[Secret, ...], Meta(min_length=1, max_length=4)]
     clients: Annotated[tuple[OidcClientOptions, ...], Meta(min_length=1, max_length=1000)]

@@ -1,6 +1,6 @@
 """The pages of the authorization code flow: the request, the user name, the second factor, and the redirect."""
 
-from urllib.parse import urlsplit
+from urllib.parse import urlencode, urlsplit
 
 import msgspec
 from starlette.middleware import Middleware
@@ -10,7 +10,7 @@ from starlette.responses import JSONResponse, RedirectResponse, Response
 from starlette.routing import Route
 
 from frontends.names import Domains
-from frontends.oidc import asked
+from frontends.oidc import asked, user_claims
 from frontends.oidc.acr import AcrValues
 from frontends.oidc.asked import Asked, Refused, Unanswerable
 from frontends.oidc.clients import browser_origins, load_clients
@@ -18,21 +18,24 @@ from frontends.oidc.codes import Answered, Codes
 from frontends.oidc.options import OidcOptions
 from frontends.oidc.pushed import PREFIX, PushedRequests
 from frontends.oidc.refusals import Refusals
-from frontends.oidc.tokens import AUTHENTICATION_METHODS, SCOPES, Tokens
+from frontends.oidc.tokens import AUTHENTICATION_METHODS, Tokens
+from frontends.web.claims import amr_of, claims_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
+from frontends.web.pages import ANY_SITE
 from frontends.web.questions import VALID_S, Question
 from frontends.web.questions import Answered as AnsweredQuestion
 from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Service, Site, address_of
+from frontends.web.site import Service, Site
 from watchword.methods import CODE, FALLBACKS, methods_of
 from watchword.names import is_visible, normalised_name
 
 ISSUER = "/oidc"
 AUTHORIZE, NAME, ANSWER = f"{ISSUER}/authorize", f"{ISSUER}/name", f"{ISSUER}/answer"
 TOKEN, USERINFO, PUSH = f"{ISSUER}/token", f"{ISSUER}/userinfo", f"{ISSUER}/push"
+CLAIMS = ("iss", "sub", "aud", "exp", "iat", "auth_time", "nonce", "acr", "amr", *user_claims.NAMES)
 UNMET = "unmet_authentication_requirements"
 
 
@@ -94,9 +97,9 @@ class OidcPages:
                 "userinfo_endpoint": f"{base}{USERINFO}",
                 "pushed_authorization_request_endpoint": f"{base}{PUSH}",
                 "jwks_uri": f"{self._issuer}/keys",
-                "scopes_supported": SCOPES,
+                "scopes_supported": user_claims.scopes_of(user_claims.NAMES),
                 "response_types_supported": ["code"],
-                "response_modes_supported": ["query"],
+                "response_modes_supported": asked.RESPONSE_MODES,
                 "grant_types_supported": ["authorization_code"],
                 "subject_types_supported": ["public"],
                 "id_token_signing_alg_values_supported": ["RS256"],
@@ -104,7 +107,7 @@ class OidcPages:
                 "code_challenge_methods_supported": ["S256"],
                 "acr_values_supported": self._acr_values,
                 "claim_types_supported": ["normal"],
-                "claims_supported": ["iss", "sub", "aud", "exp", "iat", "auth_time", "nonce", "acr", "amr"],
+                "claims_supported": CLAIMS,
                 "claims_parameter_supported": True,
                 "request_parameter_supported": False,
                 "request_uri_parameter_supported": False,
@@ -161,9 +164,7 @@ class OidcPages:
         """Ask for the second factor. The name is untrusted input, so it is validated first."""
         if self._domains.is_ambiguous(typed):
             self._refusals.log(wanted.client, "ambiguous_domain", "the domain is ambiguous")
-            return self._back(
-                wanted.redirect_uri, wanted.state, error="access_denied", error_description="the domain is ambiguous"
-            )
+            return self._back(wanted, error="access_denied", error_description="the domain is ambiguous")
         user = normalised_name(self._domains.full_name(typed))
         if not is_visible(user) or len(user.encode()) > NAME_BYTES_MAX:
             return self._ask_for_name(wanted, said("This isn’t a valid user name."))
@@ -183,16 +184,15 @@ class OidcPages:
         client, has_first_factor = self._clients[wanted.client].options, self._has_first_factor(wanted)
         methods = methods_of(client.methods)
         if wanted.essential:
-            earning = await self._acrs.methods()
+            earning = await self._acrs.methods(strict=has_first_factor)
             methods &= {method for acr in wanted.acrs for method in earning.get(acr, ())}
-        parts = urlsplit(wanted.redirect_uri)
         question = Question(
             user,
             typed,
             client.name,
             msgspec.msgpack.encode(wanted),
             without_password=not wanted.password_checked,
-            leads_to=f"{parts.scheme}://{parts.netloc}",
+            leads_to=_origin_of(wanted.redirect_uri),
             phones=wanted.password_checked or has_first_factor,
             passkeys=True,
             methods=tuple(sorted(methods)),
@@ -210,23 +210,28 @@ class OidcPages:
         """Handle the user's input, and respond to the application once the sign-in is complete."""
         return await self._flow.answer(request)
 
-    async def _finish(self, request: Request, answered: AnsweredQuestion) -> Response:
+    async def _finish(self, _request: Request, answered: AnsweredQuestion) -> Response:
         question = answered.question
         wanted = msgspec.msgpack.decode(question.context, type=Asked)
         if not answered.accepted:
-            if not answered.given_up:
-                self._site.log.warning("sign_in_denied", application=question.key, address=address_of(request))
-            return self._back(wanted.redirect_uri, wanted.state, error="access_denied")
-        if self._has_first_factor(wanted) != (question.first is not None):
+            return self._back(wanted, error="access_denied")
+        if wanted.client not in self._clients or self._has_first_factor(wanted) != (question.first is not None):
             return expired(self._site)  # the application was changed during the sign-in
         if question.first is not None and self._clients[wanted.client].options.subject == "permanent_id":
             wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
         if not await self._is_wanted_user(wanted, question.user):
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
-        method, earning = answered.method, await self._acrs.methods()
+        method, earning = answered.method, await self._acrs.methods(strict=question.first is not None)
         acr = next((each for each in wanted.acrs or (wanted.acr,) if method in earning.get(each, ())), "")
         if wanted.essential and not acr:
             return self._refuse(wanted, UNMET, "the user's method does not earn this acr")
+        claims: user_claims.UserClaims = {"amr": tuple(amr_of(answered))} if question.first else {}
+        if wanted.claims:
+            named = msgspec.structs.replace(question, permanent_id=question.permanent_id or wanted.permanent_id)
+            found = await claims_of(self._site, named, self._clients[wanted.client].options.groups)
+            if isinstance(found, Response):
+                return found
+            claims |= user_claims.released(found, wanted.claims)
         contents = Answered(
             wanted.client,
             wanted.redirect_uri,
@@ -238,12 +243,14 @@ class OidcPages:
             fallback=method if method in FALLBACKS else "",
             permanent_id=wanted.permanent_id,
             remembered_s=answered.remembered_s,
+            claims=claims,
         )
         # A form that is submitted twice gets the same code.
+        visit = answered.visit + (question.first.nonce if question.first else b"")
         once = self._site.forms.request_id(
-            "openid code", question.context.hex(), question.user, str(answered.at_s), method, answered.visit.hex()
+            "openid code", question.context.hex(), question.user, str(answered.at_s), method, visit.hex()
         )
-        return self._back(wanted.redirect_uri, wanted.state, code=await self._codes.issue(contents, once))
+        return self._back(wanted, code=await self._codes.issue(contents, once))
 
     async def _is_wanted_user(self, wanted: Asked, user: str) -> bool:
         """Whether the permanent ID is the one that the application asked for, and still belongs to this name.
@@ -257,10 +264,21 @@ class OidcPages:
 
     def _refuse(self, request: Asked | Refused, error: str, text: str) -> Response:
         self._refusals.log(request.client, error, text)
-        return self._back(request.redirect_uri, request.state, error=error, error_description=text)
+        return self._back(request, error=error, error_description=text)
 
-    def _back(self, redirect_uri: str, state: str, **answer: str) -> Response:
-        return RedirectResponse(asked.back(redirect_uri, self._issuer, **answer, state=state), 303)
+    def _back(self, request: Asked | Refused, **answer: str) -> Response:
+        """Send the browser to the application, with the response, its state and the issuer (RFC 9207)."""
+        uri = request.redirect_uri
+        fields = answer | ({"state": request.state} if request.state else {}) | {"iss": self._issuer}
+        if request.form_post:
+            sites = (ANY_SITE, _origin_of(uri))
+            return self._site.pages.answer("web/pages/onward.html", form_action=sites, action=uri, fields=fields)
+        return RedirectResponse(f"{uri}{'&' if '?' in uri else '?'}{urlencode(fields)}", 303)
+
+
+def _origin_of(uri: str) -> str:
+    parts = urlsplit(uri)
+    return f"{parts.scheme}://{parts.netloc}"
 
 
 def _query_of(request: Request) -> dict[str, str]:

@@ -2,20 +2,20 @@
 
 from collections.abc import Mapping
 
-from msgspec import Struct
+from msgspec import Struct, field
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from frontends.oidc.clients import OidcClient, authenticated, credentials_in
 from frontends.oidc.codes import Answered, Codes
 from frontends.oidc.refusals import Refusals, error_answer
+from frontends.oidc.user_claims import NAMES, UserClaims, scopes_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
 from frontends.web.site import Site
 from watchword.errors import WatchwordError
 from watchword.methods import AMR
 
-SCOPES = ["openid"]
 AUTHENTICATION_METHODS = ["client_secret_basic", "client_secret_post", "none"]
 VALID_S = 300
 ACCESS = "openid access"
@@ -25,6 +25,7 @@ class Access(Struct, frozen=True, array_like=True):
     """The contents of an access token. Only our own UserInfo endpoint accepts it."""
 
     subject: str
+    claims: UserClaims = field(default_factory=dict)
 
 
 class Tokens:
@@ -70,12 +71,13 @@ class Tokens:
                 "invalid_grant",
                 "the code is invalid, expired, already used, or was issued for another request",
             )
+        of_user = {name: value for name, value in answered.claims.items() if name in NAMES}
         return JSONResponse(
             {
-                "access_token": self._site.forms.seal(ACCESS, Access(answered.subject), VALID_S),
+                "access_token": self._site.forms.seal(ACCESS, Access(answered.subject, of_user), VALID_S),
                 "token_type": "Bearer",
                 "expires_in": VALID_S,
-                "scope": " ".join(SCOPES),
+                "scope": " ".join(scopes_of(of_user)),
                 "id_token": self._id_token(answered),
             }
         )
@@ -93,7 +95,7 @@ class Tokens:
             "amr": [AMR[answered.fallback or answered.method]] if answered.method else [],
             "nonce": answered.nonce,
         }
-        return self._signing_keys.sign({name: value for name, value in claims.items() if value})
+        return self._signing_keys.sign({name: value for name, value in claims.items() if value} | answered.claims)
 
     async def oidc_userinfo(self, request: Request) -> Response:
         """Return the user's claims (OpenID Connect Core 1.0, section 5.3)."""
@@ -102,4 +104,4 @@ class Tokens:
         if access is None:
             headers = {"www-authenticate": 'Bearer error="invalid_token"'}
             return error_answer("invalid_token", "the access token is invalid or expired", 401, headers)
-        return JSONResponse({"sub": access.subject})
+        return JSONResponse({"sub": access.subject, **access.claims})

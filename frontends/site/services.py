@@ -346,6 +346,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
         options.pop("pins", None)
         return options | {"base": tables["app"]["address"], "app": {"store_app": tables["app"].get("store_app", False)}}
     options["base"] = shared["address"]
+    if "portal" in tables and "portal" not in pages:
+        options["portal_elsewhere"] = True
     for name in {"portal", "console"} & set(pages):
         own = _only(tables[name], tables[name].keys() - CERTIFICATE_OPTIONS)
         checks = _password_checks(tables) if own.pop("ask_password", True) else []
@@ -364,8 +366,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
             {"id": name, "name": name, **each, "application_key": name} for name, each in _applications(tables, "oidc")
         ]
         options["oidc"] = {**tables.get("oidc", {}), "clients": clients, "signing_keys": _keys(SIGNING_KEYS["oidc"])}
-        if any(map(_asks_first_factor, clients)) and (checks := account_checks(tables)):
-            options["oidc"]["ldap"] = checks
+        if any(map(_asks_first_factor, clients)) and (ldap := account_checks(tables) or machine.demo_directory):
+            options["oidc"]["ldap"] = ldap
     if "entra" in pages:
         name, own = next(_applications(tables, "entra"))
         options["entra"] = {**own, "application_key": name, "signing_keys": _keys(SIGNING_KEYS["entra"])}

@@ -95,7 +95,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
 class Answered:
     """The result of a question.
 
-    - `accepted`: if false, the user has clicked "This wasn't me", or has `given_up` at an obstacle.
+    - `accepted`: if false, the user has clicked "This wasn't me", or has `given_up`. `SignInPage` reports fraud.
     - `at_s`: when the answered page was shown. If the form arrives twice, it is the same, and so is the token.
     - `method`: one of the question's methods, or empty if a rule has admitted the user without a second factor.
     - `remembered_s`: in a remembered browser, when the user gave that second factor; otherwise 0.

@@ -197,9 +197,9 @@ class SecondFactor:
         page = self._site.forms.open(self._purpose, form.get("page", ""), _Page)
         if page is None:
             return expired(self._site)
-        if "not_me" in form:
+        if "not_me" in form or "cancel" in form:
             await self._stop(page, CALL, APP)
-            return Answered(accepted=False, question=page.question, at_s=page.shown_s)
+            return Answered(accepted=False, question=page.question, at_s=page.shown_s, given_up="cancel" in form)
         try:
             return await self._take(page, form, request)
         except errors.InvalidArgument:
@@ -262,7 +262,7 @@ class SecondFactor:
             method = verification.method or BY_TOKEN_ID.get(verification.token_id, expected)
             name = METHODS[method].name if method in METHODS else method
             outcome = f"{ACCEPTED if isinstance(step, steps.Accept) else PIN_DUE}{BY}{name}".encode()
-            self._keep_outcome(page, outcome, request_id)
+            self._keep_outcome(outcome, request_id)
         state, _, name = outcome.decode().partition(BY)
         method = next((each for each, row in METHODS.items() if row.name == name), name or expected)
         if code and state == PIN_DUE and method in question.methods:
@@ -410,17 +410,17 @@ class SecondFactor:
         step = next_step(step, await steps.pin_change_result(call))
         if not isinstance(step, steps.Accept):
             return self._again(page, PIN_REFUSED if isinstance(step, steps.Ask) else TRY_AGAIN)
-        self._keep_outcome(page, ACCEPTED.encode(), request_id)
+        self._keep_outcome(ACCEPTED.encode(), request_id)
         return self._accept(page, page.method)
 
-    def _keep_outcome(self, page: _Page, outcome: bytes, request_id: str) -> None:
+    def _keep_outcome(self, outcome: bytes, request_id: str) -> None:
         """Store the outcome in the background. It is needed only once the cluster has forgotten the request id."""
         kept_id = self._site.forms.request_id("kept", request_id)
 
         async def keep() -> None:
             with suppress(errors.WatchwordError):  # then a form that is sent again after a minute counts as a failure
                 await self._site.cluster.put_continuation(
-                    page.question.user, outcome, seconds=VALID_S, request_id=kept_id
+                    _owner_of(kept_id), outcome, seconds=VALID_S, request_id=kept_id
                 )
 
         keeping = asyncio.create_task(keep())
@@ -432,7 +432,7 @@ class SecondFactor:
         if self._now_s() < page.shown_s + REMEMBERED_S:
             return None  # the cluster still knows the request id
         kept_id = self._site.forms.request_id("kept", request_id)
-        return await self._site.cluster.find_continuation(page.question.user, kept_id)
+        return await self._site.cluster.find_continuation(_owner_of(kept_id), kept_id)
 
     def _again(self, page: _Page, problem: str = "") -> Response:
         """Show the page again, as a new attempt."""
@@ -457,12 +457,21 @@ class SecondFactor:
             reload=reload if len(reload) <= RELOAD_CHARACTERS_MAX else "",
             shown=page.question.shown,
             application=page.question.application,
+            may_report=not page.question.without_password,
             phone=page.phone,
             view=view,
             options=[each for each in _options(page) if each != view or each == TEXT],
             problem=problem,
             notice=notice,
         )
+
+
+def _owner_of(kept_id: str) -> str:
+    """The name under which an outcome is stored: one of 256, for each of which the cluster keeps 8 records.
+
+    So outcomes use none of a user's allowance and at most half of the service's, and displace no authorization code.
+    """
+    return f"outcomes-{kept_id[:2]}"
 
 
 def _options(page: _Page) -> list[str]:

@@ -26,11 +26,12 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.questions import ASKED_S, VALID_S, Answered, FirstProof, Question
 from frontends.web.second_factor import SecondFactor, expired
-from frontends.web.site import Site, until_upgraded
+from frontends.web.site import Site, address_of, until_upgraded
 from frontends.web.visits import put
 from watchword import errors
 from watchword.access import Requirement
-from watchword.methods import ALL, CODE, FALLBACKS, PASSKEY
+from watchword.challenge_calls import SESSION_BYTES
+from watchword.methods import ALL, CODE, FALLBACKS, OATH_TOKEN, PASSKEY
 from watchword.v1.authentication_pb2 import Proof
 
 Finish = Callable[[Request, Answered], Awaitable[Response]]
@@ -126,6 +127,8 @@ class SignInPage:
             exempted = Answered(True, question, int(self._site.now_s()), method="", visit=step.secret)
             return await self._finish(request, exempted)
         if isinstance(decided, steps.Tell):
+            if decided.obstacle in {Obstacle.DISABLED, Obstacle.BLOCKED}:
+                await self._record_refusal(question, request)
             return self._tell(step, decided)
         required = decided.requirement
         if required.remember_ms and question.max_age_s != 0:
@@ -153,9 +156,34 @@ class SignInPage:
                 )
             except errors.WatchwordError as error:
                 self._site.log.warning("no_decision", why=error.reason)
+        if required.disabled or required.blocked:
+            return steps.Tell(Obstacle.DISABLED if required.disabled else Obstacle.BLOCKED)
         decided = next_step(steps.Assess(await self._factor.possible(question)), required)
         assert isinstance(decided, steps.Accept | steps.Tell | steps.Choose)
         return decided
+
+    async def _record_refusal(self, question: Question, request: Request) -> None:
+        """Begin a sign-in that the cluster rejects, so that staff see that a barred user's password was used."""
+        who = question.sign_in(request)
+        with suppress(errors.WatchwordError):
+            await self._site.cluster.begin(
+                who.user_id,
+                os.urandom(SESSION_BYTES),
+                method=OATH_TOKEN,
+                application=who.application,
+                address=who.address,
+                access=who.access,
+            )
+
+    async def _report(self, question: Question, request: Request) -> Response:
+        """Tell staff that someone else knows the user's password, and tell the user whether that has worked."""
+        address, outcome = address_of(request), "REPORTED"
+        try:
+            await self._site.cluster.report_fraud(question.user, application=question.application, address=address)
+        except errors.WatchwordError as error:
+            self._site.log.warning("fraud_not_reported", why=error.reason)
+            outcome = "NOT_REPORTED"
+        return self._show("obstacle", self._step(question), obstacle=outcome, problem="")
 
     async def _obstacle(self, question: Question, request: Request) -> Response | None:
         """After a failed attempt: the page that says why another one can't succeed, such as a lockout."""
@@ -206,6 +234,11 @@ class SignInPage:
         if isinstance(result, Response):
             return result
         question = result.question
+        if not result.accepted and not result.given_up:
+            application = question.key or question.application
+            self._site.log.warning("sign_in_denied", application=application, address=address_of(request))
+            if not question.without_password:  # otherwise anyone could report anyone
+                return await self._report(question, request)
         proved_ms = await self._recheck(question, result.method, result.proved_ms, request) if result.accepted else 0
         if proved_ms is None:
             return expired(self._site)

@@ -36,6 +36,7 @@ class WebOptions(Struct, frozen=True, forbid_unknown_fields=True):
     accent_color: Accent = ""
     help_url: HelpUrl = ""
     pins: bool = False
+    portal_elsewhere: bool = False  # another program serves the portal under `base`
     log_level: Literal["debug", "info", "warning", "error"] = "info"
     entra: EntraOptions | None = None
     plugins: PluginsOptions | None = None

@@ -111,7 +111,8 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
 
 def pages_of(configuration: Configuration) -> Pages:
     options = configuration.options
-    return Pages(**template_values(configuration.look), pins=options.pins, has_home=options.app is not None)
+    has_home, has_portal = options.app is not None, options.portal is not None or options.portal_elsewhere
+    return Pages(**template_values(configuration.look), pins=options.pins, has_home=has_home, has_portal=has_portal)
 
 
 async def follow_pin_setting(client: Client, pages: Pages) -> None:

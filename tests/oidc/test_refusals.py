@@ -11,7 +11,7 @@ def test_each_refusal_is_logged_with_its_application_and_cause(tmp_path: Path) -
     flow = Flow.of(tmp_path, CHECKED)
     flow.authorize(code_challenge_method="plain")
     flow.authorize(redirect_uri="https://other.example.org/")
-    push(flow, response_mode="form_post")
+    push(flow, response_mode="fragment")
     for credentials in (("wiki", "outdated"), ("wiki", SECRET), (SECRET, "wiki")):
         flow.web.client.post("/oidc/token", data={"grant_type": "authorization_code"}, auth=credentials)
     log = flow.web.log.getvalue()

@@ -46,6 +46,7 @@ PLAIN_TEXTS = (
     "applications.ldap.service_accounts",
     "directory.items.base",
     "directory.items.groups",
+    "applications.*.groups",
     "directory.items.filter",
     "texts.*http.fields.[*]",
     "texts.*http.unicode_fields.[*]",

@@ -275,7 +275,8 @@ def test_a_recovery_code_has_a_field_of_its_own(tmp_path: Path) -> None:
 def test_it_was_not_me(tmp_path: Path) -> None:
     site = entra(tmp_path)
     answer = site.answer(site.page(), not_me="1", code="")
-    assert form_in(answer.text) == (REDIRECT, {"error": "access_denied", "state": site.asked["state"]})
+    back = site.web.post("/entra/answer", form_in(answer.text)[1] | {"do": "back"})
+    assert form_in(back.text) == (REDIRECT, {"error": "access_denied", "state": site.asked["state"]})
     assert "data-submit" not in answer.text, "the person must be able to read the advice"
     assert "sign_in_denied" in site.web.log.getvalue()
     assert [application for _, application in site.web.cluster.reported] == ["Microsoft"]
@@ -448,7 +449,7 @@ def test_a_stand_in_is_on_this_machine(tmp_path: Path, host: str) -> None:
 @given(shown=st.text(max_size=60), state=st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\r\n\0")))
 def test_text_from_outside_stays_text(shown: str, state: str) -> None:
     """No name or state adds an element to a page, or comes back changed."""
-    pages = Pages(**template_values(Look()), pins=False)
+    pages = Pages(**template_values(Look()), pins=False, has_portal=True, may_report=True)
     plain = pages.answer("web/pages/code.html", **CODE_PAGE, shown="x")
     page = pages.answer("web/pages/code.html", **CODE_PAGE, shown=shown)
     assert page.body.count(b"<") == plain.body.count(b"<")

@@ -256,6 +256,8 @@ class Requirement(_message.Message):
     LAST_METHOD_FIELD_NUMBER: _builtins.int
     USER_ID_FIELD_NUMBER: _builtins.int
     AMBIGUOUS_FIELD_NUMBER: _builtins.int
+    DISABLED_FIELD_NUMBER: _builtins.int
+    BLOCKED_FIELD_NUMBER: _builtins.int
     kind: Global___RequirementKind.ValueType
     remember_ms: _builtins.int
     """For how long a browser may be remembered after the second factor; 0 if not at all."""
@@ -277,6 +279,9 @@ class Requirement(_message.Message):
     """With `only_by_rule`: the name may stand for another user, so the front end must not admit it as unknown or
     unenrolled.
     """
+    disabled: _builtins.bool
+    """With SECOND_FACTOR, after a checked password: every factor will be rejected, and the user may be told why."""
+    blocked: _builtins.bool
     @_builtins.property
     def methods(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
         """With SECOND_FACTOR: the methods that the user has and the rule allows. A phone is listed even while its connector is
@@ -298,10 +303,12 @@ class Requirement(_message.Message):
         last_method: _authentication_pb2.Proof.ValueType = ...,
         user_id: _builtins.str = ...,
         ambiguous: _builtins.bool = ...,
+        disabled: _builtins.bool = ...,
+        blocked: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["ambiguous", b"ambiguous", "further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ambiguous", b"ambiguous", "blocked", b"blocked", "disabled", b"disabled", "further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -21,7 +21,9 @@ from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import method_used
 from cluster.state.sign_in.records import ATTEMPTS
+from cluster.state.users import blocks
 from cluster.state.users.reads import get_details
+from cluster.state.users.records import USERS
 from watchword.names import normalised_name
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as messages
@@ -72,6 +74,8 @@ async def assessed(
     message = requirement_message(state, required, verdict if access.password else NO_VERDICT, command.user_id)
     message.user_id = "" if who.user_id == named else who.user_id
     message.ambiguous = access.password and asks.only_by_rule and requirements.is_in_doubt(state, who, now_ms)
+    if decided is Outcome.SECOND_FACTOR and access.password and (user := state.read(USERS, who.user_id.encode())):
+        message.disabled, message.blocked = not user.enabled, blocks.is_blocked(state, who.user_id.encode(), now_ms)
     if decided is Outcome.SECOND_FACTOR and required is not ANY_FACTOR:
         message.last_method = authentication.Proof.ValueType(_last_method(state, command, required.methods))
     return message

@@ -1,0 +1,77 @@
+"""What OpenID Connect and SAML tell an application about a user who has signed in."""
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+from starlette.responses import Response
+
+from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
+from frontends.errors import ConfigurationError
+from frontends.web.languages import said
+from frontends.web.questions import Answered, Question
+from frontends.web.second_factor import expired
+from frontends.web.site import Site
+from watchword.methods import AMR, APP, BYPASS, PASSKEY
+from watchword.names import normalised_name
+
+
+class Claims(Struct, frozen=True):
+    """`name` and `email` are empty if there is none to tell. `groups` are spelled as listed, without their sources."""
+
+    user: str
+    permanent_id: str
+    name: str
+    email: str
+    groups: tuple[str, ...]
+
+
+def check_groups(groups: Sequence[str], where: str) -> None:
+    """Check an application's option `groups`. Raises ConfigurationError."""
+    if len(";".join(groups).encode()) > SOURCED_GROUPS_BYTES_MAX:
+        raise ConfigurationError(f"{where}: groups has more than {SOURCED_GROUPS_BYTES_MAX:,} bytes; list fewer groups")
+    seen = set()
+    for group in groups:
+        if not SOURCED_GROUP.fullmatch(group):
+            raise ConfigurationError(
+                f"{where}: {group!r} is not a group with its source; write directory:NAME or local:NAME"
+            )
+        if (name := normalised_name(_name_of(group))) in seen:
+            raise ConfigurationError(
+                f"{where}: two groups are named {_name_of(group)!r}, so one could pose as the other; list only one"
+            )
+        seen.add(name)
+
+
+def _name_of(group: str) -> str:
+    return group.partition(":")[2].strip(" ")
+
+
+async def claims_of(site: Site, question: Question, groups: Sequence[str]) -> Claims | Response:
+    """Read the claims after an acceptance, or return the page that says why there are none. Raises WatchwordError.
+
+    An application takes a missing group for "not a member", so an unknown membership ends the sign-in.
+    """
+    found = await site.cluster.get_claims(question.user, groups)
+    if not found.signed_in or question.permanent_id not in {"", found.permanent_id}:
+        site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
+        return expired(site)
+    if found.unknown_groups:
+        cause = f"not read from the directory: {'; '.join(found.unknown_groups)}"
+        site.log.warning("sign_in_refused", why="groups_unknown", application=question.key, cause=cause)
+        advice = said("We can’t check your groups right now. Try again in a few minutes, or contact your helpdesk.")
+        return site.pages.problem(503, said("We couldn’t sign you in"), advice)
+    return Claims(question.user, found.permanent_id, found.name, found.email, tuple(map(_name_of, found.groups)))
+
+
+def amr_of(answered: Answered) -> list[str]:
+    """The proofs that Watchword itself has checked, as values of `amr` (RFC 8176).
+
+    Some applications take `pop` for phishing-resistant, which an approval in the app is not. A bypass replaces the
+    second factor, so it doesn't earn `mfa`. A passkey does so alone, because it verifies its user.
+    """
+    method = answered.method
+    known = ["pwd"] * answered.password_checked + ["pin"] * answered.pin_checked
+    if not method:
+        return known
+    is_multiple = method == PASSKEY or (bool(known) and method != BYPASS)
+    return [*known, "app" if method == APP else AMR[method], *["mfa"] * is_multiple]
