@@ -17,7 +17,7 @@ class Attempt:
     """A parsed request. `name` is the user name as typed, and `user` is the name in the cluster.
 
     `typed` is the password field, or only the password if the field also held a `code` or a `method`. `deadline` is a
-    time on the event loop's clock.
+    time on the event loop's clock. Networks are matched against `user_address`, and the cluster records `address`.
     """
 
     request: Request
@@ -27,6 +27,7 @@ class Attempt:
     typed: Typed
     application: str
     address: str
+    user_address: str
     request_id: str
     deadline: float
     code: Typed | None = field(default=None)
@@ -35,7 +36,7 @@ class Attempt:
     @property
     def is_in_exempt_network(self) -> bool:
         try:
-            address = ip_address(self.address)
+            address = ip_address(self.user_address)
         except ValueError:  # Calling-Station-Id may hold something else, such as a MAC address
             return False
         return any(address in network for network in self.client.exempt_networks)
@@ -45,13 +46,17 @@ class Attempt:
         return derived_id(purpose, self.request_id)
 
     def origin(self, purpose: str = "", *, password_checked: bool = False) -> dict[str, Any]:
-        """The arguments that every request to the cluster has. A further request for one packet needs a `purpose`."""
+        """The arguments that every request to the cluster has. A further request for one packet needs a `purpose`.
+
+        A release that changes the contents of a request must change its purpose too. Otherwise the cluster refuses it
+        if a server of the previous release has received the same packet.
+        """
         options = self.client.options
-        is_trusted = options.trust_address and is_real_address(self.address)
+        is_trusted = options.trust_address and is_real_address(self.user_address)
         return {
             "application": self.application,
             "address": self.address,
-            "access": AccessContext(options.name, self.address if is_trusted else "", password_checked),
+            "access": AccessContext(options.name, self.user_address if is_trusted else "", password_checked),
             "request_id": self.id_for(purpose) if purpose else self.request_id,
         }
 

@@ -61,7 +61,7 @@ class Forwarding:
             )
             if progress is None:
                 return await self._handler.answer(request, client, request_id)
-        required = await self._required(attempt, attempt.name, "forward")
+        required = await self._required(attempt, attempt.name, "forward 2")
         if required.kind == "FORWARD":
             relay = partial(self._relay, attempt, required, progress)
             return await self._shared_answers.answer(
@@ -111,7 +111,7 @@ class Forwarding:
             case Authenticated() as account:
                 # The previous server may have taken the name for another user's, who has enrolled here.
                 is_other = account.name and account.name.casefold() != attempt.name.casefold()
-                if is_other and (await self._required(attempt, account.name, "forwarded as")).kind != "FORWARD":
+                if is_other and (await self._required(attempt, account.name, "forwarded as 2")).kind != "FORWARD":
                     return Rejected("forwarded_as_other_user")
                 accepted = Progress(Stage.CODE, attribute_bytes(account.attributes), group=groups_of(required))
                 return accept(attempt, accepted, "forwarded")

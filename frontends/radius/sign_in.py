@@ -45,7 +45,7 @@ from frontends.radius.typed import (
     split_method,
     static_challenge,
 )
-from frontends.radius.user_address import user_address
+from frontends.radius.user_address import user_address, written_address
 from frontends.sign_in_steps import Accept, Assess, Choose, Obstacle, Stage, Tell, next_step
 from watchword import errors
 from watchword.access import Requirement
@@ -96,25 +96,33 @@ class SignIn:
             return Rejected("no_user_name_or_pap_password")
         if typed is not None and is_sshd_dummy(typed):
             return Rejected("sshd_refused_account")
-        attempt = self.attempt_of(request, client, request_id, typed or b"")
+        return await self._answer(self.attempt_of(request, client, request_id, typed or b""), state, hidden)
+
+    async def _answer(self, attempt: Attempt, state: bytes | None, hidden: ms_chap.Response | None) -> Answer:
         try:
             if hidden is not None:
                 return await self._second_factor.verify_hidden(await self._named(attempt), hidden)
             if state is None:
                 return await self._held(attempt, await self._begin(attempt))
-            progress = await self._await(attempt, self._states.open(state, options.name, name))
+            progress = await self._await(attempt, self._states.open(state, attempt.client.options.name, attempt.name))
             if progress is None:
                 return Rejected("state_refused")
             attempt = replace(attempt, user=progress.user or attempt.user)
             return await self._held(attempt, await self._go_on(attempt, progress))
         except (AmbiguousDomain, AmbiguousName) as error:
             return Rejected("ambiguous_domain" if isinstance(error, AmbiguousDomain) else "not_in_directory")
-        except errors.InvalidArgument:
+        except errors.InvalidArgument as error:
+            written = written_address(attempt.request, attempt.client.address_attribute)
+            if error.field == "request_id" and attempt.address != written:  # a server of release 0.3.0 was first
+                return await self._answer(replace(attempt, address=written), state, hidden)
             return Rejected("not_to_be_asked")  # a name or passcode is empty, too long, or has control characters
 
     def attempt_of(self, request: Request, client: RadiusClient, request_id: str, typed: bytes) -> Attempt:
         options = client.options
         name = name_of(request.value(Type.USER_NAME) or b"", options.encoding)
+        address = user_address(request, client.address_attribute)
+        # The cluster answers a retransmission only if it has the same address, also from a server of another release.
+        matches_calls = options.phones == "hold" or options.remember_call_s
         return Attempt(
             request=request,
             client=client,
@@ -122,7 +130,8 @@ class SignIn:
             user=self.domains.full_name(name),
             typed=Typed(typed, options.encoding),
             application=options.application or options.name,
-            address=user_address(request, client.address_attribute),
+            address=address if matches_calls else written_address(request, client.address_attribute),
+            user_address=address,
             request_id=request_id,
             deadline=asyncio.get_running_loop().time() + options.timeout_s - status_s(options),
         )
@@ -285,7 +294,7 @@ class SignIn:
             directory_id=account.directory_id,
             without_passkeys=True,
             only_by_rule=exempt or attempt.is_in_exempt_network,
-            **attempt.origin("assess", password_checked=True),
+            **attempt.origin("assess 2", password_checked=True),
         )
         try:
             return await await_until((asyncio.get_running_loop().time() + attempt.deadline) / 2, call)

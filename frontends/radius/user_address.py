@@ -24,6 +24,13 @@ def user_address(request: Request, attribute: AddressAttribute) -> str:
     return " ".join(addresses or texts[:1])[:LENGTH_MAX]
 
 
+def written_address(request: Request, attribute: AddressAttribute) -> str:
+    """Return Calling-Station-Id with its port or prefix, as release 0.3.0 records it, or else `user_address`."""
+    if attribute != AddressAttribute():
+        return user_address(request, attribute)
+    return address_of(request.value(Type.CALLING_STATION_ID) or b"")[:LENGTH_MAX]
+
+
 def _text(kind: int, value: bytes, attribute: AddressAttribute) -> str:
     if kind == Type.VENDOR_SPECIFIC:
         value = value[VENDOR_HEADER_BYTES:]
