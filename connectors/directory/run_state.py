@@ -19,7 +19,8 @@ ERROR_MAX = 500
 SERVERS_MAX = 4
 BACKOFF_S_MAX = 3600
 CLOCKS_MS = 60_000  # allowed difference between the clocks of the connectors' machines
-_URGENT = frozenset({Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID, Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS})
+_HIDDEN = frozenset({Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS})
+_URGENT = _HIDDEN | {Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID}
 
 
 class StoredProblem(Struct, frozen=True):
@@ -50,6 +51,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     told: tuple[StoredProblem, ...] = field(default=())
     failed_servers: tuple[tuple[str, str], ...] = ()  # each with its problem
     troubles: tuple[str, ...] = ()  # the kinds of all problems, for `watchword status`
+    hidden: tuple[StoredProblem, ...] = ()  # a part of `told`, and only while it is packed
 
     def with_failed_servers(self, problems: Mapping[str, str]) -> "Memory":
         failed = tuple((_cut(server, 80), _cut(problem, 80)) for server, problem in problems.items())
@@ -86,15 +88,19 @@ _decoder = msgspec.msgpack.Decoder(Memory)
 
 
 def packed(memory: Memory) -> bytes:
-    return msgspec.msgpack.encode(memory)
+    """Encode the state. `directory status` of release 0.3.0 fails on an unknown trouble, so those are stored apart."""
+    hidden = tuple(each for each in memory.told if each.trouble in {trouble.value for trouble in _HIDDEN})
+    told = tuple(each for each in memory.told if each not in hidden)
+    return msgspec.msgpack.encode(replace(memory, told=told, hidden=hidden))
 
 
 def unpacked(data: bytes) -> Memory:
     """Decode the state. An unreadable state, as from another release, is empty, which causes a full comparison."""
     try:
-        return _decoder.decode(data) if data else Memory()
+        memory = _decoder.decode(data) if data else Memory()
     except (msgspec.DecodeError, UnicodeDecodeError):
         return Memory()
+    return replace(memory, told=memory.hidden + memory.told, hidden=())
 
 
 def options_digest(options: Options) -> str:

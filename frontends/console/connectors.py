@@ -66,6 +66,7 @@ class Memory(msgspec.Struct, frozen=True):
     error: str = ""
     problems: int = 0
     told: tuple[Problem, ...] = ()
+    hidden: tuple[Problem, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -60,7 +60,8 @@ def problem_lines(problems: list[dict[str, str]], count: int) -> list[str]:
     if not count:
         return []
     lines = [f"problems ({count}):"]
-    lines += [f"  {each['who']}: {TROUBLES[each['trouble']]} {each['where']}".rstrip() for each in problems[:SHOWN_MAX]]
+    for each in problems[:SHOWN_MAX]:  # a connector of a later release may know more troubles
+        lines.append(f"  {each['who']}: {TROUBLES.get(each['trouble'], each['trouble'])} {each['where']}".rstrip())
     return [*lines, *(["  …"] if count > SHOWN_MAX else [])]
 
 
