@@ -18,6 +18,7 @@ from cluster.state.rules.deciding import folded
 from cluster.state.rules.records import (
     DELETED,
     ENTRIES_MAX,
+    EXTENDED_SINCE,
     GROUP_CHARACTERS_MAX,
     GROUPS_MAX,
     NAME_BYTES_MAX,
@@ -59,11 +60,12 @@ class _Wrong(Exception):
     """An option of a rule is wrong. The arguments are the option with its problem, and advice."""
 
 
-def rules_in(data: bytes) -> tuple[Rule, ...]:
+def rules_in(data: bytes, command_version: int = EXTENDED_SINCE) -> tuple[Rule, ...]:
     """The rules of a file, which may be empty. Raises CallError (INVALID_ARGUMENT)."""
     try:
         tables = bounded_toml_of(data)
-        check_repaired(data)
+        if command_version >= EXTENDED_SINCE:  # the commands and the console of release 0.3.0 send unrepaired text
+            check_repaired(data)
     except UnusableFile as error:
         raise _refused("the rule file", str(error), error.advice or "correct it") from None
     if others := sorted(tables.keys() - {"rules"}):

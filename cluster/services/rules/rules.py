@@ -111,7 +111,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         file = _content(state, tuple(request.parts)) + request.file
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
-        index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file)), 1)
+        index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file, state.identity.command_version)), 1)
         if state.identity.command_version < EXTENDED_SINCE and not revisions.are_valid(index.rules, SINCE):
             refuse_newer(state, EXTENDED_SINCE)
         packed = revisions.packed(index.rules)

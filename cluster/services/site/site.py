@@ -242,7 +242,8 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
     except Refused as refused:
         raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
     try:
-        await asyncio.to_thread(check_repaired, after)
+        if state.identity.command_version >= GUARDED_SINCE:  # the commands of release 0.3.0 send unrepaired text
+            await asyncio.to_thread(check_repaired, after)
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
     facts = await asyncio.to_thread(facts_of, before, after)
