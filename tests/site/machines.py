@@ -19,8 +19,8 @@ COMMAND_S = 4 * WAIT_S
 class Machine:
     """Its ports: 0 for RADIUS, 4 to 6 for the node, 7 for web pages, 8 for ACME."""
 
-    def __init__(self, parent, name, *, haproxy=False):
-        self.haproxy = haproxy
+    def __init__(self, parent, name, *, haproxy=False, program=COMMAND):
+        self.haproxy, self.program = haproxy, program
         self.name, self.directory, self.port = name, parent / name, free_udp_ports()
         self.node_directory, self.agent_directory = self.directory / "node", self.directory / "agent"
         self.address, self.web_port = f"127.0.0.1:{self.port + 4}", self.port + 7
@@ -28,18 +28,20 @@ class Machine:
         self.node = self.agent = None
 
     def start_node(self):
-        self.node = Process("serve", "--config", str(self.node_directory / "watchword.toml"))
+        self.node = Process("serve", "--config", str(self.node_directory / "watchword.toml"), program=self.program)
         self.node.says('"event": "started"')
 
     def start_agent(self):
-        """Its agent.toml only keeps it on loopback."""
+        """Its agent.toml only keeps it on loopback, and its backups in the test's folder."""
         self.agent_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         (self.agent_directory / "agent.toml").write_text(
             f'radius_listen = ["127.0.0.1:{self.port}"]\nweb_listen = ["127.0.0.1:{self.web_port}"]\n'
             f'http_listen = ["127.0.0.1:{self.http_port}"]\nhaproxy = {json.dumps(self.haproxy)}\n'
+            f'backup_folders = ["{self.directory.parents[1]}/backups"]\n'
         )
         config = self.node_directory / "watchword.toml"
-        self.agent = Process("agent", "--dir", str(self.agent_directory), *(("--node", str(config)) * config.exists()))
+        node = ("--node", str(config)) * config.exists()
+        self.agent = Process("agent", "--dir", str(self.agent_directory), *node, program=self.program)
         self.agent.says('"event": "started"')
 
     def programs(self):
@@ -59,9 +61,12 @@ class Machine:
 class Site:
     """A cluster of `count` machines. Use it as a context manager."""
 
-    def __init__(self, directory, count=1, *, haproxy=False):
+    def __init__(self, directory, count=1, *, haproxy=False, program=COMMAND):
+        self.program = program
         self.directory, self.kek = directory / "machines", directory / "kek.key"
-        self.machines = [Machine(self.directory, f"vpn-{number}", haproxy=haproxy) for number in range(1, count + 1)]
+        self.machines = [
+            Machine(self.directory, f"vpn-{number}", haproxy=haproxy, program=program) for number in range(1, count + 1)
+        ]
         self.profile = self.machines[0].node_directory / "client.toml"
 
     def __enter__(self):
@@ -103,7 +108,7 @@ class Site:
 
     def command(self, *arguments, stdin=""):
         environment = {**os.environ, "WATCHWORD_PROFILE": str(self.profile)}
-        command = [*COMMAND, *map(str, arguments)]
+        command = [*self.program, *map(str, arguments)]
         return subprocess.run(
             command, input=stdin, capture_output=True, text=True, check=False, timeout=COMMAND_S, env=environment
         )
