@@ -28,7 +28,7 @@ from frontends.names import spelt
 from frontends.password.access import LdapAccess
 from frontends.password.domains import split_domain
 from frontends.password.options import LdapOptions
-from frontends.password.refusals import refusal_of
+from frontends.password.refusals import is_barred, refusal_of
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
 
@@ -301,7 +301,7 @@ def _refused(error: LdapError) -> RefusedPassword:
     because = refusal_of(error.code, error.diagnosis, error.policy)
     if not because:
         raise error
-    return RefusedPassword(because)
+    return RefusedPassword(because, is_barred(error.diagnosis))
 
 
 def _searchable(names: Sequence[str]) -> list[str]:

@@ -36,6 +36,12 @@ _BY_MESSAGE: Final = (
 )
 
 
+def is_barred(message: str) -> bool:
+    """Whether Active Directory calls the account disabled or expired. Unlike others, it checks the password first."""
+    found = _WINDOWS.search(message)
+    return found is not None and _BY_WINDOWS_CODE.get(found[1]) in {"account_disabled", "account_expired"}
+
+
 def refusal_of(code: int, message: str, policy: int | None = None) -> str:
     """Return the reason for an LDAP result `code` (RFC 4511), or an empty string if it is not about the user."""
     if policy is not None:

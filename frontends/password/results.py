@@ -21,9 +21,13 @@ class RightPassword:
 
 @dataclass(frozen=True, slots=True)
 class RefusedPassword:
-    """A rejected password. `because` is the reason for the log, such as `password_expired`."""
+    """A rejected password. `because` is the reason for the log, such as `password_expired`.
+
+    `is_barred`: the password is known to be correct, but the account is disabled or has expired.
+    """
 
     because: str = "wrong_password"
+    is_barred: bool = field(default=False, compare=False)
 
     @property
     def is_expired(self) -> bool:

@@ -47,6 +47,8 @@ class Passwords:
         if not 0 < len(password) <= PASSWORD_MAX:
             return RefusedPassword()
         found = await self._directory.check(user, password, before_bind=reserve)
+        if not reserved:
+            await reserve(RightPassword())  # while the cluster is down, unknown names must fail like others
         if isinstance(found, RightPassword) and not _is_name(user, found.name):
             return RefusedPassword()
         refusal = found if isinstance(found, RefusedPassword) else None

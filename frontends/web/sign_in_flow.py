@@ -124,7 +124,8 @@ class SignInFlow:
         found = await self._check(page.question, name, password, trusted_address_of(request))
         if isinstance(found, RefusedPassword):
             await asyncio.sleep(refused_s - loop.time())
-            return await self._refuse(page, found.because, PASSWORD_EXPIRED if found.is_expired else WRONG)
+            problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else WRONG
+            return await self._refuse(page, found.because, problem)
         question = await self._question(page, found.name, FirstProof.PASSWORD, found.directory_id)
         question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
         if page.passkey_ms:

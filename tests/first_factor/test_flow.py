@@ -9,6 +9,10 @@ from uuid import NAMESPACE_X500, uuid5
 import pytest
 
 from connectors.ldap import Session
+from frontends.password.access import LdapAccess
+from frontends.password.directories import Directories
+from frontends.password.options import LdapOptions
+from frontends.portal.password import Passwords
 from frontends.web import sign_in_flow as pages
 from tests.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
 from tests.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, UMLAUTS, OpenLdap
@@ -215,3 +219,15 @@ async def test_two_browsers_with_the_same_request_do_not_share_a_call(org, wiki,
     for _ in range(2):
         await wiki.password("alice", PASSWORD)
     assert len({each.args[1] for each in begin.call_args_list}) == 2, LET_IN
+
+
+async def test_the_portal_binds_only_to_the_users_own_account_and_within_the_allowance(org, wiki, ldap, binds):
+    options = LdapOptions((ldap.tls,), bind_name="cn=service,dc=example", base="dc=example", timeout_s=30)
+    passwords = Passwords(Directories([options], [LdapAccess(ldap.ca_file, SERVICE_PASSWORD)]), org.role("portal"))
+    await org.add("alice@example.test", token=False)  # the email address of asmith
+    await wiki.password("asmith", "guess")
+    for user, total in (("alice@example.test", 1), ("asmith", 4)):
+        session = await org.session_by_link(user)
+        for _ in range(4):
+            assert await passwords.refusal(user, "guess", session=session)
+        assert len(binds) == total, LET_IN

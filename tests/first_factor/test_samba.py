@@ -17,6 +17,7 @@ from tests.connectors.directory.test_hidden import COMPATIBLE, Connector, binary
 from tests.end_to_end.running import SECRET_BYTES, Cluster, code
 from tests.first_factor.wiki import Wiki, is_in, says
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
+from watchword.v1.settings_pb2 import Settings
 
 __all__ = ["domain"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
@@ -42,7 +43,7 @@ async def test_two_hundred_wrong_passwords_do_not_lock_the_account(domain, tmp_p
         cluster = stack.enter_context(closing(Cluster.start(tmp_path / "cluster")))
         site = Site(cluster, tmp_path, "ad", samba.READER_PASSWORD)
         await site.sync(site.configured(active_directory(domain)))
-        clients = [await stack.enter_async_context(cluster.client(60, node)) for node in (1, 2, 3)]
+        clients = [await stack.enter_async_context(cluster.client(30, node)) for node in (1, 2, 3)]
         await clients[0].add_token(USER, TOKEN_TYPE_HOTP, secret=SECRET_BYTES)
         wikis = [wiki_of(tmp_path, each, domain) for each in clients]
         for counter, name in enumerate(SPELLINGS):
@@ -67,6 +68,7 @@ async def test_two_hundred_wrong_passwords_do_not_lock_the_account(domain, tmp_p
 async def test_the_state_of_the_account_counts_before_the_next_synchronization(domain, org, tmp_path):
     await Connector(org, tmp_path, samba.READER_PASSWORD, active_directory(domain)).sync()
     device, _ = await org.add_passkey(await org.session_by_link(USER))
+    await org.operator.set_settings(Settings(directory_lockout_threshold=100))  # so that each guess reaches Samba
     wiki = wiki_of(tmp_path, org.frontend, domain)
     domain.change(modification(ANNA, "pwdLastSet", "0"))
     assert says(await wiki.password("anna", PASSWORD), pages.PASSWORD_EXPIRED)
@@ -76,6 +78,8 @@ async def test_the_state_of_the_account_counts_before_the_next_synchronization(d
         assert is_in(await wiki.passkey(device))
         domain.change(modification(ANNA, attribute, barred))
         assert says(await wiki.passkey(device), pages.NOT_ENABLED)
+        assert says(await wiki.password("anna", PASSWORD), pages.NOT_ENABLED)
+        assert says(await wiki.password("anna", "a guess"), pages.WRONG)
         domain.change(modification(ANNA, attribute, usual))
     domain.change(modification(COMPATIBLE, "member"))  # hides the state from the service account
     assert says(await wiki.passkey(device), pages.NO_ANSWER)

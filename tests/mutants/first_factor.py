@@ -7,6 +7,7 @@ from cluster.state.sessions import portal_sign_ins
 from cluster.state.sign_in import failure_budget
 from cluster.state.site import upgrades
 from frontends.password.directory import Directory
+from frontends.portal.password import Passwords
 from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_flow import SignInFlow as Flow
 from frontends.web.sign_in_page import SignInPage
@@ -37,6 +38,7 @@ _TRUST = "flow", "a_passkey_that_one_proof_has_added_needs_approval"
 _METHOD = "flow", "a_passkey_that_is_not_allowed_here_earns_only_a_try"
 _EXISTS = "flow", "refusals_do_not_reveal_who_exists"
 _CALL = "flow", "two_browsers_with_the_same_request_do_not_share_a_call"
+_OWN = "flow", "the_portal_binds_only_to_the_users_own_account_and_within_the_allowance"
 _PARTS = "allowance", "each_source_keeps_its_part"
 _SEQUENCE = "allowance", "no_sequence_of_tries_reaches_the_threshold"
 _PORTAL = "allowance", "the_portal_shares_the_allowance_under_any_name"
@@ -46,6 +48,8 @@ _WAIT = "site", "new_options_wait_for_every_machine"
 # fmt: off
 MUTANTS = (
     _row("repeated_form_is_free", Flow._check, "uuid4().hex", "password.encode().hex()", _BINDS),
+    _row("repeated_portal_form_is_free", Passwords.refusal, "uuid4().hex", "user", _OWN),
+    _row("portal_binds_to_others", Passwords.refusal, "_is_name(user, account.name)", "True", _OWN),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
     _row("passes_with_the_name", Flow._finished, "if not stands", "if False", _NAME),
     _row("enrolls_the_next_user", SignInPage._set_up, "await self.first_factor_stands(step.question)", "True", _NAME),
@@ -69,7 +73,7 @@ MUTANTS = (
     _row("strangers_take_all", allowance.reserve, ">= for_unknown", ">= most", _PARTS),
     _row("no_try_for_passkey", allowance.reserve, "most -= 1", "pass", _PARTS),
     _row("strangers_forgiven", allowance._of_strangers, "each.source is Source.UNKNOWN", "False", _PARTS),
-    _row("others_passkey", deciding.reserve_password_try, "or command.passkey_user not", "and 0 not", _PARTS),
+    _row("others_passkey", deciding.reserve_password_try, "or command.passkey_user not", "or user_id not", _PARTS),
     _row("familiar_needs_budget", failure_budget.note_address, ">= ALWAYS_NOTED_SINCE", "< 0", _PARTS),
     _row("portal_apart", portal_sign_ins._reserve_password, ">= allowance.SINCE", "< 0", _PORTAL),
     _row("tries_per_spelling", allowance.holder_of, "names = owners", "names = [user_id]", _PORTAL),

@@ -12,7 +12,7 @@ from frontends.portal import phone_sign_in
 from frontends.web.pages import TEMPLATES
 from tests.chromium import chromium
 from tests.console.fake import FakeConsoleCluster
-from tests.oidc.flow import Flow
+from tests.oidc.flow import TABLES, Flow
 from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
 from tests.portal.test_portal import Visitor
 from tests.web.accessibility import LOOKS, keyboard_problems, problems_of
@@ -168,6 +168,8 @@ def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         give_the_console_a_password(tmp_path)
         flow = Flow.of(tmp_path)
         flow.authorize(without=("login_hint",))
+        complete = "pins = true" + TABLES.replace('id = "wiki"', 'id = "wiki"\nfirst_factor = "directory"')
+        Flow.of(tmp_path, complete).authorize()
     services = {service: TEMPLATES / service / "pages" for service in ("portal", "web", "entra", "oidc")}
     there = {f"{service}/pages/{each.name}" for service, folder in services.items() for each in folder.iterdir()}
     assert seen.templates >= {each for each in there if Path(each).stem not in SHARED} - {"web/pages/sign-in.html"}
