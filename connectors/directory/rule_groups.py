@@ -3,9 +3,10 @@
 The cluster stores these memberships apart from its users, so the items need not select the groups.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
+from cluster.state.users.fields import POSSIBLY, POSSIBLY_SINCE
 from connectors.directory.cluster import known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
@@ -41,8 +42,13 @@ async def wanted_groups(client: Client, lease: str) -> GetWantedGroupsResponse |
         return None
 
 
-async def follow_groups(client: Client, configuration: Configuration, lease: HeldLease) -> None:
-    """Store the members of each group that a rule names. A group that can't be read keeps its last members."""
+async def follow_groups(
+    client: Client, configuration: Configuration, lease: HeldLease, new_users: Collection[str] = ()
+) -> None:
+    """Store the members of each group that a rule names. A group that can't be read keeps its last members.
+
+    `new_users` are about to be added. The last members say nothing about them, so they are possibly in such a group.
+    """
     wanted = await wanted_groups(client, lease.name)
     if wanted is None:
         return
@@ -58,6 +64,11 @@ async def follow_groups(client: Client, configuration: Configuration, lease: Hel
         if desired != stored:
             users = {each.id: each.user_id for each in await known_users(client, lease.name)}
             desired = memberships_of(found, stored, attribute, users)
+        unread = {name for name, each in before.items() if each.exists and _is_unread(found.get(name))}
+        for name in new_users if unread else ():
+            desired[name] = _settled({*desired.get(name, ()), *(POSSIBLY + each for each in unread)})
+        if desired != stored and (await client.get_status()).command_version < POSSIBLY_SINCE:
+            desired = {name: own.intersection(found) for name, own in desired.items()}
         changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
         await client.put_memberships(lease.name, lease.epoch, changed)
     await client.report_groups(lease.name, lease.epoch, _report(found, before))
@@ -68,22 +79,27 @@ def memberships_of(
 ) -> dict[str, frozenset[str]]:
     """The groups of each account. `users` has the names of the synchronized users, by the ids of their entries.
 
-    An entry that only has the same name as a user gives that user no group.
+    An entry that only has the same name as a user gives that user no group. But it may be the user's account with a
+    new id, so a user who was in its group possibly still is.
     """
-    unread = {name for name, members in found.items() if _is_unread(members)}
+    unread = {mark + name for name, members in found.items() if _is_unread(members) for mark in ("", POSSIBLY)}
     groups = {account: set(own & unread) for account, own in stored.items()}
     owners = {name: entry_id for entry_id, name in users.items()}
     for group, members in found.items():
         for entry in members.entries if isinstance(members, GroupMembers) else ():
             # A renamed user has the former name until the rename is applied.
             for name in {normalised_name(entry.first(attribute).strip()), users.get(entry.id, "")}:
-                if (
-                    0 < len(name.encode()) <= NAME_BYTES_MAX
-                    and is_visible(name)
-                    and owners.get(name, entry.id) == entry.id
-                ):
+                if owners.get(name, entry.id) != entry.id:
+                    if {group, POSSIBLY + group}.intersection(stored.get(name, ())):
+                        groups[name].add(POSSIBLY + group)
+                elif 0 < len(name.encode()) <= NAME_BYTES_MAX and is_visible(name):
                     groups.setdefault(name, set()).add(group)
-    return {account: frozenset(own) for account, own in groups.items() if own}
+    return {account: _settled(own) for account, own in groups.items() if own}
+
+
+def _settled(groups: set[str]) -> frozenset[str]:
+    """Drop the possible memberships that are also certain."""
+    return frozenset(groups - {POSSIBLY + each for each in groups})
 
 
 def _is_unread(members: Found) -> bool:

@@ -175,7 +175,7 @@ class Run:
         approved = connector.approved if connector else ""
         memory = msgspec.structs.replace(memory, begun_ms=now_ms())
         try:
-            await follow_groups(self._client, self._configuration, self._lease)  # first, so that new users have theirs
+            await follow_groups(self._client, self._configuration, self._lease)  # even if the rest fails or waits
             full = full or by_names or is_full(memory, options, memory.begun_ms)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
             waiting = required_approval(
@@ -207,9 +207,10 @@ class Run:
 
         first = [each for each in changes if each.action is not Action.ADD]
         refused = await apply(self._client, self._lease, first, partial(progress, 0))
-        if any(each.former_user_id or each.former_id or each.action is Action.REMOVE for each in first):
-            await follow_groups(self._client, self._configuration, self._lease)  # a freed name's next holder has theirs
         added = [each for each in changes if each.action is Action.ADD]
+        # An account may be newer than the groups that were read, or its name may have been another user's until now.
+        if added or any(each.former_user_id or each.former_id for each in first):
+            await follow_groups(self._client, self._configuration, self._lease, [each.user_id for each in added])
         return refused + await apply(self._client, self._lease, added, partial(progress, len(first)))
 
     def _after(self, memory: Memory, compared: Comparison) -> Memory:

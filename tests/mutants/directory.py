@@ -1,5 +1,7 @@
 """Mutants for what a directory hides, and for the commands that set up and check its connection."""
 
+from cluster.state.rules import memberships
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site import directories
 from connectors.directory import active_directory, domain_groups, groups, plan, reading, rule_groups, run, run_state
 from connectors.mail import configuration
@@ -34,7 +36,14 @@ MUTANTS = (
          ("hidden-leaves", run.compare, "each.id not in undecided", "True", "hidden member has left"),
          ("hidden-known", rule_groups._report, "last.known and not is_new", "True", "unread group is known")),
     *_of("a new user has groups at once", f"{HIDDEN}the_next_holder_of_a_name_has_groups_after_one_run",
-         ("next-holder-groups", run.Run._apply, "each.action is Action.REMOVE", "False", "has no groups")),
+         ("next-holder-groups", run.Run._apply, "if added or", "if", "has no groups")),
+    *_of(UNKNOWN, f"{HIDDEN}a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member",
+         ("possibly-new", rule_groups.follow_groups, "if unread else", "if False else", "unknown was allowed"),
+         ("possibly-kept", rule_groups.memberships_of, '("", POSSIBLY)', '("",)', "unknown was allowed"),
+         ("possibly-denied", memberships.unknown_for, "index.for_groups(possible)", "0", "unknown was allowed"),
+         ("possibly-protected", SourcedGroup.membership, "POSSIBLY + self.name", "None", "unknown was allowed")),
+    *_of(UNKNOWN, "rules/test_groups.py::test_a_member_whose_entry_has_a_new_id_may_still_be_one",
+         ("possibly-moved", rule_groups.memberships_of, "stored.get(name, ())", "()", "unknown was allowed")),
     *_of("rules wait for every directory in use", f"{FROM_SITE}new_rules_do_not_wait_for_a_removed_directory",
          ("retire-by-hand", directories.retire_others, "lease.holder.startswith(SERVICE)", "True", "wrong director")),
     *_of("a command works on the profile's cluster", f"{FROM_SITE}mail_and_entra_commands_need_no_file",

@@ -235,7 +235,7 @@ RULES = (
     _row(
         "groups_of_any_directory",
         LIST,
-        _always(memberships.groups_of, 'details.source in ("", lease)'),
+        _always(memberships._stored, 'details.source in ("", lease)'),
         "groups:the_groups_of_another",
     ),
     _row(

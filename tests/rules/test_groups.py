@@ -58,6 +58,13 @@ def test_an_entry_with_the_name_of_another_user_gives_that_user_no_group() -> No
     assert memberships_of(found, {}, ["uid"], users) == {"ben": {"vpn"}, "benjamin": {"vpn"}}
 
 
+def test_a_member_whose_entry_has_a_new_id_may_still_be_one() -> None:
+    found = {"vpn": GroupMembers([Entry("new", {"uid": ("anna",)})])}
+    stored = memberships_of(found, {"anna": frozenset({"vpn"})}, ["uid"], {"old": "anna"})
+    assert memberships_of(found, stored, ["uid"], {"old": "anna"}) == {"anna": {"POSSIBLY vpn"}}, "unknown was allowed"
+    assert memberships_of(found, stored, ["uid"], {"new": "anna"}) == {"anna": {"vpn"}}
+
+
 async def test_the_groups_of_another_directory_do_not_count(org: Organization) -> None:
     connector = org.role("connector")
     for name in ("own", "other"):

@@ -3,6 +3,7 @@
 Memberships are stored apart from users. So they add no user, and change no RADIUS attribute.
 """
 
+from collections.abc import Iterator
 from functools import lru_cache
 
 from cluster.state.clients.leases import check_lease
@@ -26,23 +27,28 @@ from cluster.state.rules.records import (
 )
 from cluster.state.site.records import NEEDS
 from cluster.state.users import group_methods
-from cluster.state.users.records import NOBODY, USER_DETAILS
+from cluster.state.users.fields import POSSIBLY, POSSIBLY_SINCE
+from cluster.state.users.records import NOBODY, USER_DETAILS, UserDetails
 
 
 def groups_of(reads: Reads, key: bytes) -> list[str]:
-    """The folded names of a user's groups. For a user from one directory, the groups of another don't count."""
+    """The folded names of a user's groups."""
     details = reads.read(USER_DETAILS, key) or NOBODY
     found = (
         [folded(name) for name in group_methods.groups_of(details)] if details.group or details.further_groups else []
     )
+    return found + [each for each in _stored(reads, key, details) if not each.startswith(POSSIBLY)]
+
+
+def _stored(reads: Reads, key: bytes, details: UserDetails) -> Iterator[str]:
+    """For a user from one directory, the groups of another don't count."""
     for lease, groups in reads.read(MEMBERSHIPS, key) or ():
         if details.source in ("", lease) or reads.packed(DIRECTORY_REPORTS, details.source.encode()) is None:
-            found += groups
-    return found
+            yield from groups
 
 
 def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
-    """The rules that name a group which the user's directory has not read yet. It may include rules without groups."""
+    """The rules that name a group which has not been read for this user yet. It may include rules without groups."""
     if command_version_of(reads) < EXTENDED_SINCE:
         return 0
     packed = ((lease, reads.packed(DIRECTORY_REPORTS, lease)) for lease in reads.keys(DIRECTORY_REPORTS))
@@ -52,7 +58,9 @@ def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
         if not reports:
             return index.for_groups(index.groups.named)
         in_use = [max(reports, key=reports.__getitem__)]  # the site's connector is down, and its last report counts
-    found, source = 0, (reads.read(USER_DETAILS, key) or NOBODY).source
+    details = reads.read(USER_DETAILS, key) or NOBODY
+    possible = (each.removeprefix(POSSIBLY) for each in _stored(reads, key, details) if each.startswith(POSSIBLY))
+    found, source = index.for_groups(possible), details.source
     for lease in in_use:
         if source == lease or source not in reports:
             found |= reports[lease][1]
@@ -94,12 +102,13 @@ def put_memberships(transaction: Transaction, command: PutMemberships, context: 
     check_lease(transaction, command.lease, command.epoch, context)
     if len(command.accounts) > MEMBERSHIPS_PUT_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "accounts")
+    mark = POSSIBLY if context.command_version >= POSSIBLY_SINCE else ""
     for name, groups in command.accounts:
         key = name.encode()
         if (
             not is_user_id(key)
             or len(groups) > 2 * GROUPS_MAX
-            or not all(is_group(each, context.command_version) for each in groups)
+            or not all(is_group(each.removeprefix(mark), context.command_version) for each in groups)
         ):
             raise Refused(Code.INVALID_ARGUMENT, "accounts")
         others = [each for each in transaction.read(MEMBERSHIPS, key) or () if each[0] != command.lease]

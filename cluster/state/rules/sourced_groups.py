@@ -11,6 +11,7 @@ from cluster.state.core.context import Reads
 from cluster.state.rules.deciding import folded
 from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS, GroupReport
 from cluster.state.users import group_methods
+from cluster.state.users.fields import POSSIBLY
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
 LOCAL: Final = "local"
@@ -19,7 +20,7 @@ LOCAL: Final = "local"
 class Membership(Enum):
     YES = auto()
     NO = auto()
-    UNKNOWN = auto()  # the directory has not read the group yet, or has not found it
+    UNKNOWN = auto()  # the directory has not read the group for this user yet, or has not found it
 
 
 class SourcedGroup(NamedTuple):
@@ -62,6 +63,8 @@ class SourcedGroup(NamedTuple):
         else:
             stored = reads.read(MEMBERSHIPS, user_id.encode())
             names = dict(stored or ()).get(self.source, ())
+        if POSSIBLY + self.name in names:
+            return Membership.UNKNOWN
         return Membership.YES if self.name in names else Membership.NO
 
 

@@ -42,6 +42,9 @@ class Method(IntEnum):
 
 
 BY_PHONE_NUMBER: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE})
+# In a directory's memberships, this precedes a group that an account may be in. Groups' own names have no capitals.
+POSSIBLY: Final = "POSSIBLY "
+POSSIBLY_SINCE: Final = 8  # the command version
 
 # Converts the text in a command to the stored value. It returns None if the text is not allowed.
 Parser = Callable[[str], Any]

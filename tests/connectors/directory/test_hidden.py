@@ -7,6 +7,7 @@ from contextlib import closing
 import pytest
 
 from cluster.services.problems.services import of_state
+from cluster.state.rules.sourced_groups import SourcedGroup
 from connectors.directory.active_directory import entry_of
 from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
@@ -152,6 +153,37 @@ async def test_the_next_holder_of_a_name_has_groups_after_one_run(tmp_path):
             slapd.change(f"dn: uid=anna,{PEOPLE}\nchangetype: delete\n\n{examples.entry('anna')}")
             assert done(await connector.sync()) == {"remove": ["anna"], "add": ["anna"]}
             assert await connector.members() == {"anna"}, "the new user has no groups"
+
+
+async def test_a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member(tmp_path):
+    async def standing(name):
+        kinds = [(await org.assess(name, application)).kind for application in ("wiki", "vpn")]
+        return SourcedGroup.of("directory:staff").membership(org.node.state, name).name, *kinds
+
+    staff = f"cn=staff,{GROUPS}"
+    entries = [
+        *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
+        *map(examples.entry, ("anna", "berta")),
+        ldif(staff, "groupOfNames", member=f"uid=anna,{PEOPLE}"),
+        ldif(f"cn=unix,{GROUPS}", "posixGroup", gidNumber="1"),
+    ]
+    with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
+        async with organization(tmp_path) as org:
+            text = examples.ldap(slapd) + '[[items]]\nname = "all"\nfilter = "(uid=*)"'
+            connector = Connector(org, tmp_path, openldap.READER_PASSWORD, text)
+            skip = rule('groups = ["staff"]', 'applications = ["vpn"]', 'action = "skip"', name="Two")
+            await org.apply(rule('groups = ["staff"]', 'applications = ["wiki"]', 'action = "deny"') + skip)
+            await connector.sync()
+            slapd.change(modification(staff, "description", "hidden"))
+            slapd.change(f"dn: uid=anna,{PEOPLE}\nchangetype: modrdn\nnewrdn: uid=anne\ndeleteoldrdn: 1\n")
+            slapd.change(examples.entry("anna"))
+            for _ in range(2):
+                await connector.sync()
+                assert await standing("anna") == ("UNKNOWN", "DENY", "NO_FACTOR"), "unknown was allowed"
+            assert await standing("berta") == ("NO", "NO_FACTOR", "NO_FACTOR")
+            slapd.change(modification(staff, "description"))
+            await connector.sync()
+            assert await standing("anna") == ("YES", "DENY", "ACCEPT")
 
 
 def test_a_global_catalog_has_no_expiry_dates():
