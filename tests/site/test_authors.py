@@ -9,7 +9,7 @@ from tests.rules.conftest import org
 from tests.site.test_console_origin import operator_with_passkey
 from tests.state.fixtures import reloaded
 from tests.state.site import needs_of
-from watchword.errors import FailedPrecondition
+from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.site_pb2 import EditableApplication
 
 __all__ = ["org"]  # the fixture
@@ -101,3 +101,15 @@ async def test_revert_leaves_what_a_certificate_has_replaced_since(org, console)
     await org.apply(FOR_BEN)
     assert not (await org.operator.get_site(1)).HasField("kept"), "a replaced value would come back"
     assert not any(leaked in packed for _, _, packed in org.node.state.records())
+
+
+async def test_revert_restores_pasted_text_that_an_earlier_release_stored(org, console, monkeypatch):
+    pasted = BACKUPS.replace("srv/", "srv/our\u00a0")
+    with pytest.raises(InvalidArgument, match="exact TOML"):
+        await org.manage(pasted)
+    with monkeypatch.context() as earlier:
+        earlier.setattr("cluster.services.site.site.check_repaired", lambda _: None)
+        await org.manage(pasted)
+    await console.replace_rules(PLANTED, 0)
+    assert await org.command("site", "revert", "2") == 0, "it can't be undone"
+    assert not org.node.state.access_rules.rules

@@ -81,7 +81,7 @@ def warn_without_password(text: str, output: Output, only: str = "") -> None:
 
 async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevision | None = None) -> int:
     """Validate a site file, generate the keys that it needs, and store it as the next revision. Returns its number."""
-    text = texts.repaired(text)
+    text = texts.repaired(text) if kept is None else text  # the cluster restores only the very same text
     tables = services.validated(text.encode())
     await check_new_options(client, text)
     for name in await check_secrets(client, tables, coming=kept.secrets if kept else ()):

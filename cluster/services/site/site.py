@@ -242,7 +242,8 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
     except Refused as refused:
         raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
     try:
-        if state.identity.command_version >= GUARDED_SINCE:  # the commands of release 0.3.0 send unrepaired text
+        # The commands of release 0.3.0 send unrepaired text, and a revert may bring such text back.
+        if state.identity.command_version >= GUARDED_SINCE and not isinstance(command, RevertSite):
             await asyncio.to_thread(check_repaired, after)
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
