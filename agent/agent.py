@@ -183,7 +183,7 @@ class Agent:
         try:
             return bool(self._good.revision and self._changed(await self._plans(delivery, self._client)))
         except SiteError:
-            return True
+            return bool(delivery.services)
 
     async def _run(self, delivery: Delivery) -> None:
         """Run the delivery, or else as much of the last good revision as it leaves."""

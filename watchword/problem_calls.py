@@ -46,7 +46,7 @@ class ProblemCalls(Calls):
             if isinstance(each, errors.NotAllowed):
                 raise each
         why = "no node has listed the site's problems, so there may be more: start the nodes, or finish their upgrade"
-        return messages.ListProblemsResponse(problems=[problems.warning("problems_unknown", why)])
+        return messages.ListProblemsResponse(problems=[problems.warning(problems.UNKNOWN, why)])
 
     async def acknowledge_problem(self, problem_id: str, days: int, *, request_id: str | None = None) -> None:
         """Declare a warning as intended for so many days; 0 withdraws that. See `watchword.problems.id_of`."""

@@ -22,6 +22,7 @@ Answers = Mapping[str, GetStatusResponse | WatchwordError]  # by endpoint
 
 NO_QUORUM: Final = "no_quorum"
 NODE_AWAY: Final = "node_away"
+UNKNOWN: Final = "problems_unknown"
 MACHINE_PROBLEMS_MAX: Final = 32  # in an agent's report
 ARCHIVE_LAGS_MS: Final = 10 * 60_000
 

@@ -25,7 +25,7 @@ from connectors.reporting import reporting
 from connectors.syslog.trail import Place, Trail
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
-from watchword.problems import NO_QUORUM, NODE_AWAY, id_of, line_of, needs_attention, severity_of
+from watchword.problems import NO_QUORUM, NODE_AWAY, UNKNOWN, id_of, line_of, needs_attention, severity_of
 from watchword.v1.events_pb2 import EventGap
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.problems_pb2 import SiteProblem
@@ -36,7 +36,6 @@ CHECKS_PER_COLLECTION: Final = 6
 FAILURES_MAX: Final = 6  # attempts in a row on every channel; then another machine may try
 STORED_BYTES_MAX: Final = 32 * 1024  # the limit of PutConnector
 SILENCES: Final = frozenset({NODE_AWAY, "machine_silent"})  # these problems hide a machine's other problems
-UNKNOWN: Final = "problems_unknown"
 
 
 async def run(configuration: Configuration, log: FilteringBoundLogger) -> NoReturn:

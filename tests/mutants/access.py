@@ -1,9 +1,11 @@
 """Mutants for the declarations of commands, protected groups, helpdesk scopes, and the limits of agents."""
 
-from cluster.services.site.agents import AgentCalls
+from cluster.services.problems import calls, listing
+from cluster.services.site import agents
 from cluster.state.clients import leases
 from cluster.state.core import vocabulary
 from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.site import machines
 from cluster.state.staff import scopes
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -24,6 +26,11 @@ _LEASE = f"{_STATE}only_a_machine_that_orders_certificates_holds_their_lease", "
 _OLD_NODE = f"{_CALLS}no_scope_is_sent_to_a_cluster_that_would_ignore_it", "the scope was sent"
 _FAILOVER = f"{_CALLS}a_failover_lists_and_repeats_withdrawn_services_scopes_and_protection", "not listed"
 _REPORT = f"{_CALLS}an_agent_reports_no_program_of_another_service", "another service was reported"
+_AGENT = "tests/site/test_agent_reports.py::test_"
+_OTHERS = f"{_AGENT}an_agent_reports_nothing_about_other_services", "another service was reported"
+_HIDES = f"{_AGENT}an_agent_hides_no_problem", "a problem was hidden"
+_HOLDS = f"{_AGENT}a_failure_holds_back_only_machines_that_share_a_service", "another service was held back"
+_TURN = f"{_AGENT}a_machine_without_services_delays_no_restart", "DID NOT RAISE"
 
 MUTANTS = tuple(
     Mutant(f"access-{name}", GUARDS, editing(function, old, new), Test(test), complaint)
@@ -39,7 +46,15 @@ MUTANTS = tuple(
         ("namesakes", scopes._check_unprotected, "*resolver.namesakes(reads, user_id)", "", _SPELLING),
         ("stock", scopes.check, "(users and all", "(all", _STOCK),
         ("renewal", leases._check_machine, "name == RENEWAL", "False", _LEASE),
-        ("report", AgentCalls.ReportMachine, "allowed >= set(each.services)", "True", _REPORT),
+        ("report", agents._within_services, "allowed >= set(each.services)", "True", _REPORT),
+        ("program-name", agents._within_services, "each.name not in others", "True", _OTHERS),
+        ("connection", agents._within_services, "each.program not in others", "True", _OTHERS),
+        ("certificate", agents._within_services, "if has_pages and", "if", _OTHERS),
+        ("console-host", agents._within_services, "each.host != other_host", "True", _OTHERS),
+        ("replaced-problem", listing.all_problems, "found += completed", "found[:0] = completed", _HIDES),
+        ("unknown-problems", calls.SiteWithProblems.ReportProblems, "each.name != UNKNOWN", "True", _HIDES),
+        ("held", machines.held_by, ".intersection(", ".union(", _HOLDS),
+        ("turn", leases._check_machine, "name == TURN", "False", _TURN),
         ("old-node", ScopeCalls._scope, "if groups:", "if False:", _OLD_NODE),
         ("withdrawn", revocations._machines, "elif there and", "elif False and", _FAILOVER),
     )

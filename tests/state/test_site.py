@@ -317,7 +317,7 @@ def test_a_node_does_not_enroll_its_removed_machine_until_an_operator_has(site: 
 
 
 def test_a_failed_change_holds_the_other_machines_until_the_next_change(site: Site) -> None:
-    agent = site.add_machine("one")
+    agent, _ = site.add_machine("one"), site.add_machine("two")
     site.run(ReportMachine(MachineReport(site.changed_ms, problem="the port is in use")), client=agent)
     assert [machines.held_by(site.state, name) for name in ("one", "two")] == ["", "one"]
     site.activate()

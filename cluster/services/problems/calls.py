@@ -19,7 +19,7 @@ from cluster.state.site.commands import AcknowledgeProblem
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import PROBLEM_BYTES_MAX, REVISIONS, Parts
 from watchword.machines import is_silent
-from watchword.problems import MACHINE_PROBLEMS_MAX, notice, of_node, warning
+from watchword.problems import MACHINE_PROBLEMS_MAX, UNKNOWN, notice, of_node, warning
 from watchword.v1 import problems_pb2 as messages
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
@@ -78,7 +78,8 @@ class SiteWithProblems(SiteService):
         name = self._machine()
         if len(request.problems) > MACHINE_PROBLEMS_MAX:
             raise invalid("problems", f"must have at most {MACHINE_PROBLEMS_MAX} entries")
-        self._reported[name] = [_checked(each, name) for each in request.problems]
+        # While UNKNOWN is listed, alerts take no problem for resolved, and so miss its return.
+        self._reported[name] = [_checked(each, name) for each in request.problems if each.name != UNKNOWN]
         await self._read_file()
         node = self._source.cluster_status().node
         return messages.ReportProblemsResponse(problems=of_node(node) if node.id == name else ())

@@ -29,7 +29,6 @@ def all_problems(
     """`reported` has what the machines' agents have told this node, and `of_file` what it has read in the site file."""
     created_ms = state.identity.created_ms
     found = [
-        *completed({status.node.address: status}, reported),
         *nodes.of_status(status, created_ms, now_ms),
         *site.of_site(machines),
         *of_file,
@@ -42,6 +41,8 @@ def all_problems(
     for key in tuple(state.keys(ROLES)):
         yield
         found += services.of_client(state, key.decode(), now_ms)
+    # The first problem with an ID counts, so an agent can't replace what the node has found about its machine.
+    found += completed({status.node.address: status}, reported)
     acknowledgments = [
         Acknowledgment(id=key, at_ms=each.at_ms, until_ms=each.until_ms) for key, each in in_effect(state, now_ms)
     ]

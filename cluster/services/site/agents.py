@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable, Sequence
 from hashlib import sha256
 from typing import Any, Final, TypeAlias
+from urllib.parse import urlsplit
 
 from grpc import aio
 from msgspec.structs import asdict, replace
@@ -23,9 +24,10 @@ from cluster.state.clients.certificates import serial_of
 from cluster.state.core.names import MACHINE, client_prefix
 from cluster.state.core.results import Refused
 from cluster.state.members.records import MEMBERS
-from cluster.state.site import machines, revisions
+from cluster.state.site import console_origin, machines, revisions
 from cluster.state.site.commands import AddMachine, DeliverSecrets, IssueToMachine, ReportMachine, StoreCertificate
 from cluster.state.site.contents import content_of
+from cluster.state.site.declarations import SERVICES
 from cluster.state.site.records import (
     ISSUED_BYTES_MAX,
     MACHINE_REPORTS,
@@ -145,10 +147,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
     async def ReportMachine(
         self, request: messages.ReportMachineRequest, context: Context
     ) -> messages.ReportMachineResponse:
-        report, machine = _report(request.report), self._gateway.state.read(MACHINES, self._machine().encode())
-        # Programs of other services are left out, not refused: a withdrawn service runs until the agent has stopped it.
-        allowed = set(machine.services if machine else ())
-        report = replace(report, programs=tuple(each for each in report.programs if allowed >= set(each.services)))
+        report = _within_services(self._gateway.state, self._machine(), _report(request.report))
         if report != self._gateway.state.read(MACHINE_REPORTS, self._machine().encode()):
             await self._gateway.change(ReportMachine(report), request.request_id, context)
         return messages.ReportMachineResponse()
@@ -173,6 +172,21 @@ def machine_certificate(
     terms = Terms(identity, serial_of(identity, request_id, sha256(key).digest()), now_ms, until_ms)
     return messages.MachineCertificate(
         certificate_chain=authority.sign_client(issuing, key, terms), root_certificate=issuing.root_certificate
+    )
+
+
+def _within_services(state: State, name: str, report: MachineReport) -> MachineReport:
+    """Leave out what concerns other services. It is not refused: a withdrawn service runs until the agent stops it."""
+    machine = state.read(MACHINES, name.encode())
+    allowed = set(machine.services if machine else ())
+    has_pages = any(SERVICES[each].command == "web" for each in allowed)
+    others = (SERVICES.keys() - allowed) | (set() if has_pages else {"haproxy"})
+    other_host = urlsplit(console_origin.url_of(state) or "").hostname if "console" in others else None
+    return replace(
+        report,
+        programs=tuple(each for each in report.programs if allowed >= set(each.services) and each.name not in others),
+        connections=tuple(each for each in report.connections if each.program not in others),
+        certificates=tuple(each for each in report.certificates if has_pages and each.host != other_host),
     )
 
 

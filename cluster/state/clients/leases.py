@@ -72,7 +72,14 @@ def _check_role(name: str, context: Context) -> None:
 
 
 def _check_machine(reads: Reads, name: str, context: Context) -> None:
-    """Only a machine that orders certificates may make the others wait for it. PERMISSION_DENIED: `machine`."""
+    """Only a machine that restarts services or orders certificates may make the others wait for it.
+
+    FAILED_PRECONDITION: `lease_role`, after which an agent goes on without its turn. PERMISSION_DENIED: `machine`.
+    """
+    if name == TURN and context.command_version >= MACHINES_SINCE:
+        machine = machines.machine_of(reads, context.client_short)
+        if machine is None or not machine.services:
+            raise Refused(Code.FAILED_PRECONDITION, "lease_role")
     if name == RENEWAL and context.command_version >= MACHINES_SINCE:
         readable = machines.secrets_of(reads, machines.name_of_agent(reads, context.client_short))
         if not any(account in readable for _, account in ISSUED.values()):

@@ -94,11 +94,12 @@ def secrets_of(reads: Reads, name: str) -> list[str]:
 
 
 def held_by(reads: Reads, name: str) -> str:
-    """Another machine on which the latest change has failed, so that this one must not take it; or ""."""
+    """A machine that shares a service with this one, and has failed to take the latest change; or ""."""
     changed_ms = revisions.head_of(reads).changed_ms
     for key in reads.keys(MACHINE_REPORTS):
         report = reads.read(MACHINE_REPORTS, key)
-        if report and report.problem and report.changed_ms == changed_ms and key != name.encode():
+        has_failed = report and report.problem and report.changed_ms == changed_ms and key != name.encode()
+        if has_failed and set(services_of(reads, name)).intersection(services_of(reads, key.decode())):
             return key.decode()
     return ""
 
