@@ -12,7 +12,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from tools.output import ExitCode, Output, command_line
-from tools.short_names import ShortNames, completed
+from tools.short_names import NOT_LOOKED_UP, ShortNames, completed
 from tools.words import name_user
 from watchword.errors import AlreadyExists, NotFound, ProfileError
 from watchword.profile import Profile, load_profile
@@ -241,11 +241,13 @@ def command(
             before = context.obj if isinstance(context.obj, Common) else Common()
             common = before.then(given.pop("profile"), given.pop("as_json"), given.pop("verbose"))
             session = Session(common, wide=given.pop("wide", False))
+            names: list[str] | None = []
             if (user := given.get("user")) and not is_decision:
                 names = completed(
                     [user] if isinstance(user, str) else user, short_names, session.client, session.output
                 )
-                given["user"] = names[0] if isinstance(user, str) else names
+                if names is not None:
+                    given["user"] = names[0] if isinstance(user, str) else names
             try:
                 code = function(session, **given)
                 if inspect.iscoroutine(code):
@@ -253,6 +255,9 @@ def command(
 
                     code = asyncio.run(code)
                 sys.stdout.flush()
+                # A change fails unless a user has the exact name, but a search would simply find nothing.
+                if names is None and short_names == "accept":
+                    print(NOT_LOOKED_UP, file=sys.stderr)
             except BrokenPipeError:
                 # The reader, such as `head`, has exited. Python would fail at shutdown if it still had output to flush.
                 os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -17,10 +17,13 @@ if TYPE_CHECKING:
 
 ShortNames = Literal["accept", "confirm", "never"]
 LOOKUP_S: Final = 3.0  # some commands work without a quorum, and should not wait long for one
+NOT_LOOKED_UP: Final = "warning: short names could not be looked up, so this answer is only for the exact name"
 
 
-def completed(names: Sequence[str], use: ShortNames, connect: Callable[..., "Client"], output: Output) -> list[str]:
-    """Replace each short name with its user's full name. Raises NotFound."""
+def completed(
+    names: Sequence[str], use: ShortNames, connect: Callable[..., "Client"], output: Output
+) -> list[str] | None:
+    """Replace each short name with its user's full name. None if the cluster can't tell. Raises NotFound."""
     short = [each for each in dict.fromkeys(names) if each not in ("", STANDARD_INPUT) and bare_name(each) == each]
     if not short or use == "never" or (use == "confirm" and not is_interactive()):
         return list(names)
@@ -33,7 +36,7 @@ def completed(names: Sequence[str], use: ShortNames, connect: Callable[..., "Cli
     try:
         found = asyncio.run(look_up())
     except WatchwordError:
-        return list(names)  # the command takes the names literally, and reports its own error
+        return None
     full = {name: _chosen(name, users, use, output) for name, users in zip(short, found, strict=True) if users}
     return [full.get(each, each) for each in names]
 

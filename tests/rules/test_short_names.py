@@ -9,6 +9,7 @@ import pytest
 from cluster.state.users.records import USERS
 from tests.rules.organization import Organization
 from tools.main import run
+from watchword.errors import NoQuorum
 
 BOB = "bob@corp.example"
 
@@ -60,3 +61,14 @@ async def test_the_list_combines_a_search_with_its_other_options(org: Organizati
     await org.operator.disable_user("olga@other.example")
     assert await listed("muller rob") == [BOB]
     assert await listed("example", "--state", "disabled", "--limit", "1") == ["olga@other.example"]
+
+
+async def test_an_answer_says_that_a_short_name_could_not_be_looked_up(org: Organization, monkeypatch, capsys) -> None:
+    async def fail(*_):
+        raise NoQuorum("there is no leader")
+
+    monkeypatch.setattr("watchword.client.Client.find_full_names", fail)
+    await org.command("rules", "explain", "bob", "--application", "wiki", "--json")
+    assert "only for the exact name" in capsys.readouterr().err
+    monkeypatch.setattr("sys.stdin", Terminal("y\n"))
+    assert await org.command("user", "disable", "bob") != 0
