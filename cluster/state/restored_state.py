@@ -25,6 +25,7 @@ from cluster.state.core import digest
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, Table
+from cluster.state.mail.records import LOCKOUT_NOTICES
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.records import (
     FAILOVER,
@@ -53,6 +54,7 @@ from cluster.state.sign_in.records import (
     Failures,
     RecoveryCodes,
 )
+from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
 from cluster.state.site.records import MACHINE_REPORTS, MACHINES
 from cluster.state.tokens.records import COUNTER_MAX, TOKENS, Token, TokenStatus, TokenType
 from factors.otp import step_at
@@ -196,6 +198,8 @@ class _Work:
             REQUESTS: self._request,
             CLIENTS: self._request_client,
         }
+        if self._earlier:  # these would silence warnings until the clock has caught up
+            self._tables |= {ACKNOWLEDGMENTS.name: _gone, LOCKOUT_NOTICES.name: _gone}
 
     def records(self) -> Iterator[Record]:
         for table, key, packed in self._state.records():

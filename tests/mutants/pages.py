@@ -1,6 +1,6 @@
 """Mutants for the guards of sealed pages, of devices that users add, and against wrong API keys."""
 
-from cluster.state.app import app_devices, approvals
+from cluster.state.app import app_devices, approvals, store_app
 from cluster.state.browsers import forgetting, rechecking
 from cluster.state.challenges import challenges
 from cluster.state.rules import enforcement
@@ -51,11 +51,15 @@ MUTANTS = (
          "wrong_codes_neither_end_nor_revive_a_sign_in"),
     _row("password_never_expires", SEALED, Question.dated, "self.asked_s or ", "",
          "no_button_extends_the_proof_of_the_password"),
+    _row("extended_page", SEALED, SignInPage.answer, "step.until_s > now_s + ASKED_S + VALID_S", "False",
+         "a_page_that_the_previous_release_has_extended_is_refused"),
     _row("unconfirmed_short_name", NAMES, short_names._chosen, ", False)", ", True)",
          "a_change_takes_a_short_name_only_after_a_confirmation"),
     _row("any_token", DEVICES, enforcement.counts_for, "token.added_with", "()", _PASSKEY),
     _row("second_device", DEVICES, provenance.of_session, ", *session.added_with", "", _PASSKEY),
     _row("any_activation", DEVICES, app_devices.issue_own_activation, _OF_SESSION, "()", _APP),
+    _row("any_store_app", DEVICES, store_app.enroll, "activation.added_with", "()",
+         "a_store_app_counts_only_if_its_activation_did"),
     _row("any_app_answers", DEVICES, approvals.take, "device=given.token_id", 'device=""', _APP),
     _row("any_number", DEVICES, own_details.confirm_own_phone, _OF_SESSION, "()", _PHONE),
     _row("any_phone_rings", DEVICES, challenges._begun, "raise Rejected(Reason.RULE_METHOD)", "pass", _PHONE),

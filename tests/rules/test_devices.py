@@ -5,8 +5,13 @@ import json
 import secrets
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicNumbers
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from cluster.services.app import store_app
+from cluster.state.app.records import ACTIVATIONS
 from cluster.state.challenges.records import CHALLENGES
+from cluster.state.core.expiring import MINUTE_BYTES
 from demo.telephones.passkey import FLAG, Browser
 from factors.otp import Algorithm, Otp, code_at
 from tests.app_phone import Phone
@@ -96,6 +101,17 @@ async def test_an_app_counts_only_if_its_activation_did(org: Organization, phish
     assert not await approves(weak), LET_IN
     assert await approves(issued)
     assert (await org.operator.list_approvals("anna"))[0].token_ids == [weak.device_id]
+
+
+async def test_a_store_app_counts_only_if_its_activation_did(org: Organization, phished: bytes) -> None:
+    code = (await org.role("portal").issue_own_activation(phished)).code
+    serial = store_app.serial_of(org.node.state.keys(ACTIVATIONS)[0][MINUTE_BYTES:])
+    key = RSAPublicNumbers(65_537, 2**store_app.KEY_BITS - 1).public_key()
+    await org.role("relay").enrol_phone(serial, code, key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo))
+    await limit_wiki(org, "app")
+    assert (await org.assess("anna", "wiki")).kind == "NO_FACTOR", LET_IN
+    await org.operator.approve_devices("anna", [serial])
+    assert (await org.assess("anna", "wiki")).kind == "SECOND_FACTOR"
 
 
 async def test_a_phone_number_counts_like_a_device(org: Organization, phished: bytes) -> None:

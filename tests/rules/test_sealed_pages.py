@@ -6,16 +6,22 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import httpx
+import msgspec
 import pytest
 
+from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.sign_in.records import CONTINUATIONS
+from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
+from frontends.web.sign_in_page import SignInPage
+from tests.node.test_codes_used_later import MEMBER
 from tests.oidc import flow
 from tests.oidc.test_pushed import CHECKED
 from tests.rules.organization import Organization
 from tests.rules.test_browsers import WEEK, block, delete_another_device, disable
-from tests.rules.test_enforcement import rule
+from tests.rules.test_enforcement import WIKI, rule
 from tests.web.entra import form_in
 from tests.web.in_process import BASE, OWN, web
+from watchword.browser_calls import SignIn
 from watchword.v1 import settings_pb2
 
 LET_IN = "it was let in"
@@ -123,3 +129,34 @@ async def test_no_button_extends_the_proof_of_the_password(org: Organization, wi
         assert page.status_code == 200
     org.node.now_ms += 60_000
     assert (await wiki.send(page, do=button)).status_code == 410, LET_IN
+
+
+async def test_a_page_that_the_previous_release_has_extended_is_refused(
+    org: Organization, wiki: Wiki, monkeypatch
+) -> None:
+    def sealed_for_a_day(page: SignInPage, step) -> str:
+        undated = msgspec.structs.replace(step.question, asked_s=0)
+        step = msgspec.structs.replace(step, question=undated, until_s=step.until_s + 86_400)
+        return page._site.forms.seal(f"{page._purpose} step", step, 86_400)
+
+    await org.add("new", token=False, mail="new@example.org")
+    with monkeypatch.context() as earlier:
+        earlier.setattr(SignInPage, "_sealed", sealed_for_a_day)
+        page = await wiki.arrive("new")
+    org.node.now_ms += 3_600_000
+    assert (await wiki.send(page, do="email")).status_code == 410, LET_IN
+
+
+async def test_a_restore_with_an_earlier_clock_keeps_no_user_out_and_no_warning_silent(org: Organization) -> None:
+    true_ms = org.node.now_ms
+    org.node.now_ms += 30 * 86_400_000
+    await org.add("anna")
+    await org.verify("anna", "wiki", "000000")
+    await delete_another_device(org)
+    await org.operator.acknowledge_problem("backups_off", 1)
+    successor = Successor(2, "02" * 16, "ab" * 16, MEMBER, true_ms)
+    org.node.state, _ = reincarnate(org.node.state, successor, Options(accept_earlier_clock=True))
+    org.node.now_ms = true_ms + 3_600_000
+    assert (await org.frontend.verify("anna", org.code("anna"), application="Wiki", access=WIKI)).accepted
+    assert await org.frontend.recheck_sign_in(SignIn("anna", WIKI, "Wiki"), "CODE", 0), "the user is kept out"
+    assert not org.node.state.keys(ACKNOWLEDGMENTS)

@@ -37,10 +37,11 @@ def recheck_sign_in(transaction: Transaction, command: RecheckSignIn, context: C
 def _is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, created_ms: int, now_ms: int) -> bool:
     """Whether the sign-in is among the user's recent attempts, and nothing was revoked after it."""
     key, earliest_ms = command.user_id.encode(), now_ms - RECHECK_WITHIN_MS
-    revoked_ms = max(created_ms, reads.read(REVOKED, key) or 0)
+    # After a restore with an earlier clock, these times may lie in the future.
+    revoked_ms = max(each if each <= now_ms else 0 for each in (created_ms, reads.read(REVOKED, key) or 0))
     if 0 < command.proved_ms < revoked_ms:
         return False
-    recent = [each for each in reads.read(ATTEMPTS, key) or () if each.at_ms >= max(earliest_ms, revoked_ms)]
+    recent = [each for each in reads.read(ATTEMPTS, key) or () if max(earliest_ms, revoked_ms) <= each.at_ms <= now_ms]
     for each in recent:
         # A change of the PIN is a sign-in and a revocation at once, whichever method came before it.
         is_meant = _method_of(reads, each) is command.method or each.at_ms == revoked_ms
