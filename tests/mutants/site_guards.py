@@ -11,6 +11,7 @@ from frontends.web import limits
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
+from tools.site import changes
 
 APART = "a machine with other pages can't open the console"
 UNDONE = "a certificate can undo a console's changes"
@@ -29,6 +30,12 @@ def _skipping(function, call):
 
 
 SITE_GUARDS = (
+    *_caught(
+        "staff keep their passkeys at console_url",
+        f"{_ORIGIN}console_url_must_be_in_the_domain_of_passkeys",
+        "another domain was accepted",
+        console_url_in_any_domain=editing(changes.settings_to_change, 'f".{domain}"', "domain"),
+    ),
     *_caught(
         APART,
         f"{_ORIGIN}a_challenge_works_only_for_the_service_that_asked",

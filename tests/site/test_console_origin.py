@@ -6,6 +6,7 @@ import pytest
 
 from agent.renewal import served_of
 from cluster.services.tokens import passkeys
+from cluster.state.settings.declarations import unsafe_settings
 from tests.rules.conftest import org
 from tests.site.documents import WHOLE, changed, delivery, needs, options_of, refusal
 from tests.site.test_browsers import ACME, BEHIND, TEMPORARY, behind_haproxy
@@ -99,6 +100,20 @@ async def test_an_upgraded_cluster_warns_and_names_the_machine(org, tmp_path, ca
     assert await named() == []
 
 
+async def test_machine_tighten_names_the_machines_and_closes_only_without_them(org, capsys):
+    await org.manage(SHARED, console=[], portal=[])
+    await org.machine("inside", "console", "portal")
+    await org.machine("dmz", "portal", "radius")
+    assert await org.command("machine", "tighten", "--json") == 1
+    affected = [{"name": "dmz", "services": ["portal"]}]
+    assert json.loads(capsys.readouterr().out) == {"changed": False, "affected": affected}
+    await org.manage(APART, console=[], portal=[])
+    assert await org.command("machine", "tighten", "--dry-run") == 0
+    assert "`watchword machine tighten`" in dict(unsafe_settings(org.node.state.settings, 8))["pages_without_console"]
+    assert await org.command("machine", "tighten") == 0
+    assert not org.node.state.settings.pages_without_console
+
+
 async def test_join_codes_are_listed_and_revoked(org, capsys):
     async def printed(*words):
         assert await org.command("machine", *words, "--json") == 0
@@ -131,5 +146,5 @@ def test_a_console_url_that_separates_nothing_is_refused():
 
 async def test_console_url_must_be_in_the_domain_of_passkeys(org, tmp_path, capsys):
     (tmp_path / "site.toml").write_text(f'{SHARED}console_url = "https://adminmfa.example.org"\n')
-    assert await org.command("site", "apply", str(tmp_path / "site.toml")) == 2
+    assert await org.command("site", "apply", str(tmp_path / "site.toml")) == 2, "another domain was accepted"
     assert ADMIN in capsys.readouterr().err

@@ -630,6 +630,7 @@ class Settings(Record, frozen=True):
         initial=0,
         risk="without console_url, a machine that is given only the portal can take over staff sessions",
         needs_certificate=True,
+        remedy="machine tighten",
     )
     directory_lockout_threshold: int = _declare(
         3,
