@@ -73,6 +73,7 @@ nav:
           - radius-troubleshooting.md
           - rules.md
           - entra.md
+          - saml.md
           - oidc.md
           - Passwords and passwordless sign-in: first-factor.md
           - ldap.md
@@ -80,8 +81,11 @@ nav:
           - web.md
       - VPNs and gateways:
           - gateways/cisco.md
+          - gateways/cisco-saml.md
           - gateways/citrix.md
           - gateways/fortigate.md
+          - gateways/fortigate-saml.md
+          - gateways/globalprotect.md
           - gateways/nps-rd-gateway.md
           - gateways/openvpn.md
           - gateways/opnsense-pfsense.md

@@ -55,6 +55,20 @@ class SiteCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.site.ChangeApplication, request)
 
+    async def get_saml_certificates(self, application: str) -> Sequence[site.SamlCertificate]:
+        """The certificate of the key that signs for a SAML application, and then that of a prepared key."""
+        request = site.GetSiteRequest(certificates_of=text("application", application))
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.site.GetSite, request)).saml_certificates
+
+    async def change_saml_key(self, name: str, *, activate: bool) -> None:
+        """Prepare the next signing key of a SAML application, or activate the prepared one."""
+        request = site.ChangeSamlKeyRequest(
+            request_id=self._request_id(None), name=text("name", name), activate=activate
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.site.ChangeSamlKey, request)
+
     async def record_drill(self, drill: site.Drill) -> None:
         request = site.RecordDrillRequest(request_id=self._request_id(None), drill=drill)
         with newer_call():

@@ -384,6 +384,21 @@ class ErrorKind(Enum):
     SECRET_CHANGED = _precondition(
         "another operator has set the secret {name} meanwhile", "check it with `watchword secret list`", "replaces"
     )
+    NO_SAML_APPLICATION = _precondition(
+        "there is no SAML application {name}", "see `watchword application list`", "name"
+    )
+    MACHINE_OUTDATED = _precondition(
+        "a machine runs the previous release, which can't read this application's options",
+        "upgrade all machines in `watchword machine list` first",
+        "application",
+        reason="CLUSTER_VERSION",
+    )
+    NO_NEXT_KEY = _precondition(
+        "the application {name} has no prepared key", "run `watchword application prepare-key` first", "name"
+    )
+    SAML_KEY_IN_USE = _precondition(
+        "{name} is the key of a SAML application", "change it with `watchword application prepare-key`", "name"
+    )
     SECRET_IN_USE = _precondition("the site file uses the secret {name}", "remove it from the site file first", "name")
     SECRETS_MAX = _precondition(
         f"there are {site_records.SECRETS_MAX:,} secrets already",

@@ -6,33 +6,44 @@ The cluster decides what a console may write. These pages check the whole site f
 import asyncio
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import asdict
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.site.records import EDITABLE_KINDS, GENERATED, SECRET_NAME, Application
-from frontends.addresses import parse_network
+from cluster.state.site.peers import are_plain_entity_ids
+from cluster.state.site.records import (
+    EDITABLE_KINDS,
+    GENERATED,
+    SECRET_NAME,
+    WEB_KINDS,
+    Application,
+    WebOptions,
+    options_of,
+)
+from frontends.addresses import may_be_redirect, parse_network
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
 from frontends.errors import ConfigurationError
-from frontends.oidc.clients import may_be_redirect
+from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
 from frontends.site.reading import SiteError, Tables, parsed
 from frontends.site.running import connection_details
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
-from watchword.v1.site_pb2 import EditableApplication, GetSiteResponse
+from watchword.v1.site_pb2 import EditableApplication, GetSiteResponse, WebApplication
 
 APPLICATIONS: Final = "/console/applications"
 APPLICATION: Final = "/console/application"
 
 
 class Kind(NamedTuple):
-    """The wording for a kind of application. Without a `command`, the console can add it."""
+    """The wording for a kind of application. `command` adds it if the console can't."""
 
     title: str
     examples: str
@@ -47,6 +58,13 @@ KINDS: Final[Mapping[str, Kind]] = {
         said("VPNs, firewalls, Remote Desktop Gateway and Citrix"),
         said("IP addresses"),
         said("The addresses or networks that the gateway sends its requests from, one per line."),
+    ),
+    "saml": Kind(
+        "SAML",
+        said("VPNs with passkeys, and web applications"),
+        said("Reply URLs"),
+        said("The assertion consumer service (ACS) URLs, one per line."),
+        "watchword application add NAME --saml METADATA",
     ),
     "oidc": Kind(
         "OpenID Connect",
@@ -80,11 +98,24 @@ DETAILS: Final = {
     "discovery": said("Discovery URL"),
     "client_id": said("Client ID"),
     "secret": said("Secret"),
+    "metadata_url": said("Metadata URL"),
+    "entity_id": said("Entity ID"),
+    "sign_in_url": said("Sign-in URL"),
+    "sign_out_url": said("Sign-out URL"),
+    "certificate_url": said("Certificate"),
+    "sha256": said("SHA-256 fingerprint"),
+    "expires": said("Certificate expires"),
+    "next_certificate_url": said("Next certificate"),
+    "user_attribute": said("User name attribute"),
+    "group_attribute": said("Group attribute"),
+    "start_url": said("Link for users"),
 }
 WRONG_NAME: Final = said("Use up to 64 lowercase letters, digits, periods, hyphens or underscores.")
 NAME_TAKEN: Final = said("This name is already in use.")
 WRONG_NETWORKS: Final = said("Enter IP addresses such as 192.0.2.10, or networks such as 192.0.2.0/24.")
 WRONG_URIS: Final = said("Enter complete URLs that begin with https://.")
+WRONG_ENTITY_IDS: Final = said("Enter the application’s entity ID, or paste its metadata.")
+WRONG_METADATA: Final = said("This isn’t the SAML metadata of one service provider. Paste the whole XML file.")
 CONFLICT: Final = said("Another application or a stored secret already uses this name or one of these addresses.")
 
 
@@ -95,6 +126,8 @@ class Entered(NamedTuple):
     application: Application
     is_new: bool
     revision: int
+    web: WebOptions | None = None
+    unreadable_metadata: str = ""
 
 
 @lru_cache(maxsize=1)  # a large site takes long to parse
@@ -111,7 +144,7 @@ async def site_of(staff: Staff) -> tuple[GetSiteResponse, Tables]:
 def peers_of(options: Mapping[str, Any]) -> list[str]:
     """Return the values that say which program an application is."""
     found: str | list[str] = next(
-        filter(None, map(options.get, ("addresses", "redirect_uris", "networks", "tenant_id"))), []
+        filter(None, map(options.get, ("addresses", "redirect_uris", "acs_urls", "networks", "tenant_id"))), []
     )
     return [found] if isinstance(found, str) else list(found)
 
@@ -151,7 +184,8 @@ class ApplicationPages:
         if (options := tables.get("applications", {}).get(name)) is None:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="no_application"))
         machines = await staff.client.list_machines()
-        details = connection_details(name, tables, machines, secret or None)
+        certificates = await staff.client.get_saml_certificates(name) if options["kind"] == "saml" else ()
+        details = connection_details(name, tables, machines, secret or None, certificates)
         is_starting = details.get("servers") == [] and any(
             options["kind"] in each.services for each in machines.machines
         )
@@ -163,6 +197,8 @@ class ApplicationPages:
             is_radius=options["kind"] == "radius",
             peers=peers_of(options),
             password=options.get("password", "passcode"),
+            first_factor=options.get("first_factor"),
+            entity_ids=options.get("entity_ids", ()),
             servers=details.get("servers"),
             details={label: details[key] for key, label in DETAILS.items() if details.get(key)},
             secret=secret,
@@ -178,10 +214,11 @@ class ApplicationPages:
         site, tables = await site_of(staff)
         name, kind = request.query_params.get("name", ""), request.query_params.get("kind", "")
         if name in site.editable and (found := editable.application_of(name, tables["applications"][name])):
-            return self._form(staff, site, Entered(name, found, is_new=False, revision=site.revision))
+            web = editable.web_options_of(tables["applications"][name])
+            return self._form(staff, site, Entered(name, found, is_new=False, revision=site.revision, web=web))
         if name or kind not in site.addable:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
-        new = Application(kind, (), checks_passwords=kind == "radius" and site.has_directory)
+        new = Application(kind, (), checks_passwords=kind != "plugin" and site.has_directory)
         return self._form(staff, site, Entered("", new, is_new=True, revision=site.revision))
 
     def _form(self, staff: Staff, site: GetSiteResponse, entered: Entered, **objections: str) -> Response:
@@ -191,6 +228,7 @@ class ApplicationPages:
             entered=entered,
             kind=KINDS[entered.application.kind],
             has_directory=site.has_directory,
+            has_first_factor="saml" in site.addable,
             objections=objections,
         )
 
@@ -199,15 +237,15 @@ class ApplicationPages:
         form = await form_of(request)
         if form.get("kind") not in EDITABLE_KINDS:
             return self.console.back(staff.visit, "application_fixed")
-        entered, (site, tables) = entered_in(form), await site_of(staff)
+        site, tables = await site_of(staff)
+        entered = await asyncio.to_thread(entered_in, form, tables)
         # With another revision, the cluster either refuses the change or recognizes the form as sent twice.
         if entered.revision == site.revision and (
             objections := await asyncio.to_thread(objections_to, entered, tables)
         ):
             return self._form(staff, site, entered, **objections)
-        wanted = entered.application
-        message = EditableApplication(kind=wanted.kind, peers=wanted.peers, checks_passwords=wanted.checks_passwords)
-        request_id = self.console.request_id(form, "application", entered.name, *wanted.peers)
+        message = _message_of(entered.application, entered.web)
+        request_id = self.console.request_id(form, "application", entered.name, *message.peers, *message.web.entity_ids)
         try:
             done = await staff.client.change_application(entered.name, message, entered.revision, request_id=request_id)
         except (errors.FailedPrecondition, errors.InvalidArgument) as error:
@@ -218,7 +256,7 @@ class ApplicationPages:
             return self._form(
                 staff, site, entered, site_error=CONFLICT if error.reason == "APPLICATION_CONFLICT" else str(error)
             )
-        if done.secret:
+        if done.secret or entered.is_new:
             return await self._details(staff.noting("application_added"), entered.name, done.secret)
         return self.console.go(
             address(APPLICATION, name=entered.name), staff.visit.but(next="", notice="application_saved")
@@ -245,17 +283,30 @@ class ApplicationPages:
         _, tables = await site_of(staff)
         if (kept := editable.application_of(name, tables.get("applications", {}).get(name, {}))) is None:
             return self.console.back(staff.visit, "application_fixed")
-        message = EditableApplication(kind=kept.kind, peers=kept.peers, checks_passwords=kept.checks_passwords)
+        message = _message_of(kept, editable.web_options_of(tables["applications"][name]))
         done = await staff.client.change_application(name, message, revision, new_secret=True, request_id=request_id)
         return await self._details(staff.noting("secret_replaced"), name, done.secret)
 
 
-def entered_in(form: Mapping[str, str]) -> Entered:
-    kind = form["kind"]
-    peers = tuple(dict.fromkeys(filter(None, re.split(r"[\s,;]+", form.get("peers", "")))))
-    application = Application(kind, peers, kind == "radius" and form.get("password") == "ldap")
-    name = "-".join(form.get("name", "").lower().split())
-    return Entered(name, application, "new" in form, number_in(form, "revision"))
+def _message_of(application: Application, web: WebOptions | None) -> EditableApplication:
+    return EditableApplication(**asdict(application), web=WebApplication(**asdict(web)) if web else None)
+
+
+def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
+    """Pasted metadata adds to the entity IDs and URLs. An existing application keeps its kind of subject."""
+    kind, name, is_new = form["kind"], "-".join(form.get("name", "").lower().split()), "new" in form
+    peers, entity_ids = re.split(r"[\s,;]+", form.get("peers", "")), form.get("entity_ids", "").split()
+    if metadata := form.get("metadata", "").strip():
+        with suppress(Unreadable):
+            provider = provider_in(metadata.encode())
+            peers, entity_ids, metadata = [*peers, *provider.acs_urls], [*entity_ids, provider.entity_id], ""
+    web, checks_passwords = None, kind == "radius" and form.get("password") == "ldap"
+    if kind in WEB_KINDS:
+        is_permanent = is_new or tables.get("applications", {}).get(name, {}).get("subject") == "permanent_id"
+        web = WebOptions(tuple(dict.fromkeys(entity_ids)), is_permanent)
+        checks_passwords = form.get("first_factor") != "application"
+    application = Application(kind, tuple(dict.fromkeys(filter(None, peers))), checks_passwords)
+    return Entered(name, application, is_new, number_in(form, "revision"), web, metadata)
 
 
 def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
@@ -266,11 +317,15 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
         found["name"] = WRONG_NAME
     elif entered.is_new and name in others:
         found["name"] = NAME_TAKEN
-    is_oidc = application.kind == "oidc"
-    if not application.peers or not all(map(may_be_redirect if is_oidc else _is_network, application.peers)):
-        found["peers"] = WRONG_URIS if is_oidc else WRONG_NETWORKS
+    if entered.unreadable_metadata:
+        return found | {"metadata": WRONG_METADATA}
+    web = entered.web
+    if web and application.kind == "saml" and not are_plain_entity_ids(web.entity_ids):
+        found["entity_ids"] = WRONG_ENTITY_IDS
+    if not application.peers or not all(map(may_be_redirect if web else _is_network, application.peers)):
+        found["peers"] = WRONG_URIS if web else WRONG_NETWORKS
     if not found:
-        site = tables | {"applications": others | {name: editable.options_of(name, application)}}
+        site = tables | {"applications": others | {name: options_of(name, application, web)}}
         try:
             services.validated(texts.dumped(site).encode())
         except SiteError as error:

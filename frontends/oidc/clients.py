@@ -5,11 +5,11 @@ import hmac
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import unquote_plus, urlsplit
 
 from connectors.configuration import read_secret_bytes
+from frontends.addresses import may_be_redirect
 from frontends.errors import ConfigurationError
 from frontends.oidc.options import OidcClientOptions
 from frontends.web.claims import check_groups
@@ -63,25 +63,6 @@ def load_clients(options: Iterable[OidcClientOptions], directory: Path) -> dict[
         secret = read_secret_bytes(each.secret, directory, where) if each.secret else b""
         clients[each.id] = OidcClient(each, secret)
     return clients
-
-
-def may_be_redirect(address: str) -> bool:
-    try:
-        parts = urlsplit(address)
-        host = parts.hostname or ""
-        _ = parts.port
-    except ValueError:
-        return False
-    if parts.fragment or parts.username or not host or any(each in address for each in "\"'<>\\;,"):
-        return False
-    return parts.scheme == "https" or (parts.scheme == "http" and _is_loopback(host))
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
 
 
 def authenticated(clients: Mapping[str, OidcClient], fields: Mapping[str, str], header: str) -> OidcClient | None:

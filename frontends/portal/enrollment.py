@@ -22,7 +22,7 @@ from watchword.v1 import self_service_pb2 as self_service
 
 Confirmed = self_service.ConfirmDeviceResponse
 LINK_MAX = 256
-RETURNS = {"oidc": "/oidc/answer?enrolled", "entra": "/entra/answer?enrolled"}
+RETURNS = {service: f"/{service}/answer?enrolled" for service in ("entra", "oidc", "saml")}
 
 
 @dataclass(frozen=True, slots=True)

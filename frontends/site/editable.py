@@ -6,11 +6,23 @@ from typing import Final
 
 from cluster.state.core.records import Role
 from cluster.state.site.declarations import SERVICE_OF
-from cluster.state.site.peers import has_plain_peers
-from cluster.state.site.records import EDITABLE_KINDS, METHOD_LINE, Application, ApplicationIndex, Editable, Need, Offer
+from cluster.state.site.peers import are_plain_entity_ids, has_plain_peers
+from cluster.state.site.records import (
+    EDITABLE_KINDS,
+    METHOD_LINE,
+    WEB_KINDS,
+    Application,
+    ApplicationIndex,
+    Editable,
+    Need,
+    Offer,
+    WebOptions,
+    options_of,
+    saml_key_of,
+)
 from frontends.addresses import parse_network
 from frontends.site import services
-from frontends.site.reading import PREFIX, SiteError, Tables, parsed, uses_in
+from frontends.site.reading import SiteError, Tables, parsed, uses_in
 from frontends.site.texts import dumped
 
 _NEW: Final = "+"  # stands for an application that the console may add; no real one has this name
@@ -19,11 +31,10 @@ _SAMPLE: Final = "sample-of-the-console"
 _HEADER: Final = re.compile(rb"""[ \t]*\[[ \t]*applications[ \t]*\.[ \t]*["']?([a-z0-9._-]+)["']?[ \t]*\]""")
 
 
-def options_of(name: str, application: Application) -> Tables:
-    """The table that the cluster writes for an application."""
-    peers = EDITABLE_KINDS[application.kind][1]
-    options = {"kind": application.kind, peers: list(application.peers), "secret": PREFIX + name}
-    return options | ({"password": "ldap"} if application.checks_passwords else {})
+def web_options_of(options: Tables) -> WebOptions | None:
+    if "first_factor" not in options:
+        return None
+    return WebOptions(tuple(options.get("entity_ids", ())), options.get("subject") == "permanent_id")
 
 
 def application_of(name: str, options: Tables) -> Application | None:
@@ -32,12 +43,15 @@ def application_of(name: str, options: Tables) -> Application | None:
     if kind not in EDITABLE_KINDS:
         return None
     options = {option: value for option, value in options.items() if option != _KEPT}
-    found = Application(kind, tuple(options.get(EDITABLE_KINDS[kind][1], ())), options.get("password") == "ldap")
-    return found if options_of(name, found) == options and has_plain_peers(found) else None
+    if kind == "saml" and not are_plain_entity_ids(tuple(options.get("entity_ids", ()))):
+        return None
+    checks_passwords = options.get("password") == "ldap" or options.get("first_factor") == "directory"
+    found = Application(kind, tuple(options.get(EDITABLE_KINDS[kind][1], ())), checks_passwords)
+    return found if options_of(name, found, web_options_of(options)) == options and has_plain_peers(found) else None
 
 
-def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
-    """The index of a site file, whose validated tables are `tables`."""
+def index_of(file: bytes, tables: Tables, *, first_factors: bool = True) -> ApplicationIndex:
+    """The index of a site file, whose validated tables are `tables`. `first_factors`: all nodes can write them."""
     written = parsed(file)
     applications = written.get("applications", {})
     editable = {
@@ -51,7 +65,7 @@ def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
     fixed = {name: each for name, each in tables["applications"].items() if name not in editable}
     offers, uses = {}, dict[str, tuple[str, ...]]()
     for kind in EDITABLE_KINDS:
-        if (found := _offer(kind, written, tables | {"applications": fixed})) is not None:
+        if (found := _offer(kind, written, tables | {"applications": fixed}, first_factors=first_factors)) is not None:
             offers[kind] = found[0]
             uses |= found[1]
     labels = {each[option].lower() for each in fixed.values() for option in ("id", "application") if option in each}
@@ -90,19 +104,24 @@ def _can_be_edited(file: bytes, written: Tables, editable: dict[str, Editable]) 
         return False
 
 
-def _offer(kind: str, written: Tables, tables: Tables) -> tuple[Offer, dict[str, tuple[str, ...]]] | None:
+def _offer(
+    kind: str, written: Tables, tables: Tables, *, first_factors: bool
+) -> tuple[Offer, dict[str, tuple[str, ...]]] | None:
     """What the kind's service needs for one more application, and the uses of those secrets. None: it can't run."""
     service = EDITABLE_KINDS[kind][0]
 
     def uses_with(**options: str) -> dict[str, list[str]]:
         site = tables | {"applications": tables["applications"] | {_NEW: {"kind": kind, **options}}}
-        return uses_in(services.all_options_of(service, site))
+        uses = uses_in(services.all_options_of(service, site))
+        return {name: each for name, each in uses.items() if name != saml_key_of(_NEW)}
 
-    if not _takes(written, kind):
+    may_check = first_factors if kind in WEB_KINDS else kind == "radius"
+    has_directory = may_check and _takes(written, kind, checks_passwords=True)
+    if not (has_directory or _takes(written, kind)):
         return None
     shared = uses_with()
-    has_directory = kind == "radius" and _takes(written, kind, checks_passwords=True)
-    directory = uses_with(password="ldap") if has_directory else None  # noqa: S106
+    checking = {"first_factor": "directory"} if kind in WEB_KINDS else {"password": "ldap"}
+    directory = uses_with(**checking) if has_directory else None
     need = Need(tuple(map(Role, services.roles_of(service, tables))), tuple(sorted(shared)))
     is_needed = any(SERVICE_OF[each["kind"]] == service for each in tables["applications"].values())
     offer = Offer(need, is_needed, None if directory is None else tuple(sorted(directory)))
@@ -111,9 +130,10 @@ def _offer(kind: str, written: Tables, tables: Tables) -> tuple[Offer, dict[str,
 
 def _takes(written: Tables, kind: str, *, checks_passwords: bool = False) -> bool:
     """Whether the other tables are valid with such an application. It may need a web address, or a directory's base."""
-    sample = Application(kind, ("https://example.org" if kind == "oidc" else "192.0.2.1",), checks_passwords)
+    sample = Application(kind, ("https://example.org" if kind in WEB_KINDS else "192.0.2.1",), checks_passwords)
+    options = options_of(_SAMPLE, sample, WebOptions(sample.peers) if kind in WEB_KINDS else None)
     try:
-        services.validated(dumped(written | {"applications": {_SAMPLE: options_of(_SAMPLE, sample)}}).encode())
+        services.validated(dumped(written | {"applications": {_SAMPLE: options}}).encode())
     except SiteError:
         return False
     return True

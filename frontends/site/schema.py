@@ -28,6 +28,7 @@ from frontends.password.options import LdapOptions
 from frontends.plugins.options import PluginClientOptions, PluginsOptions
 from frontends.portal.options import PortalOptions
 from frontends.radius import options as radius
+from frontends.saml.options import SamlClientOptions, SamlOptions
 from frontends.site.offsite import OffsiteOptions
 from frontends.web_server.options import Text, WebOptions
 
@@ -135,6 +136,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
     "radius": _service_table("radius"),
     "ldap": _service_table("ldap"),
     "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients", "ldap"})),
+    "saml": _table("saml", *_of(SamlOptions, but={"clients", "ldap"})),
     "plugins": _table("plugins", *_of(PluginsOptions, but={"clients"})),
     **{name: _service_table(name) for name in CONNECTORS if name != "directory"},
     "backups": _table("backups", *_of(BackupOptions), ("offsite", OffsiteOptions | None, None)),
@@ -145,6 +147,7 @@ APPLICATIONS: Final[dict[str, type[Struct]]] = {
     "radius": _table("radius", *_of(radius.ClientOptions, but={"name"})),
     "ldap": _table("ldap", *_of(ldap.ClientOptions, but={"name"})),
     "oidc": _table("oidc", *_of(OidcClientOptions, optional={"id", "name"}, but={"application_key"})),
+    "saml": _table("saml", *_of(SamlClientOptions, optional={"name"}, but={"application_key", "signing_key"})),
     "plugin": _table("plugin", *_of(PluginClientOptions, but={"name"})),
     "entra": _table("entra", *_of(EntraOptions, but={"signing_keys", "application_key"})),
 }

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from cluster.state.core.records import Role
 from cluster.state.site.declarations import BY_COMMAND, CONNECTORS, LOOK, ROUTES, SERVICE_OF
-from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS
+from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS, saml_key_of
 from connectors.directory import options as directory
 from connectors.ldap import GLOBAL_CATALOG_PORTS
 from connectors.look import check_accent
@@ -331,9 +331,8 @@ def state_of(pages: Collection[str]) -> str:
 
     It is that of the most powerful one, since a program that has the key could forge the steps of a sign-in there.
     """
-    first = next(
-        each for each in ("entra", "oidc", "console", *sorted({*pages} - {"portal"}), "portal") if each in pages
-    )
+    by_power = ("saml", "entra", "oidc", "console", *sorted({*pages} - {"portal"}), "portal")
+    first = next(each for each in by_power if each in pages)
     return {"entra": SIGNING_STATE, "portal": WEB_STATE}.get(first, f"{GENERATED}{first}-state")
 
 
@@ -368,12 +367,22 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
         options["oidc"] = {**tables.get("oidc", {}), "clients": clients, "signing_keys": _keys(SIGNING_KEYS["oidc"])}
         if any(map(_asks_first_factor, clients)) and (ldap := account_checks(tables) or machine.demo_directory):
             options["oidc"]["ldap"] = ldap
+    if "saml" in pages:
+        options["saml"] = _saml(tables)
     if "entra" in pages:
         name, own = next(_applications(tables, "entra"))
         options["entra"] = {**own, "application_key": name, "signing_keys": _keys(SIGNING_KEYS["entra"])}
     if machine.mailbox is not None:
         options["mailbox"] = msgspec.to_builtins(machine.mailbox)
     return dict(sorted(options.items()))
+
+
+def _saml(tables: Tables) -> Tables:
+    clients, checks = [], account_checks(tables)
+    for name, each in _applications(tables, "saml"):
+        key = Reference(saml_key_of(name), "secret", (saml_key_of(name),))
+        clients.append({"name": name, **each, "application_key": name, "signing_key": key})
+    return {**tables.get("saml", {}), "clients": clients, **({"ldap": checks} if checks else {})}
 
 
 def _directories(tables: Tables) -> dict[str, Tables]:

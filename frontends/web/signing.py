@@ -81,12 +81,13 @@ class SigningKeys:
         return {"keys": [each.key.as_dict(private=False) for each in self._keys]}
 
 
-def _read(spec: str, directory: Path, option: str) -> SigningKey:
+def read_key_file(spec: str, directory: Path, option: str) -> tuple[rsa.RSAPrivateKey, list[x509.Certificate]]:
+    """The file's first key, and its certificates, of which the first is that key's. Raises ConfigurationError."""
     data = read_private(spec, directory, option, FILE_BYTES_MAX)
     path = private_path(spec, directory, option)
     try:
         private = serialization.load_pem_private_key(data, None)
-        certificate = x509.load_pem_x509_certificate(data)
+        certificates = x509.load_pem_x509_certificates(data)
     except (TypeError, ValueError):
         private = None
     if not isinstance(private, rsa.RSAPrivateKey) or private.key_size < KEY_BITS:
@@ -94,8 +95,14 @@ def _read(spec: str, directory: Path, option: str) -> SigningKey:
             f"{option}: {path} must hold an RSA key of at least {KEY_BITS} bits and its certificate, in PEM;"
             " `watchword web signing-key FILE` makes one"
         )
-    if certificate.public_key() != private.public_key():
+    if certificates[0].public_key() != private.public_key():
         raise ConfigurationError(f"{option}: the certificate in {path} belongs to another key; make a new file")
+    return private, certificates
+
+
+def _read(spec: str, directory: Path, option: str) -> SigningKey:
+    private, (certificate, *_) = read_key_file(spec, directory, option)
+    path = private_path(spec, directory, option)
     if certificate.not_valid_after_utc < datetime.now(UTC):
         raise ConfigurationError(f"{option}: the certificate in {path} has expired; make a new file")
     since, until = certificate.not_valid_before_utc, certificate.not_valid_after_utc

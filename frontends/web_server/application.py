@@ -51,6 +51,10 @@ def services_of(configuration: Configuration, site: Site) -> tuple[Service, ...]
         from frontends.oidc.service import oidc_service
 
         services.append(oidc_service(options.oidc, site))
+    if options.saml is not None:
+        from frontends.saml.service import saml_service
+
+        services.append(saml_service(options.saml, site))
     if options.portal is not None:
         from frontends.portal.service import portal_service
 

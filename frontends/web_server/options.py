@@ -14,6 +14,7 @@ from frontends.mailbox.options import MailboxOptions
 from frontends.oidc.options import OidcOptions
 from frontends.plugins.options import PluginsOptions
 from frontends.portal.options import PortalOptions
+from frontends.saml.options import SamlOptions
 
 UNIX = "unix:"  # in `listen`, it precedes the path of a socket that only a proxy can reach
 Text = Annotated[str, Meta(max_length=100)]
@@ -41,6 +42,7 @@ class WebOptions(Struct, frozen=True, forbid_unknown_fields=True):
     entra: EntraOptions | None = None
     plugins: PluginsOptions | None = None
     oidc: OidcOptions | None = None
+    saml: SamlOptions | None = None
     portal: PortalOptions | None = None
     console: ConsoleOptions | None = None
     api: ApiOptions | None = None

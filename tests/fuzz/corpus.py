@@ -22,6 +22,7 @@ TARGETS = (
     "key_texts",
     "ldap_proxy",
     "radius",
+    "saml",
     "sealed",
     "smpp",
     "upstream",

@@ -60,6 +60,7 @@ console = {}
 api = {}
 ldap = {}
 oidc = {}
+saml = {}
 plugins = {}
 alerts = {to = ["it@example.org"], webhook = "secret:webhook", heartbeat = "secret:beat", ca_file = "secret:ca.pem"}
 push = {contact = "mailto:it@example.org", ca_file = "secret:ca.pem"}
@@ -119,6 +120,7 @@ key = "secret:syslog-key.pem"
 [applications]
 vpn = {kind = "radius", addresses = ["192.0.2.10"], secret = "secret:vpn", password = "ldap"}
 wiki = {kind = "oidc", redirect_uris = ["https://wiki.example/back"], secret = "secret:wiki"}
+gate = {kind = "saml", entity_ids = ["urn:gate"], acs_urls = ["https://gate.example/acs"], first_factor = "directory"}
 adfs = {kind = "plugin", networks = ["192.0.2.0/24"], secret = "secret:adfs"}
 git = {kind = "ldap", addresses = ["192.0.2.10"]}
 
@@ -171,7 +173,7 @@ def _key_and_certificate():
 
 
 def _value_of(name):
-    if name.endswith((".pem", "-key")):
+    if name.endswith((".pem", "-key", "-key.gate")):
         whole = _key_and_certificate()
         return whole[whole.index(b"-----BEGIN CERT") :] if name == "ca.pem" else whole
     return {

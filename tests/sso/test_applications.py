@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.sso.organization import running
+from tests.sso import service_providers
+from tests.sso.organization import EMAIL, FULL_NAME, GROUP, USER, running
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -11,3 +12,12 @@ pytestmark = pytest.mark.timeout(600)
 def organization(tmp_path_factory):
     with running(tmp_path_factory.mktemp("sso")) as organization:
         yield organization
+
+
+@pytest.mark.parametrize(
+    "name", ["mellon", *(pytest.param(each, marks=pytest.mark.long) for each in ("shibboleth", "simplesamlphp"))]
+)
+def test_a_saml_service_provider(organization, tmp_path, name):
+    with getattr(service_providers, name)(organization, tmp_path) as url:
+        for method in ("PASSKEY", "CODE"):
+            assert organization.sign_in(url, method) == f"{USER}|{FULL_NAME}|{EMAIL}|{GROUP}"

@@ -13,12 +13,12 @@ from cluster.state.invariants import violations
 from cluster.state.rules.commands import PutRulesPart
 from cluster.state.rules.revisions import CONSOLE_UPLOADS_MAX
 from cluster.state.site import applications, peers, revisions
-from cluster.state.site.commands import ActivateSite, ChangeApplication, PutPart, SetSecret
+from cluster.state.site.commands import ActivateSite, ChangeApplication, ChangeWebApplication, PutPart, SetSecret
 from cluster.state.site.contents import content_of
-from cluster.state.site.records import NEEDS, SECRETS, Application
+from cluster.state.site.records import NEEDS, SECRETS, Application, options_of, saml_key_of
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.staff.records import PROOF_MS
-from frontends.oidc.clients import may_be_redirect
+from frontends.addresses import may_be_redirect
 from frontends.site import editable, services
 from frontends.site.reading import parsed
 from tests.state.accounts import CONSOLE, Accounts, person
@@ -85,11 +85,13 @@ class Desk(Accounts, Site):
         assert self.in_console(self.passkeys[name])
         return self
 
-    def change(self, name, application, *, by=person("olga"), new_secret=False, replaces=None):  # noqa: B008
+    def change(self, name, application, *, by=person("olga"), new_secret=False, replaces=None, web=None):  # noqa: B008
         """Returns "ok", or why the change was refused."""
         replaces = revisions.head_of(self.state).revision if replaces is None else replaces
-        values = {each: self.draw(16) for each in (name, *applications.index_of(self.state).uses)}
+        values = {each: self.draw(16) for each in (name, saml_key_of(name), *applications.index_of(self.state).uses)}
         command = ChangeApplication(replaces, name, application, new_secret)
+        if web is not None:
+            command = ChangeWebApplication(replaces, name, application, new_secret, web)
         result = self.run(command, client=by, generated=msgspec.msgpack.encode(values))
         return "ok" if result.code is Code.OK else result.field or result.code.name
 
@@ -278,7 +280,7 @@ def test_the_file_has_exactly_the_changes(changes) -> None:
     for name, application in changes:
         if desk.change(name, application) == "ok":
             before = expected["applications"].pop(name, None)
-            expected["applications"] |= {name: editable.options_of(name, application)} if application else {}
+            expected["applications"] |= {name: options_of(name, application)} if application else {}
             if application and application.kind == "radius" and (before is None or "method_in_password" in before):
                 expected["applications"][name]["method_in_password"] = True
     assert parsed(desk.file) == expected

@@ -2,12 +2,14 @@
 
 from collections.abc import Callable
 from enum import StrEnum
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from tools.output import ExitCode
 from tools.session import Session, command, group
+from tools.site.files import read_file
 from watchword.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, WatchwordError
 
 if TYPE_CHECKING:
@@ -25,6 +27,7 @@ PEERS: Final = {
     "plugin": "networks",
     "entra": "tenant_id",
     "ldap": "addresses",
+    "saml": "entity_ids",
 }
 LABELS: Final = {
     "servers": "{} servers",
@@ -34,6 +37,18 @@ LABELS: Final = {
     "discovery": "Discovery URL",
     "client_id": "Client ID",
     "url": "Server URL",
+    "metadata_url": "Metadata URL",
+    "entity_id": "Entity ID",
+    "sign_in_url": "Sign-in URL",
+    "sign_out_url": "Sign-out URL",
+    "certificate_url": "Certificate",
+    "sha256": "SHA-256",
+    "expires": "Expires",
+    "user_attribute": "User attribute",
+    "group_attribute": "Group attribute",
+    "start_url": "Link for users",
+    "next_certificate_url": "Next certificate",
+    "next_sha256": "Next SHA-256",
 }
 
 
@@ -59,6 +74,11 @@ async def add(
     plugin: Annotated[list[str] | None, _repeated("NETWORK", "The network of a program with a plug-in.")] = None,
     entra: Annotated[list[str] | None, _repeated("TENANT", "The tenant ID of Microsoft Entra ID.")] = None,
     ldap: Annotated[list[str] | None, _repeated("ADDRESS", "The IP address or network of an LDAP application.")] = None,
+    saml: Annotated[
+        list[str] | None, _repeated("METADATA", "A SAML metadata file; with --acs-url, an entity ID.")
+    ] = None,
+    acs_url: Annotated[list[str] | None, _repeated("URL", "With --saml: a reply URL, instead of metadata.")] = None,
+    group: Annotated[list[str] | None, _repeated("SOURCE:NAME", "A group that the application may see.")] = None,
     service_account: Annotated[
         list[str] | None, _repeated("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
     ] = None,
@@ -72,24 +92,24 @@ async def add(
 
     With --json: {"name", "kind", "secret"}, and "servers" as HOST:PORT for RADIUS and LDAP, "certificate_name" for
     LDAP, "issuer", "discovery" and "client_id" for OpenID Connect, "url" for a plug-in, "discovery" and
-    "client_id" for Entra ID
+    "client_id" for Entra ID, "metadata_url", "entity_id", "sign_in_url", "certificate" in PEM and more for SAML
 
     For example: watchword application add vpn --radius 192.0.2.10
     """
     from frontends.site import reading, services, texts
     from tools.site import changes
 
-    given = {kind: each for kind, each in zip(PEERS, (radius, oidc, plugin, entra, ldap), strict=True) if each}
+    given = {kind: each for kind, each in zip(PEERS, (radius, oidc, plugin, entra, ldap, saml), strict=True) if each}
     if len(given) != 1 or len(entra or ()) > 1:
-        raise InvalidArgument(
-            "an application has one kind", advice="give one of --radius, --ldap, --oidc, --plugin, --entra"
-        )
+        advice = "give one of --radius, --ldap, --saml, --oidc, --plugin, --entra"
+        raise InvalidArgument("an application has one kind", advice=advice)
     if service_account and not ldap:
         raise InvalidArgument("--service-account is for LDAP applications", advice="add --ldap, or remove it")
     further = _sign_in_options(first_factor, passwordless=passwordless)
     further |= {"service_accounts": service_account} if service_account else {}
+    further |= _saml_options(saml or [], acs_url or []) | ({"groups": group} if group else {})
     ((kind, peers),) = given.items()
-    secret = None if kind in {"entra", "ldap"} else changes.new_value(name).decode()
+    secret = None if kind in {"entra", "ldap", "saml"} else changes.new_value(name).decode()
     is_stored = secret is None
 
     async def add_to(client: "Client", text: str, revision: int) -> str:
@@ -107,13 +127,19 @@ async def add(
         return text
 
     async with session.client() as client:
-        text = await _changed(client, add_to)
-        failure: WatchwordError | None = None
-        try:
-            found = await changes.taken(client, session.output)
-        except WatchwordError as error:  # the secret must be shown all the same
-            failure, found = error, None
-    document = _details(name, reading.parsed(text.encode()), found, secret)
+        return await _report_added(session, client, name, await _changed(client, add_to), secret)
+
+
+async def _report_added(session: Session, client: "Client", name: str, text: str, secret: str | None) -> ExitCode:
+    from frontends.site import reading
+    from tools.site import changes
+
+    failure: WatchwordError | None = None
+    try:
+        found = await changes.taken(client, session.output)
+    except WatchwordError as error:  # the secret must be shown all the same
+        failure, found = error, None
+    document = await _details(client, name, reading.parsed(text.encode()), found, secret)
     once = " The secret is not shown again." if secret else ""
     session.output.answer(document, f"Enter this in {name}.{once}", *_lines(document))
     changes.warn_without_password(text, session.output, name)
@@ -127,9 +153,31 @@ def _sign_in_options(first_factor: FirstFactor | None, *, passwordless: bool) ->
     return options | ({"first_factor": first_factor.value} if first_factor else {})
 
 
+def _saml_options(given: list[str], acs_urls: list[str]) -> dict[str, Any]:
+    """`given` has metadata files, or with `acs_urls`, entity IDs."""
+    from frontends.saml.reading import Unreadable, provider_in
+
+    if acs_urls and not given:
+        raise InvalidArgument("--acs-url is for SAML applications", advice="add --saml ENTITY_ID, or remove it")
+    entity_ids, urls = (given, acs_urls) if acs_urls else ([], [])
+    advice = "name the file with the service provider's metadata, or give --saml ENTITY_ID --acs-url URL"
+    for file in () if acs_urls else given:
+        if "://" in file:
+            raise InvalidArgument("Watchword does not download metadata", advice=advice)
+        try:
+            provider = provider_in(read_file(Path(file)))
+        except Unreadable as error:
+            raise InvalidArgument(f"{file} can't be used as SAML metadata: {error}", advice=advice) from None
+        entity_ids.append(provider.entity_id)
+        urls += provider.acs_urls
+    return {"entity_ids": [*dict.fromkeys(entity_ids)], "acs_urls": [*dict.fromkeys(urls)]} if given else {}
+
+
 def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any]) -> dict[str, Any]:
     if kind == "entra":
         return {"kind": kind, "tenant_id": peers[0], "client_id": name}
+    if kind == "saml":
+        return {"kind": kind, "first_factor": "directory"}
     if kind == "ldap":
         return {"kind": kind, "addresses": peers}
     options = {"kind": kind, PEERS[kind]: peers, "secret": f"secret:{name}"}
@@ -168,22 +216,24 @@ def _options_of(name: str, tables: dict[str, Any]) -> dict[str, Any]:
     return dict(tables["applications"][name])
 
 
-def _details(
-    name: str, tables: dict[str, Any], found: "ListMachinesResponse | None", secret: str | None
+async def _details(
+    client: "Client", name: str, tables: dict[str, Any], found: "ListMachinesResponse | None", secret: str | None
 ) -> dict[str, Any]:
     """What the other side needs to know."""
     from frontends.site.running import connection_details
 
-    _options_of(name, tables)
-    return connection_details(name, tables, found, secret)
+    certificates = await client.get_saml_certificates(name) if _options_of(name, tables)["kind"] == "saml" else ()
+    return connection_details(name, tables, found, secret, certificates)
 
 
 def _lines(document: dict[str, Any]) -> list[str]:
     values = {
         label.format(document["kind"].upper()): document[key] for key, label in LABELS.items() if document.get(key)
     }
+    width = 17 if document["kind"] == "saml" else 15
     return [
-        f"  {label + ':':15} {', '.join(each) if isinstance(each, list) else each}" for label, each in values.items()
+        f"  {label + ':':{width}} {', '.join(each) if isinstance(each, list) else each}"
+        for label, each in values.items()
     ]
 
 
@@ -218,12 +268,50 @@ async def show(session: Session, name: NameArgument) -> ExitCode:
 
     async with session.client() as client:
         tables = reading.parsed((await client.get_site()).file)
-        document = _details(name, tables, await client.list_machines(), None)
+        document = await _details(client, name, tables, await client.list_machines(), None)
     options = _options_of(name, tables)
     table = tomli_w.dumps({"applications": {name: options}}).splitlines()
     lines = (*(f"  {line}" for line in table), "", f"Enter this in {name}:", *_lines(document))
     session.output.answer(document | {"options": options}, *lines)
     return ExitCode.OK
+
+
+@command(application, "prepare-key")
+async def prepare_key(session: Session, name: NameArgument) -> ExitCode:
+    """Generate the next signing key of a SAML application.
+
+    The metadata then lists both certificates, and the present key still signs. A key that is already prepared is kept.
+
+    With --json: as `application add`, with "next_certificate" in PEM
+    """
+    document = await _change_key(session, name, activate=False)
+    lines = _lines({key: each for key, each in document.items() if key.startswith(("kind", "next_"))})
+    then = f"Then run: watchword application activate-key {name}"
+    session.output.answer(document, f"Add this certificate in {name}, or import the metadata again.", *lines, then)
+    return ExitCode.OK
+
+
+@command(application, "activate-key")
+async def activate_key(session: Session, name: NameArgument) -> ExitCode:
+    """Sign with the prepared key, and delete the former one.
+
+    Sign-ins fail unless the application has the new certificate.
+
+    With --json: as `application add`
+    """
+    document = await _change_key(session, name, activate=True)
+    session.output.answer(document, f"The new key signs now. Remove the former certificate in {name}.")
+    return ExitCode.OK
+
+
+async def _change_key(session: Session, name: str, *, activate: bool) -> dict[str, Any]:
+    from frontends.site import reading
+    from tools.site import changes
+
+    async with session.client() as client:
+        await client.change_saml_key(name, activate=activate)
+        found = await changes.taken(client, session.output)
+        return await _details(client, name, reading.parsed((await client.get_site()).file), found, None)
 
 
 @command(application, "remove")
@@ -232,12 +320,15 @@ async def remove(session: Session, name: NameArgument) -> ExitCode:
 
     With --json: {"name"}
     """
+    from cluster.state.site.records import saml_key_of
     from frontends.site import reading, texts
     from tools.site import changes
 
     async def remove_from(client: "Client", text: str, revision: int) -> str:
         options = _options_of(name, reading.parsed(text.encode()))
         await changes.activate(client, texts.without_application(text, name), revision)
+        if options["kind"] == "saml":
+            return saml_key_of(name)
         return str(options.get("secret", "")).removeprefix(reading.PREFIX)
 
     async with session.client() as client:

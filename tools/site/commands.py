@@ -122,6 +122,8 @@ async def apply_written(
     revision = present.revision
     # The same file again makes machines retry, for example after a port was freed.
     is_new = bool(lines or kept) or any(each.report.problem for each in (await client.list_machines()).machines)
+    if revision and not is_new:  # after an upgrade, it also lets the console add the new kinds of applications
+        is_new = not (await changes.index_for(client, given.text, tables)).offers.keys() <= {*present.addable}
     if not dry_run and names:
         await client.set_settings(settings)
     if not dry_run and is_new:

@@ -15,7 +15,7 @@ from cryptography import x509
 from msgspec import NODEFAULT, Struct, inspect
 
 from cluster.state.site.declarations import CONNECTORS, LOOK
-from cluster.state.site.records import SIGNING_KEYS
+from cluster.state.site.records import SIGNING_KEYS, saml_key_of
 from frontends.site import schema, services, texts
 from frontends.site.reading import PREFIX, SiteError, Tables, choices_of, is_secret, parsed
 
@@ -334,9 +334,21 @@ class _Site:
         if name in {"portal", "console"}:
             self._password_checks(checks := table.pop("ldap", []), f"{name}.ldap")
             table |= {} if checks else {"ask_password": False}
+        if name == "saml":
+            self._saml(table)
         for each in table.pop("clients", ()):
             self._application(*(("oidc", each["id"]) if name == "oidc" else ("plugin", each.pop("name"))), each)
         self._put(name, table, f"{name}.", {"ask_password": "ldap"})
+
+    def _saml(self, table: Tables) -> None:
+        """An application keeps its name and its key, since gateways know both."""
+        self._password_checks(table.pop("ldap", []), "saml.ldap")
+        for each in table.pop("clients"):
+            name, key = each.pop("application_key"), each.pop("signing_key")
+            self._application("saml", name, each)
+            if self._applications["saml", name] != name or self.keys.setdefault(saml_key_of(name), [key]) != [key]:
+                advice = "give it another application_key in lowercase, and enter its new URLs at the gateway"
+                raise SiteError(f"{self._file}: the SAML application {name} can't keep its name", advice=advice)
 
     def _connector(self, name: str, options: Tables) -> None:
         if name == "mail":

@@ -122,16 +122,20 @@ class GetSiteRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     REVISION_FIELD_NUMBER: _builtins.int
+    CERTIFICATES_OF_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """0 for the present one."""
+    certificates_of: _builtins.str
+    """A SAML application whose certificates are wanted."""
     def __init__(
         self,
         *,
         revision: _builtins.int = ...,
+        certificates_of: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["certificates_of", b"certificates_of", "revision", b"revision"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -173,6 +177,7 @@ class GetSiteResponse(_message.Message):
     ADDABLE_FIELD_NUMBER: _builtins.int
     HAS_DIRECTORY_FIELD_NUMBER: _builtins.int
     KEPT_FIELD_NUMBER: _builtins.int
+    SAML_CERTIFICATES_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """0 if there is no site file yet."""
     file: _builtins.bytes
@@ -192,6 +197,10 @@ class GetSiteResponse(_message.Message):
     def kept(self) -> Global___KeptWithRevision:
         """Only for the last revision that a certificate wrote, and only if there is something to restore."""
 
+    @_builtins.property
+    def saml_certificates(self) -> _containers.RepeatedCompositeFieldContainer[Global___SamlCertificate]:
+        """The certificate of the key that signs, and then that of a prepared key."""
+
     def __init__(
         self,
         *,
@@ -202,14 +211,83 @@ class GetSiteResponse(_message.Message):
         addable: _abc.Iterable[_builtins.str] | None = ...,
         has_directory: _builtins.bool = ...,
         kept: Global___KeptWithRevision | None = ...,
+        saml_certificates: _abc.Iterable[Global___SamlCertificate] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["kept", b"kept"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "revision", b"revision"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetSiteResponse: _TypeAlias = GetSiteResponse  # noqa: Y015
+
+@_typing.final
+class SamlCertificate(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PEM_FIELD_NUMBER: _builtins.int
+    SHA256_FIELD_NUMBER: _builtins.int
+    EXPIRES_MS_FIELD_NUMBER: _builtins.int
+    pem: _builtins.str
+    sha256: _builtins.str
+    """The fingerprint, in hexadecimal digits."""
+    expires_ms: _builtins.int
+    def __init__(
+        self,
+        *,
+        pem: _builtins.str = ...,
+        sha256: _builtins.str = ...,
+        expires_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["expires_ms", b"expires_ms", "pem", b"pem", "sha256", b"sha256"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SamlCertificate: _TypeAlias = SamlCertificate  # noqa: Y015
+
+@_typing.final
+class ChangeSamlKeyRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    ACTIVATE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    name: _builtins.str
+    """The application."""
+    activate: _builtins.bool
+    """False: generate the next key, unless there is one. True: sign with it, and delete the former key."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+        activate: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["activate", b"activate", "name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ChangeSamlKeyRequest: _TypeAlias = ChangeSamlKeyRequest  # noqa: Y015
+
+@_typing.final
+class ChangeSamlKeyResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ChangeSamlKeyResponse: _TypeAlias = ChangeSamlKeyResponse  # noqa: Y015
 
 @_typing.final
 class KeptWithRevision(_message.Message):
@@ -250,13 +328,18 @@ class EditableApplication(_message.Message):
     KIND_FIELD_NUMBER: _builtins.int
     PEERS_FIELD_NUMBER: _builtins.int
     CHECKS_PASSWORDS_FIELD_NUMBER: _builtins.int
+    WEB_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
-    """"radius", "oidc" or "plugin"."""
+    """"radius", "oidc", "saml" or "plugin"."""
     checks_passwords: _builtins.bool
-    """For RADIUS: the site's directory checks passwords."""
+    """The site's directory checks passwords. Only for RADIUS, or with `web`."""
     @_builtins.property
     def peers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """By kind: the IP addresses or networks of RADIUS clients, redirect URIs, or the networks of a plug-in."""
+        """By kind: the IP addresses or networks of RADIUS clients, redirect URIs, ACS URLs, or a plug-in's networks."""
+
+    @_builtins.property
+    def web(self) -> Global___WebApplication:
+        """Required for SAML, and for an OpenID Connect application with `first_factor`. It needs command version 8."""
 
     def __init__(
         self,
@@ -264,14 +347,43 @@ class EditableApplication(_message.Message):
         kind: _builtins.str = ...,
         peers: _abc.Iterable[_builtins.str] | None = ...,
         checks_passwords: _builtins.bool = ...,
+        web: Global___WebApplication | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["web", b"web"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["checks_passwords", b"checks_passwords", "kind", b"kind", "peers", b"peers"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checks_passwords", b"checks_passwords", "kind", b"kind", "peers", b"peers", "web", b"web"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___EditableApplication: _TypeAlias = EditableApplication  # noqa: Y015
+
+@_typing.final
+class WebApplication(_message.Message):
+    """The further options of an application whose `first_factor` is written."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ENTITY_IDS_FIELD_NUMBER: _builtins.int
+    PERMANENT_SUBJECT_FIELD_NUMBER: _builtins.int
+    permanent_subject: _builtins.bool
+    """For OpenID Connect: `subject = "permanent_id"`."""
+    @_builtins.property
+    def entity_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For SAML."""
+
+    def __init__(
+        self,
+        *,
+        entity_ids: _abc.Iterable[_builtins.str] | None = ...,
+        permanent_subject: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["entity_ids", b"entity_ids", "permanent_subject", b"permanent_subject"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___WebApplication: _TypeAlias = WebApplication  # noqa: Y015
 
 @_typing.final
 class ChangeApplicationRequest(_message.Message):

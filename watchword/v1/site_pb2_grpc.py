@@ -59,6 +59,11 @@ class SiteStub:
                 request_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
                 _registered_method=True)
+        self.ChangeSamlKey = channel.unary_unary(
+                '/watchword.v1.Site/ChangeSamlKey',
+                request_serializer=watchword_dot_v1_dot_site__pb2.ChangeSamlKeyRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.ChangeSamlKeyResponse.FromString,
+                _registered_method=True)
         self.RecordDrill = channel.unary_unary(
                 '/watchword.v1.Site/RecordDrill',
                 request_serializer=watchword_dot_v1_dot_site__pb2.RecordDrillRequest.SerializeToString,
@@ -189,6 +194,14 @@ class SiteServicer:
         """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
         10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
         APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChangeSamlKey(self, request, context):
+        """Prepares the next signing key of a SAML application, or activates it. Role: operator.
+        FAILED_PRECONDITION: NO_SAML_APPLICATION, NO_NEXT_KEY.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -351,6 +364,11 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.ChangeApplication,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.SerializeToString,
+            ),
+            'ChangeSamlKey': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChangeSamlKey,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.ChangeSamlKeyRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.ChangeSamlKeyResponse.SerializeToString,
             ),
             'RecordDrill': grpc.unary_unary_rpc_method_handler(
                     servicer.RecordDrill,
@@ -560,6 +578,33 @@ class Site:
             '/watchword.v1.Site/ChangeApplication',
             watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChangeSamlKey(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ChangeSamlKey',
+            watchword_dot_v1_dot_site__pb2.ChangeSamlKeyRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.ChangeSamlKeyResponse.FromString,
             options,
             channel_credentials,
             insecure,

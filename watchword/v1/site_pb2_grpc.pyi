@@ -51,6 +51,10 @@ class SiteStub:
     10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
     APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
     """
+    ChangeSamlKey: _grpc.UnaryUnaryMultiCallable[_site_pb2.ChangeSamlKeyRequest, _site_pb2.ChangeSamlKeyResponse]
+    """Prepares the next signing key of a SAML application, or activates it. Role: operator.
+    FAILED_PRECONDITION: NO_SAML_APPLICATION, NO_NEXT_KEY.
+    """
     RecordDrill: _grpc.UnaryUnaryMultiCallable[_site_pb2.RecordDrillRequest, _site_pb2.RecordDrillResponse]
     """Records the result of `watchword drill`. Role: operator."""
     SetSecret: _grpc.UnaryUnaryMultiCallable[_site_pb2.SetSecretRequest, _site_pb2.SetSecretResponse]
@@ -115,6 +119,10 @@ class SiteAsyncStub(SiteStub):
     """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
     10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
     APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+    """
+    ChangeSamlKey: _aio.UnaryUnaryMultiCallable[_site_pb2.ChangeSamlKeyRequest, _site_pb2.ChangeSamlKeyResponse]  # type: ignore[assignment]
+    """Prepares the next signing key of a SAML application, or activates it. Role: operator.
+    FAILED_PRECONDITION: NO_SAML_APPLICATION, NO_NEXT_KEY.
     """
     RecordDrill: _aio.UnaryUnaryMultiCallable[_site_pb2.RecordDrillRequest, _site_pb2.RecordDrillResponse]  # type: ignore[assignment]
     """Records the result of `watchword drill`. Role: operator."""
@@ -201,6 +209,16 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
         10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
         APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+        """
+
+    @_abc_1.abstractmethod
+    def ChangeSamlKey(
+        self,
+        request: _site_pb2.ChangeSamlKeyRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.ChangeSamlKeyResponse, _abc.Awaitable[_site_pb2.ChangeSamlKeyResponse]]:
+        """Prepares the next signing key of a SAML application, or activates it. Role: operator.
+        FAILED_PRECONDITION: NO_SAML_APPLICATION, NO_NEXT_KEY.
         """
 
     @_abc_1.abstractmethod

@@ -7,8 +7,10 @@ node's `Problems`, or yielded in `agent/problems.py`.
 from collections.abc import Generator, Iterable
 
 from cluster.services.problems import nodes, services, site
+from cluster.services.site import saml_certificates
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
+from cluster.state.site import saml_keys
 from cluster.state.site.acknowledgments import in_effect
 from watchword.problems import completed, listed
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -43,6 +45,9 @@ def all_problems(
         found += services.of_client(state, key.decode(), now_ms)
     # The first problem with an ID counts, so an agent can't replace what the node has found about its machine.
     found += completed({status.node.address: status}, reported)
+    for application in saml_keys.applications(state):
+        yield
+        found += saml_certificates.problems_of(state, application, now_ms)
     acknowledgments = [
         Acknowledgment(id=key, at_ms=each.at_ms, until_ms=each.until_ms) for key, each in in_effect(state, now_ms)
     ]

@@ -16,6 +16,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules.current_file import with_names
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.file_facts import facts_of
+from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
 from cluster.state.core.names import LOCATION, LOCATION_FORM
@@ -29,6 +30,8 @@ from cluster.state.site import applications, console_origin, kept, machines, rev
 from cluster.state.site.commands import (
     ActivateSite,
     ChangeApplication,
+    ChangeSamlKey,
+    ChangeWebApplication,
     PutPart,
     RecordDrill,
     RecordKit,
@@ -57,6 +60,9 @@ from cluster.state.site.records import (
     Kit,
     MachineReport,
     Parts,
+    WebOptions,
+    saml_key_of,
+    secret_of,
 )
 from watchword.text_files import UnusableFile
 from watchword.toml_files import check_repaired
@@ -105,7 +111,8 @@ class SiteService(AgentCalls):
             history=[messages.SiteRevision(number=n, at_ms=each.at_ms, by=each.by) for n, each in stored.items()],
             editable=sorted(index.editable),
             addable=sorted(index.offers),
-            has_directory=any(each.directory is not None for each in index.offers.values()),
+            has_directory="radius" in index.offers and index.offers["radius"].directory is not None,
+            saml_certificates=certificates_of(state, request.certificates_of),
             kept=await _kept_with(state, number),
         )
 
@@ -118,17 +125,28 @@ class SiteService(AgentCalls):
         command = ChangeApplication(
             replaces, name, wanted if request.HasField("application") else None, request.new_secret
         )
+        if given.HasField("web"):
+            web = WebOptions(tuple(given.web.entity_ids), given.web.permanent_subject)
+            command = ChangeWebApplication(replaces, name, wanted, request.new_secret, web)
         state = await self._gateway.fresh(context)
         offer = applications.index_of(state).offers.get(given.kind)
         keys = [each for each in (offer.need.secrets if offer else ()) if state.packed(SECRETS, each.encode()) is None]
-        values = {
-            each: await asyncio.to_thread(generated_value, each, secrets.token_bytes, self._wall_ms())
-            for each in (name, *keys)
-        }
+        values = {each: await self._generated(each) for each in (secret_of(name, given.kind), *keys)}
         result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(values))
         revision, version = command.ANSWER.of(result)
         secret = _secret_set_with(self._gateway.state, name, revision, version)
         return messages.ChangeApplicationResponse(revision=revision, secret=secret)
+
+    async def ChangeSamlKey(
+        self, request: messages.ChangeSamlKeyRequest, context: Context
+    ) -> messages.ChangeSamlKeyResponse:
+        command = ChangeSamlKey(_secret_name(request.name), request.activate)
+        key = b"" if command.activate else await self._generated(saml_key_of(command.name))
+        await self._gateway.change(command, request.request_id, context, key)
+        return messages.ChangeSamlKeyResponse()
+
+    async def _generated(self, secret: str) -> bytes:
+        return await asyncio.to_thread(generated_value, secret, secrets.token_bytes, self._wall_ms())
 
     async def RecordDrill(self, request: messages.RecordDrillRequest, context: Context) -> messages.RecordDrillResponse:
         step = fields.shown_text("drill.failed_step", request.drill.failed_step, _STEP_BYTES_MAX)

@@ -222,6 +222,8 @@ EVENT_KINDS: Final = (
     "problem_acknowledged",
     "caller_challenged",
     "fraud_report_reviewed",
+    "saml_key_prepared",
+    "saml_key_activated",
     "secret_set",
     "secret_removed",
     "machine_added",

@@ -48,7 +48,7 @@ OTHER_NAMES_MAX: Final = 200
 # These values replace the token id if a rule admits a user without a second factor.
 SKIPPED: Final = "rule-skip"
 ALLOWED: Final = "rule-unenrolled"
-_WITH_PAGES: Final = frozenset({"entra", "oidc"})
+_WITH_PAGES: Final = frozenset({"entra", "oidc", "saml"})
 _WITHOUT_PAGES: Final = frozenset({"ldap", "plugins", "radius"})
 
 
@@ -113,7 +113,7 @@ def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
 def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: str) -> FrontEnd:
     """Limit what a client says about itself to what its kind of service may do. `client` is as in Attempt.
 
-    A link to enroll is a whole credential, so only the site's own pages for Entra ID and OpenID Connect get one.
+    A link to enroll is a whole credential, so only the site's own sign-in pages get one.
     """
     service, is_managed = enforcement.service_of(reads, place.key), client.startswith(SERVICE)
     return FrontEnd(

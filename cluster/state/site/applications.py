@@ -16,13 +16,13 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.state.core.context import Context, Reads
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.site import contents, kept, revisions
-from cluster.state.site.commands import ChangeApplication
-from cluster.state.site.peers import has_plain_peers
+from cluster.state.site import contents, kept, revisions, upgrades
+from cluster.state.site.commands import ChangeApplication, ChangeWebApplication
+from cluster.state.site.peers import are_plain_entity_ids, has_plain_peers
 from cluster.state.site.records import (
     APPLICATION_INDEX,
     APPLICATIONS_MAX,
@@ -30,29 +30,48 @@ from cluster.state.site.records import (
     EDITABLE_KINDS,
     GENERATED,
     METHOD_LINE,
-    METHOD_LINE_SINCE,
     NEEDS,
     REVISIONS,
     SECRET_NAME,
     SECRETS,
     SECRETS_MAX,
     SERVICE_ROLES,
+    WEB_KINDS,
     Application,
     ApplicationIndex,
     Editable,
     Need,
     Secret,
+    WebOptions,
+    options_of,
+    secret_of,
 )
 
 FILE_BYTES_MAX: Final = CONTENT_BYTES_MAX // 4  # a program's options are longer than its tables, and have that limit
 _OWN_PAGES: Final = frozenset({"portal", "console", "helpdesk"})  # rules and events use these names
 # Other characters are escaped, so that neither TOML nor the repair of pasted text can take them for anything else.
 _ESCAPED: Final = re.compile(r"[^A-Za-z0-9:/._~%=+,;@*-]")
+_FIRST_FACTOR: Final = re.compile(rb"""^[ \t]*["']?first_factor""", re.MULTILINE)
 _values: Final = msgspec.msgpack.Decoder(dict[str, bytes])
 
 
 def index_of(reads: Reads) -> ApplicationIndex:
     return reads.read(APPLICATION_INDEX, SINGLE) or ApplicationIndex()
+
+
+@handles(ChangeWebApplication)
+def change_web_application(transaction: Transaction, command: ChangeWebApplication, context: Context) -> Result:
+    """As `change_application`. FAILED_PRECONDITION: also `machine_outdated`."""
+    wanted = command.application
+    if wanted is None or wanted.kind not in WEB_KINDS:
+        raise Refused(Code.INVALID_ARGUMENT, "kind")
+    if not upgrades.takes_new_options(transaction):
+        raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
+    if wanted.kind == "saml" and (command.new_secret or not wanted.checks_passwords):
+        raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
+    if wanted.kind == "saml" and not are_plain_entity_ids(command.web.entity_ids):
+        raise Refused(Code.INVALID_ARGUMENT, "entity_ids")
+    return change_application(transaction, command, context)
 
 
 @handles(ChangeApplication)
@@ -69,18 +88,24 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     wanted = command.application or (before.application if before else None)
     if wanted is None or not _is_offered(wanted, before, index):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    version = 0
+    file, secret, version = contents.content_of(transaction, present.parts), secret_of(name, wanted.kind), 0
+    former = file[before.start : before.end] if before else None
+    web = command.web if isinstance(command, ChangeWebApplication) else None
+    if web is None and _needs_web_options(command, wanted, former or b"", context):
+        raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     if command.application is None or command.new_secret:
-        kept.before_secret_changes(transaction, name, context)
+        kept.before_secret_changes(transaction, secret, context)
     if command.application is None:
-        transaction.delete(SECRETS, name.encode())
+        transaction.delete(SECRETS, secret.encode())
     else:
         if before is None:
-            _check_name(transaction, name, index, context)
+            _check_name(transaction, name, secret, index, context)
         _check_peers(name, wanted, index)
         if before is None or command.new_secret:
-            version = _generate(transaction, name, (f"applications.{name}.secret",), context)
-    file, index = _edited(contents.content_of(transaction, present.parts), index, name, command.application, context)
+            use = f"applications.{name}.secret" if secret == name else secret
+            version = _generate(transaction, secret, (use,), context)
+    table = _table(name, wanted, web) + _method_line(transaction, wanted, former) if command.application else b""
+    file, index = _edited(file, index, name, command.application, table)
     if command.application is not None and len(file) > FILE_BYTES_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     _write_need(transaction, wanted.kind, name, index, context)
@@ -88,7 +113,7 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     contents.tidy(transaction, (), context)
     kind = "application_changed" if command.application else "application_removed"
     events = [context.change(kind, name), context.change("site_changed", str(revision))]
-    events += [context.change("secret_set", name)] if version else []
+    events += [context.change("secret_set", secret)] if version else []
     return Result(Code.OK, value=command.ANSWER.encode((revision, version)), events=tuple(events))
 
 
@@ -99,7 +124,16 @@ def _is_offered(wanted: Application, before: Editable | None, index: Application
     return not wanted.checks_passwords or offer.directory is not None
 
 
-def _check_name(reads: Reads, name: str, index: ApplicationIndex, context: Context) -> None:
+def _needs_web_options(command: ChangeApplication, wanted: Application, former: bytes, context: Context) -> bool:
+    """Without them, as from a console of the previous release, a change would drop the check of the password."""
+    if context.command_version < upgrades.SINCE:
+        return wanted.kind == "saml"
+    if command.application is None or wanted.kind not in WEB_KINDS:
+        return False
+    return wanted.kind == "saml" or wanted.checks_passwords or _FIRST_FACTOR.search(former) is not None
+
+
+def _check_name(reads: Reads, name: str, secret: str, index: ApplicationIndex, context: Context) -> None:
     """A new application gets neither the place of another one, nor a secret that exists or that the file names."""
     if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED):
         raise Refused(Code.INVALID_ARGUMENT, "name")
@@ -107,7 +141,7 @@ def _check_name(reads: Reads, name: str, index: ApplicationIndex, context: Conte
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     if name in index.names or name in _OWN_PAGES:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
-    if name in index.uses or reads.packed(SECRETS, name.encode()) is not None:
+    if name in index.uses or reads.packed(SECRETS, secret.encode()) is not None:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
 
 
@@ -145,29 +179,33 @@ def _generate(transaction: Transaction, name: str, uses: tuple[str, ...], contex
     return version
 
 
-def _table(name: str, application: Application) -> bytes:
-    escaped = (_ESCAPED.sub(lambda found: f"\\u{ord(found[0]):04x}", each) for each in application.peers)
-    peers = ", ".join(f'"{each}"' for each in escaped)
-    lines = [
-        f'[applications."{name}"]' if "." in name else f"[applications.{name}]",
-        f'kind = "{application.kind}"',
-        f"{EDITABLE_KINDS[application.kind][1]} = [{peers}]",
-        f'secret = "secret:{name}"',
-        *(['password = "ldap"'] if application.checks_passwords else []),
-    ]
+def _table(name: str, application: Application, web: WebOptions | None) -> bytes:
+    lines = [f'[applications."{name}"]' if "." in name else f"[applications.{name}]"]
+    lines += [f"{option} = {_toml(value)}" for option, value in options_of(name, application, web).items()]
     return "".join(f"{line}\n" for line in lines).encode()
 
 
+def _toml(value: str | list[str]) -> str:
+    if isinstance(value, list):
+        return f"[{', '.join(map(_toml, value))}]"
+    escaped = _ESCAPED.sub(lambda found: f"\\u{ord(found[0]):04x}", value)
+    return f'"{escaped}"'
+
+
+def _method_line(reads: Reads, application: Application, former: bytes | None) -> bytes:
+    """`former` is the application's table before the change, or None for a new one."""
+    if application.kind != "radius" or command_version_of(reads) < upgrades.SINCE:
+        return b""
+    has_line = upgrades.takes_new_options(reads) if former is None else METHOD_LINE in former.splitlines()
+    return METHOD_LINE + b"\n" if has_line else b""
+
+
 def _edited(
-    file: bytes, index: ApplicationIndex, name: str, application: Application | None, context: Context
+    file: bytes, index: ApplicationIndex, name: str, application: Application | None, table: bytes
 ) -> tuple[bytes, ApplicationIndex]:
     """Return the file with this application's table replaced, added or removed, and the index that describes it."""
-    table = b"" if application is None else _table(name, application)
     editable = dict(index.editable)
     before = editable.pop(name, None)
-    has_line = before is None or METHOD_LINE in file[before.start : before.end].splitlines()
-    if has_line and application and application.kind == "radius" and context.command_version >= METHOD_LINE_SINCE:
-        table += METHOD_LINE + b"\n"
     if before is None:
         file += b"\n" if file.endswith(b"\n") else b"\n\n"
         comments, start, end = len(file) - 1, len(file), len(file)
@@ -196,7 +234,8 @@ def _write_need(transaction: Transaction, kind: str, changed: str, index: Applic
     roles = tuple(sorted(SERVICE_ROLES[service].intersection(offer.need.roles)))
     before = transaction.read(NEEDS, service.encode())
     keys = set(before.applications if before else ()) - {changed} | own.keys()
-    transaction.write(NEEDS, service.encode(), Need(roles, tuple(sorted({*shared, *own})), tuple(sorted(keys))))
+    secrets = shared | {secret_of(name, kind) for name in own}
+    transaction.write(NEEDS, service.encode(), Need(roles, tuple(sorted(secrets)), tuple(sorted(keys))))
 
 
 def _provide(transaction: Transaction, uses: Mapping[str, tuple[str, ...]], context: Context) -> None:

@@ -3,7 +3,7 @@
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
-from cluster.state.site.records import Application, Kit, MachineReport, Parts
+from cluster.state.site.records import Application, Kit, MachineReport, Parts, WebOptions
 
 
 class PutPart(Command, frozen=True):
@@ -55,6 +55,26 @@ class ChangeApplication(Command, frozen=True):
     name: str
     application: Application | None
     new_secret: bool = False
+
+
+class ChangeWebApplication(ChangeApplication, frozen=True):
+    """Adds or changes a SAML or OpenID Connect application, and writes its `first_factor`."""
+
+    KIND = 681
+    SINCE = 8
+    ACCESS = ChangeApplication.ACCESS
+    web: WebOptions = WebOptions()
+
+
+class ChangeSamlKey(Command, frozen=True):
+    """Prepares the next key of a SAML application, whose file is in `generated`, or lets the prepared key sign."""
+
+    KIND = 680
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR)
+    COST = 50
+    name: str
+    activate: bool
 
 
 class RecordDrill(Command, frozen=True):

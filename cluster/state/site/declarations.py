@@ -53,6 +53,7 @@ SERVICES: Final[Mapping[str, Service]] = {
     "api": _web("api", "/api"),
     "entra": _web("frontend", "/entra", "entra"),
     "oidc": _web("frontend", "/oidc", "oidc"),
+    "saml": _web("frontend", "/saml", "saml")._replace(since=8),
     "plugins": _web("frontend", "/v", "plugin", "plugins/README.md"),
     "app": _web("relay", None),
     "directory": Service(("connector",), "connector directory", "connectors.directory", probe="directory"),

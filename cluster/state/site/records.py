@@ -6,6 +6,7 @@ as an `ApplicationIndex` and as `FileFacts`.
 
 import re
 from collections.abc import Mapping
+from hashlib import sha256
 from typing import Final
 
 from msgspec.structs import replace
@@ -30,6 +31,7 @@ PROBLEM_BYTES_MAX: Final = 512
 SECRET_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
 GENERATED: Final = "watchword."  # begins the names of keys that no administrator needs to know
 SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oidc-key"}
+SAML_KEY: Final = f"{GENERATED}saml-key."  # begins the name of a SAML application's key
 TURN: Final = "watchword/site"  # the lease that a machine holds while it restarts services
 RENEWAL: Final = "watchword/acme"  # the lease that a machine holds while it orders certificates for browsers
 # By the table with the host name: the secret that an agent may replace by a certificate, and that of the ACME account.
@@ -48,10 +50,18 @@ SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
 EDITABLE_KINDS: Final = {
     "radius": ("radius", "addresses"),
     "oidc": ("oidc", "redirect_uris"),
+    "saml": ("saml", "acs_urls"),
     "plugin": ("plugins", "networks"),
 }
+WEB_KINDS: Final = ("oidc", "saml")  # they have a `first_factor`
 
 Parts = tuple[bytes, ...]  # the SHA-256 digests of a content's parts, in order
+
+
+def saml_key_of(application: str) -> str:
+    """The name of the secret with an application's signing key. Only shortened names have the full 64 characters."""
+    name = SAML_KEY + application
+    return name if len(name) < 64 else name[:32] + sha256(application.encode()).hexdigest()[:32]
 
 
 class Head(Record, frozen=True):
@@ -114,15 +124,37 @@ class Secret(Record, frozen=True):
 # A RADIUS application that the console adds gets this line, and one that it changes keeps it. It is no field of
 # `Application`, because that is part of a released command.
 METHOD_LINE: Final = b"method_in_password = true"
-METHOD_LINE_SINCE: Final = 8  # the command version
 
 
 class Application(Record, frozen=True):
-    """All that the console may write of an application. `peers`: see EDITABLE_KINDS. Its secret has its name."""
+    """All that the console may write of an application. `peers`: see EDITABLE_KINDS."""
 
     kind: str
     peers: tuple[str, ...]
-    checks_passwords: bool = False  # RADIUS only: the site's directory checks passwords
+    checks_passwords: bool = False  # the site's directory does; only for RADIUS, or with WebOptions
+
+
+class WebOptions(Record, frozen=True):
+    """What the console may also write of an application in WEB_KINDS. With these, it writes `first_factor`."""
+
+    entity_ids: tuple[str, ...] = ()  # SAML only
+    permanent_subject: bool = False  # OpenID Connect only
+
+
+def options_of(name: str, application: Application, web: WebOptions | None = None) -> dict[str, str | list[str]]:
+    """The table that the cluster writes for an application, in order."""
+    kind = application.kind
+    options: dict[str, str | list[str]] = {"kind": kind, EDITABLE_KINDS[kind][1]: [*application.peers]}
+    options |= {"entity_ids": [*web.entity_ids]} if web and kind == "saml" else {"secret": f"secret:{name}"}
+    if web is None:
+        return options | {"password": "ldap"} if application.checks_passwords else options
+    options["first_factor"] = "directory" if application.checks_passwords else "application"
+    return options | {"subject": "permanent_id"} if web.permanent_subject and kind == "oidc" else options
+
+
+def secret_of(name: str, kind: str) -> str:
+    """The name of the secret that is generated and deleted with an editable application."""
+    return saml_key_of(name) if kind == "saml" else name
 
 
 class Editable(Record, frozen=True):

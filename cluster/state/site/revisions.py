@@ -31,6 +31,7 @@ from cluster.state.site.records import (
     NEEDS,
     REVISIONS,
     REVISIONS_KEPT,
+    SAML_KEY,
     SECRET_NAME,
     SECRETS,
     SECRETS_MAX,
@@ -209,7 +210,7 @@ def _guards_password(reads: Reads, name: str, context: Context) -> bool:
 def set_secret(transaction: Transaction, command: SetSecret, context: Context) -> Result:
     """The same value again restarts nothing.
 
-    FAILED_PRECONDITION: `secret_changed`, `secret_guards_password`, `secrets_max`.
+    FAILED_PRECONDITION: `secret_changed`, `secret_guards_password`, `saml_key_in_use`, `secrets_max`.
     """
     if not SECRET_NAME.fullmatch(command.name):
         raise Refused(Code.INVALID_ARGUMENT, "name")
@@ -222,6 +223,8 @@ def set_secret(transaction: Transaction, command: SetSecret, context: Context) -
     is_other = command.value != before.parts
     if is_other and _guards_password(transaction, command.name, context):
         raise Refused(Code.FAILED_PRECONDITION, "secret_guards_password")
+    if is_other and command.name.startswith(SAML_KEY) and "saml" in services_using(transaction).get(command.name, ()):
+        raise Refused(Code.FAILED_PRECONDITION, "saml_key_in_use")
     # A key and its previous value are delivered in one message, so a large one is not kept.
     former = before.parts if command.name.startswith(GENERATED) and len(before.parts) == 1 else ()
     previous = former if is_other else before.previous

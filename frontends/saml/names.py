@@ -1,0 +1,28 @@
+"""The URIs that SAML 2.0 defines, and the URLs of an application's identity provider."""
+
+from typing import Final, NamedTuple
+
+SAML: Final = "urn:oasis:names:tc:SAML:2.0"
+PROTOCOL, ASSERTION, METADATA = f"{SAML}:protocol", f"{SAML}:assertion", f"{SAML}:metadata"
+SIGNATURE: Final = "http://www.w3.org/2000/09/xmldsig#"
+POST, REDIRECT = f"{SAML}:bindings:HTTP-POST", f"{SAML}:bindings:HTTP-Redirect"
+NAME_ID_FORMATS: Final = {
+    "name": "urn:oasis:names:tc:SAML:1.1:nameid-format:unspecified",
+    "email": "urn:oasis:names:tc:SAML:1.1:nameid-format:emailAddress",
+    "permanent_id": f"{SAML}:nameid-format:persistent",
+}
+
+
+class Urls(NamedTuple):
+    """Each application has an identity provider of its own, because it has its own key."""
+
+    entity_id: str  # it also serves the metadata
+    sign_in_url: str
+    sign_out_url: str
+    certificate_url: str
+    start_url: str
+
+
+def urls_of(base: str, application: str) -> Urls:
+    root = f"{base.removesuffix(':443')}/saml/{application}"
+    return Urls(*(f"{root}/{each}" for each in ("metadata", "sso", "signed-out", "certificate", "start")))

@@ -1,0 +1,139 @@
+"""Reads what service providers send: authentication requests and metadata. It is pure.
+
+Both are untrusted. Their size is limited before they are parsed, and a DOCTYPE ends the parsing, so there are no
+entities. Signatures are ignored.
+"""
+
+import base64
+import re
+import zlib
+from typing import Final, NamedTuple, NoReturn
+from xml.etree.ElementTree import Element, TreeBuilder
+from xml.parsers import expat
+
+from frontends.saml.names import ASSERTION, METADATA, POST, PROTOCOL
+
+REQUEST_BYTES_MAX: Final = 16 << 10
+METADATA_BYTES_MAX: Final = 256 << 10
+COMPARISONS: Final = ("exact", "minimum", "better", "maximum")
+_ID: Final = re.compile(r"[A-Za-z0-9_.:-]{1,256}")
+_SUBJECT_CHARACTERS_MAX: Final = 256
+_NAMESPACE_CHARACTERS_MAX: Final = 256
+_PREFIXES: Final = {"samlp": PROTOCOL, "saml": ASSERTION, "md": METADATA}
+
+
+class Unreadable(Exception):
+    """A request or metadata is refused. The message repeats nothing of it."""
+
+
+class AuthnRequest(NamedTuple):
+    """Absent values are empty. `classes` is None if the request does not ask for an authentication context."""
+
+    id: str
+    issuer: str
+    acs_url: str = ""
+    binding: str = ""
+    subject: str = ""
+    force_authn: bool = False
+    is_passive: bool = False
+    classes: tuple[str, ...] | None = None
+    comparison: str = "exact"
+
+
+class ServiceProvider(NamedTuple):
+    """`acs_urls` has the assertion consumer services with the POST binding, the default one first."""
+
+    entity_id: str
+    acs_urls: tuple[str, ...]
+
+
+def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest:
+    """Read the parameter `SAMLRequest`. Raises Unreadable."""
+    if len(parameter) > 2 * REQUEST_BYTES_MAX:
+        raise _too_large(REQUEST_BYTES_MAX)
+    try:
+        data = base64.b64decode("".join(parameter.split()), validate=True)
+    except ValueError:
+        raise Unreadable("it is not Base64") from None
+    root = _parsed(_inflated(data, is_required=is_redirect), REQUEST_BYTES_MAX)
+    if root.tag != f"{{{PROTOCOL}}}AuthnRequest" or root.get("Version") != "2.0":
+        raise Unreadable("it is not an AuthnRequest of SAML 2.0")
+    context = root.find("samlp:RequestedAuthnContext", _PREFIXES)
+    request = AuthnRequest(
+        id=root.get("ID", ""),
+        issuer=root.findtext("saml:Issuer", "", _PREFIXES).strip(),
+        acs_url=root.get("AssertionConsumerServiceURL", ""),
+        binding=root.get("ProtocolBinding", ""),
+        subject=root.findtext("saml:Subject/saml:NameID", "", _PREFIXES).strip(),
+        force_authn=_is_true(root, "ForceAuthn"),
+        is_passive=_is_true(root, "IsPassive"),
+        classes=None if context is None else tuple((each.text or "").strip() for each in context) or None,
+        comparison="exact" if context is None else context.get("Comparison", "exact"),
+    )
+    if not _ID.fullmatch(request.id):
+        raise Unreadable("its ID is missing or invalid")
+    if request.comparison not in COMPARISONS or len(request.subject) > _SUBJECT_CHARACTERS_MAX:
+        raise Unreadable("its Comparison or Subject is invalid")
+    return request
+
+
+def provider_in(metadata: bytes) -> ServiceProvider:
+    """Read the metadata of one service provider. The caller validates the values. Raises Unreadable."""
+    entities = _parsed(metadata.lstrip(), METADATA_BYTES_MAX).iter(f"{{{METADATA}}}EntityDescriptor")
+    providers = [each for each in entities if each.find("md:SPSSODescriptor", _PREFIXES) is not None]
+    if len(providers) != 1:
+        raise Unreadable(f"it describes {len(providers)} service providers instead of one")
+    services = providers[0].findall("md:SPSSODescriptor/md:AssertionConsumerService", _PREFIXES)
+    services.sort(key=lambda each: not _is_true(each, "isDefault"))
+    urls = dict.fromkeys(each.get("Location", "").strip() for each in services if each.get("Binding") == POST)
+    if not urls:
+        raise Unreadable("it has no assertion consumer service with the HTTP-POST binding")
+    return ServiceProvider(providers[0].get("entityID", "").strip(), tuple(urls))
+
+
+def _inflated(data: bytes, *, is_required: bool) -> bytes:
+    """Inflate at most one byte more than the limit. Some libraries compress with the POST binding too."""
+    inflater = zlib.decompressobj(-zlib.MAX_WBITS)
+    try:
+        inflated = inflater.decompress(data, REQUEST_BYTES_MAX + 1)
+    except zlib.error:
+        inflated = b""
+    if inflater.eof or len(inflated) > REQUEST_BYTES_MAX:
+        return inflated
+    if is_required:
+        raise Unreadable("it is not compressed with DEFLATE")
+    return data
+
+
+def _parsed(data: bytes, bytes_max: int) -> Element:
+    if len(data) > bytes_max:
+        raise _too_large(bytes_max)
+    builder, parser = TreeBuilder(), expat.ParserCreate(namespace_separator="}")
+    parser.StartDoctypeDeclHandler = _refuse_doctype
+    parser.StartNamespaceDeclHandler = _check_namespace
+    parser.StartElementHandler = lambda tag, attributes: builder.start(f"{{{tag}", attributes)
+    parser.EndElementHandler = lambda tag: builder.end(f"{{{tag}")
+    parser.CharacterDataHandler = builder.data
+    try:
+        parser.Parse(data, True)
+    except (expat.ExpatError, LookupError, ValueError):  # the last two for unknown encodings
+        raise Unreadable("it is not well-formed XML") from None
+    return builder.close()
+
+
+def _refuse_doctype(*_: object) -> NoReturn:
+    raise Unreadable("it has a DOCTYPE")
+
+
+def _check_namespace(_prefix: str | None, uri: str | None) -> None:
+    """Every element's name repeats its namespace, so a long one would multiply the size like an entity."""
+    if len(uri or "") > _NAMESPACE_CHARACTERS_MAX:
+        raise Unreadable(f"it has a namespace of more than {_NAMESPACE_CHARACTERS_MAX} characters")
+
+
+def _too_large(bytes_max: int) -> Unreadable:
+    return Unreadable(f"it is larger than {bytes_max >> 10} KiB")
+
+
+def _is_true(element: Element, attribute: str) -> bool:
+    return element.get(attribute, "").strip().lower() in {"true", "1"}

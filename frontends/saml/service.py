@@ -1,0 +1,241 @@
+"""The routes of the identity provider: the request, the sign-in, and the form that posts the response."""
+
+import asyncio
+import base64
+import os
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+import msgspec
+from cryptography.hazmat.primitives.serialization import Encoding
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from frontends.errors import ConfigurationError
+from frontends.names import Domains
+from frontends.saml import contexts, writing
+from frontends.saml.names import NAME_ID_FORMATS, POST, urls_of
+from frontends.saml.options import SamlClientOptions, SamlOptions
+from frontends.saml.reading import AuthnRequest, Unreadable, request_in
+from frontends.web.claims import Claims, check_groups, claims_of
+from frontends.web.forms import fields_of, form_of
+from frontends.web.languages import said
+from frontends.web.pages import POLICY
+from frontends.web.questions import Answered, Question
+from frontends.web.second_factor import expired
+from frontends.web.sign_in_flow import SignInFlow
+from frontends.web.signing import read_key_file
+from frontends.web.site import Service, Site
+from watchword.methods import methods_of
+
+ANSWER: Final = "/saml/answer"
+RELAY_STATE_BYTES_MAX: Final = 1024  # the standard has 80, but service providers put whole URLs there
+INVALID: Final = said("The application sent an invalid request.")
+UNREGISTERED: Final = said("The application’s entity ID or reply URL isn’t registered.")
+INCOMPLETE: Final = said("Your account’s name or email address can’t be used with this application.")
+
+
+class Provider(NamedTuple):
+    options: SamlClientOptions
+    signer: writing.Signer
+
+
+class Asked(msgspec.Struct, frozen=True, array_like=True):
+    """What the pages keep, sealed, until the response. `id` is random, so each sign-in gives one assertion ID."""
+
+    id: str
+    request_id: str
+    audience: str
+    acs_url: str
+    relay_state: str
+    classes: tuple[str, ...]
+    subject: str
+
+    def is_registered(self, options: SamlClientOptions) -> bool:
+        return self.audience in options.entity_ids and self.acs_url in options.acs_urls
+
+
+def saml_service(options: SamlOptions, site: Site) -> Service:
+    """Build the routes. Raises ConfigurationError."""
+    pages, paths = SamlPages(options, site), urls_of("", "{application}")
+    return Service(
+        "saml",
+        (
+            Route(ANSWER, pages.saml_answer, methods=["GET", "POST"]),
+            Route(paths.entity_id, pages.saml_metadata),
+            Route(paths.certificate_url, pages.saml_certificate),
+            Route(paths.sign_in_url, pages.saml_request, methods=["GET", "POST"]),
+            Route(paths.start_url, pages.saml_start),
+            Route(paths.sign_out_url, pages.saml_signed_out, methods=["GET", "POST"]),
+        ),
+        from_other_sites=tuple(
+            path
+            for own in (urls_of("", each.application_key) for each in options.clients)
+            for path in (own.sign_in_url, own.sign_out_url)
+        ),
+        without_cookies=(ANSWER,),
+    )
+
+
+def _provider(options: SamlClientOptions, site: Site) -> Provider:
+    """An expired certificate is used all the same: the gateway decides whether it still trusts it."""
+    where = f"saml.clients: {options.application_key}"
+    check_groups(options.groups, where)
+    key, certificates = read_key_file(options.signing_key, site.directory, where)
+    return Provider(options, writing.Signer(urls_of(site.base, options.application_key), key, certificates))
+
+
+class SamlPages:
+    """The route handlers."""
+
+    def __init__(self, options: SamlOptions, site: Site) -> None:
+        self._site = site
+        self._providers = {each.application_key: _provider(each, site) for each in options.clients}
+        if len(self._providers) < len(options.clients):
+            raise ConfigurationError("saml.clients: two have the same application_key; rename one")
+        domains = Domains(options.domains, options.domain_aliases)
+        self._flow = SignInFlow(site, "saml", ANSWER, self._finish, options.ldap, domains)
+
+    def _provider_of(self, request: Request) -> Provider:
+        if (provider := self._providers.get(request.path_params["application"])) is None:
+            raise HTTPException(404)
+        return provider
+
+    async def saml_metadata(self, request: Request) -> Response:
+        options, signer = self._provider_of(request)
+        document = writing.metadata(signer, NAME_ID_FORMATS[options.name_id])
+        return _download(document, "application/samlmetadata+xml", f"{options.application_key}.xml")
+
+    async def saml_certificate(self, request: Request) -> Response:
+        """Serve the certificate of the key that signs, or with `?next`, that of the prepared key."""
+        options, signer = self._provider_of(request)
+        wanted = signer.certificates[1:] if "next" in request.query_params else signer.certificates
+        if not wanted:
+            raise HTTPException(404)
+        pem = wanted[0].public_bytes(Encoding.PEM)
+        return _download(pem, "application/x-pem-file", f"{options.application_key}.pem")
+
+    async def saml_signed_out(self, request: Request) -> Response:
+        """Some gateways require a logout URL. There is no session here to end."""
+        self._provider_of(request)
+        return self._site.pages.problem(200, said("Signed out"), said("To finish signing out, close your browser."))
+
+    async def saml_request(self, request: Request) -> Response:
+        provider, is_redirect = self._provider_of(request), request.method != "POST"
+        fields = fields_of(request.scope["query_string"]) if is_redirect else await form_of(request)
+        try:
+            wanted = request_in(fields.get("SAMLRequest", ""), is_redirect=is_redirect)
+        except Unreadable as error:
+            return self._stop(provider, "invalid_request", f"SAMLRequest: {error}", INVALID)
+        if len((relay_state := fields.get("RelayState", "")).encode()) > RELAY_STATE_BYTES_MAX:
+            return self._stop(provider, "invalid_request", f"RelayState exceeds {RELAY_STATE_BYTES_MAX} bytes", INVALID)
+        return await self._begin(request, provider, wanted, relay_state)
+
+    async def saml_start(self, request: Request) -> Response:
+        """Start a sign-in without a request. The link can't choose where it ends."""
+        provider = self._provider_of(request)
+        options = provider.options
+        return await self._begin(request, provider, AuthnRequest("", options.entity_ids[0]), options.relay_state)
+
+    async def saml_answer(self, request: Request) -> Response:
+        return await self._flow.answer(request)
+
+    async def _begin(self, request: Request, provider: Provider, wanted: AuthnRequest, relay_state: str) -> Response:
+        options, classes = provider.options, contexts.acceptable(wanted.classes, wanted.comparison)
+        url = wanted.acs_url or options.acs_urls[0]
+        asked = Asked(os.urandom(20).hex(), wanted.id, wanted.issuer, url, relay_state, classes, wanted.subject)
+        if not asked.is_registered(options):
+            cause = f"entity_ids must have {wanted.issuer[:200]!a}, and acs_urls {url[:200]!a}"
+            return self._stop(provider, "not_registered", cause, UNREGISTERED)
+        if wanted.binding not in {"", POST}:
+            return self._refuse(provider, asked, "UnsupportedBinding", "responses use only HTTP-POST")
+        if wanted.is_passive:
+            return self._refuse(provider, asked, "NoPassive", "there is no session across applications")
+        demands = contexts.demands_of(classes)
+        if not (methods := methods_of(options.methods) & demands.methods):
+            return self._refuse(provider, asked, "NoAuthnContext", "no allowed method earns a requested class")
+        question = Question(
+            "",
+            "" if options.name_id == "permanent_id" else wanted.subject,
+            options.name,
+            msgspec.msgpack.encode(asked),
+            methods=tuple(sorted(methods)),
+            key=options.application_key,
+            needs_factor=demands.second_factor,
+            max_age_s=0 if wanted.force_authn or demands.fresh else None,
+        )
+        return await self._flow.start(question, request, passwordless=options.passwordless and not demands.password)
+
+    async def _finish(self, _: Request, answered: Answered) -> Response:
+        asked = msgspec.msgpack.decode(answered.question.context, type=Asked)
+        provider = self._providers.get(answered.question.key)
+        if provider is None or not asked.is_registered(provider.options):  # it has changed during the sign-in
+            return expired(self._site)
+        if not answered.accepted and not asked.request_id:
+            return self._site.pages.problem(200, said("Sign-in canceled"))
+        if not answered.accepted:
+            return self._refuse(provider, asked, "AuthnFailed", "the user has canceled the sign-in")
+        return await self._accept(provider, asked, answered)
+
+    async def _accept(self, provider: Provider, asked: Asked, answered: Answered) -> Response:
+        options, proofs = provider.options, contexts.proofs_of(answered)
+        if (context_class := contexts.earned(asked.classes, proofs)) is None:
+            return self._refuse(provider, asked, "NoAuthnContext", "the sign-in earns no requested class")
+        claims = await claims_of(self._site, answered.question, options.groups)
+        if isinstance(claims, Response):
+            return claims
+        name_id = {"name": claims.user, "email": claims.email, "permanent_id": claims.permanent_id}[options.name_id]
+        if not name_id:
+            return self._stop(provider, "no_name_id", "the user has no email address that may be sent", INCOMPLETE)
+        if asked.subject.lower() not in {"", name_id.lower()}:
+            return self._refuse(provider, asked, "UnknownPrincipal", "another user than the Subject signed in")
+        envelope, attributes = self._envelope(asked), _attributes(options, claims, proofs)
+        statement = writing.Statement(
+            name_id, NAME_ID_FORMATS[options.name_id], context_class, answered.remembered_s or answered.at_s, attributes
+        )
+        try:
+            return self._post(asked, await asyncio.to_thread(writing.success, provider.signer, envelope, statement))
+        except ValueError:
+            return self._stop(provider, "invalid_character", "XML can't hold a character in a name", INCOMPLETE)
+
+    def _envelope(self, asked: Asked) -> writing.Envelope:
+        return writing.Envelope(asked.id, asked.request_id, asked.audience, asked.acs_url, int(self._site.now_s()))
+
+    def _stop(self, provider: Provider, why: str, cause: str, text: str) -> Response:
+        """End on a page of our own, and send nothing to the application."""
+        self._log(provider, why, cause)
+        return self._site.pages.problem(400, said("We couldn’t sign you in"), text, said("Contact your helpdesk."))
+
+    def _refuse(self, provider: Provider, asked: Asked, status: str, cause: str) -> Response:
+        self._log(provider, status, cause)
+        return self._post(asked, writing.failure(provider.signer.urls, self._envelope(asked), status))
+
+    def _log(self, provider: Provider, why: str, cause: str) -> None:
+        self._site.log.warning("sign_in_refused", why=why, application=provider.options.application_key, cause=cause)
+
+    def _post(self, asked: Asked, response: bytes) -> Response:
+        fields = {"SAMLResponse": base64.b64encode(response).decode()}
+        fields |= {"RelayState": asked.relay_state} if asked.relay_state else {}
+        page = self._site.pages.answer("web/pages/onward.html", action=asked.acs_url, fields=fields)
+        # Chromium applies form-action to redirects too, and gateways redirect to a VPN client's port or URL scheme.
+        page.headers["content-security-policy"] = POLICY.partition("; form-action")[0]
+        return page
+
+
+def _attributes(options: SamlClientOptions, claims: Claims, proofs: list[str]) -> Mapping[str, list[str]]:
+    names = options.attributes
+    values = {
+        names.username: [claims.user],
+        names.name: [claims.name],
+        names.email: [claims.email],
+        names.groups: [*claims.groups],
+        names.amr: proofs,
+    }
+    return {name: [*filter(None, each)] for name, each in values.items() if name}
+
+
+def _download(content: bytes, media_type: str, name: str) -> Response:
+    headers = {"content-disposition": f'attachment; filename="watchword-{name}"'}
+    return Response(content, media_type=media_type, headers=headers)
