@@ -100,7 +100,7 @@ async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
         transport = httpx.ASGITransport(site.client.app, client=("192.0.2.1", 1))
         async with httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN, follow_redirects=True) as browser:
             desk = Desk(cluster, browser)
-            assert title(await desk.post("/passkey", passkey=await cluster.signed(passkey))) == "Dashboard"
+            assert title(await desk.post("/passkey", passkey=await cluster.signed(passkey, "console"))) == "Dashboard"
             yield desk
 
 
