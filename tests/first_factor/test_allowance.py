@@ -50,6 +50,14 @@ async def test_each_source_keeps_its_part(org, threshold, parts):
     assert await tries(org, "") == parts[0]
 
 
+@pytest.mark.parametrize(("accepted", "left"), [(True, 2), (False, 1)])
+async def test_only_an_accepted_password_ends_the_users_earlier_mistakes(org, accepted, left):
+    await reserve(org, CAFE)
+    await reserve(org, HOME)
+    await org.frontend.release_password_try("anna", await reserve(org, HOME), accepted=accepted)
+    assert await tries(org, HOME) == left, LET_IN
+
+
 async def test_no_sequence_of_tries_reaches_the_threshold(org):
     random, failures, failed_ms, most = Random(1), 0, 0, 0  # as Active Directory counts
     for _ in range(150):

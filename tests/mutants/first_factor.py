@@ -41,6 +41,7 @@ _CALL = "flow", "two_browsers_with_the_same_request_do_not_share_a_call"
 _OWN = "flow", "the_portal_binds_only_to_the_users_own_account_and_within_the_allowance"
 _PARTS = "allowance", "each_source_keeps_its_part"
 _SEQUENCE = "allowance", "no_sequence_of_tries_reaches_the_threshold"
+_MISTAKES = "allowance", "only_an_accepted_password_ends_the_users_earlier_mistakes"
 _PORTAL = "allowance", "the_portal_shares_the_allowance_under_any_name"
 _FAMILIAR = "allowance", "a_sign_in_without_a_second_factor_makes_its_address_familiar"
 _WAIT = "site", "new_options_wait_for_every_machine"
@@ -69,7 +70,7 @@ MUTANTS = (
     _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
     _row("reaches_threshold", allowance.reserve, "threshold - 1", "threshold", _SEQUENCE),
     _row("trickle", allowance.reserve, "tries[-1]", "tries[0]", _SEQUENCE),
-    _row("expired_resets", allowance.release, "if accepted else", "if True else", _SEQUENCE),
+    _row("expired_resets", allowance.release, "if accepted else", "if True else", _MISTAKES),
     _row("strangers_take_all", allowance.reserve, ">= for_unknown", ">= most", _PARTS),
     _row("no_try_for_passkey", allowance.reserve, "most -= 1", "pass", _PARTS),
     _row("strangers_forgiven", allowance._of_strangers, "each.source is Source.UNKNOWN", "False", _PARTS),
