@@ -115,8 +115,7 @@ async def test_a_failover_stops_no_service_that_a_machine_has_taken_over_since(o
 
 async def test_an_agent_reports_no_program_of_another_service(org):
     agent = org.client(await org.machine("branch", "radius"))
-    await agent.report_machine(
-        MachineReport(programs=[{"name": each, "services": [each]} for each in ("radius", "console")])
-    )
+    programs = [{"name": each, "services": [each]} for each in ("radius", "console")]
+    await agent.report_machine(MachineReport(programs=[*programs, {"name": "web", "services": ["console"]}]))
     (machine,) = (await org.operator.list_machines()).machines
     assert [each.name for each in machine.report.programs] == ["radius"], "another service was reported"
