@@ -20,6 +20,7 @@ MellonLockFile {directory}/mellon.lock
 <Location />
 MellonEnable auth
 AuthType Mellon
+Require valid-user
 MellonSPMetadataFile {directory}/sp.xml
 MellonSPPrivateKeyFile {directory}/sp.key
 MellonSPCertFile {directory}/sp.cert
