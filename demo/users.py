@@ -19,6 +19,9 @@ from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
 STAFF: Final = {"helpdesk": administration.ROLE_HELPDESK, "operator": administration.ROLE_OPERATOR}
 WITH_APP: Final = (*STAFF, "dora", "emil", "fritz", "hugo", "ida", "jonas", "karla", "lena")
 UNCONFIRMED, INVITED, WITHOUT_MAIL = "nora", "gina", "max"
+NAMES: Final = (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
+NEWCOMER: Final = "alex"  # the demo page adds this user
+NEWCOMER_GROUP: Final = "Sales"
 STEP_S: Final = 30
 WRONG_CODES: Final = 5
 ADDRESS: Final = "192.0.2.7"
@@ -33,7 +36,7 @@ async def prepare_users(client: Client) -> dict[str, str]:
             person=Person(mail="" if name == WITHOUT_MAIL else f"{name}@example.org"),
             welcome=name == INVITED,
         )
-        for name in (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
+        for name in NAMES
     ]
     refusals = await client.put_people(users)
     new = {each.user_id for each, refusal in zip(users, refusals, strict=True) if refusal is None}

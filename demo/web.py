@@ -3,6 +3,7 @@
     DIR/web/addresses.json    the addresses for browsers, plug-ins and a stand-in for Microsoft Entra ID
     DIR/web/apps.json         the authenticator secrets of the demo users in users.py
     DIR/web/demo-secret       the client secret of the demo's sample application
+    DIR/web/directory-secret  the password of the simulated directory
     DIR/web/web.pem web.key   copies of the site's certificate from the cluster's root, and of its key
     DIR/web/stand-in.pem      the stand-in's key; the site has only its public part
     DIR/app/chromium          starts a browser that trusts the certificate
@@ -44,8 +45,8 @@ from demo import agent
 from demo.files import OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
-from demo.tour import application
-from demo.users import prepare_users
+from demo.tour import application, directory
+from demo.users import NEWCOMER_GROUP, prepare_users
 from frontends.site import reading, services
 from tools.nodes.development_layout import LOOPBACK, SIMULATORS
 from tools.output import shown_path
@@ -94,6 +95,7 @@ class DevelopmentWeb:
         listen(Address(LOOPBACK, app_port), "the address of the app", OTHER_PORTS).close()
         if with_demo:
             listen(place.layout.demo, "the address of the demo", OTHER_PORTS).close()
+            listen(place.layout.directory_server, "the address of the simulated directory", OTHER_PORTS).close()
         for name in ("web", "app"):
             (place.path / name).mkdir(mode=0o700, exist_ok=True)
         urls = (f"https://{LOOPBACK}:{port}", f"https://{NAME}:{port}", f"https://{NAME}:{app_port}")
@@ -113,7 +115,7 @@ class DevelopmentWeb:
         ]
 
     async def prepare(self, client: Client) -> dict[str, Any]:
-        """Complete the site and the settings, and add the demo users. Returns the mailbox's options for the agent."""
+        """Complete the site and the settings, and add the demo users. Returns further options for the agent."""
         issued = cache(self._issue_certificate)
         first_values: dict[str, Callable[[], bytes]] = {
             PLUGIN: partial(changes.new_value, PLUGIN),
@@ -139,7 +141,13 @@ class DevelopmentWeb:
             _write(self.directory / APPS_FILE, msgspec.json.encode(await prepare_users(client)))
         if urlsplit(tables["web"]["address"]).hostname not in {NAME, LOOPBACK}:
             return {}  # the mailbox refuses to run where other machines might read it
-        return {"mailbox": {"directory": str(self.place.path / "mail" / BOX), "apps": str(self.directory / APPS_FILE)}}
+        options = {
+            "mailbox": {"directory": str(self.place.path / "mail" / BOX), "apps": str(self.directory / APPS_FILE)}
+        }
+        if self.demo:
+            _write(password := self.directory / "directory-secret", directory.PASSWORD.encode())
+            options["demo_directory"] = directory.options(self.place.layout.directory_server, password.absolute())
+        return options
 
     def _tables(self) -> reading.Tables:
         server = self.place.layout.mail_server
@@ -169,7 +177,9 @@ class DevelopmentWeb:
             "name": "Sample application",
             "secret": f"secret:{application.CLIENT}",
             "redirect_uris": [f"{self.demo}{application.CALLBACK}"],
-            "password_checked": True,
+            "first_factor": "directory",
+            "subject": "permanent_id",
+            "groups": [f"local:{NEWCOMER_GROUP}"],
         }
 
     def _stand_in(self) -> dict[str, str]:

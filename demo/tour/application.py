@@ -16,6 +16,7 @@ from joserfc.jwk import KeySet
 
 CLIENT: Final = "demo"  # the application in the site file, and its secret
 CALLBACK: Final = "/application/callback"
+SCOPE: Final = "openid profile email"
 WAITING_MAX: Final = 100
 TIMEOUT_S: Final = 15.0
 
@@ -26,7 +27,6 @@ class NotSignedIn(Exception):
 
 @dataclass(frozen=True, slots=True)
 class _Begun:
-    user: str
     nonce: str
     verifier: str
 
@@ -39,10 +39,10 @@ class SampleApplication:
         self._waiting: dict[str, _Begun] = {}  # by state
 
     async def begin(self, user: str) -> str:
-        """Return the URL at which the user completes the second step. Raises NotSignedIn."""
-        state, begun = secrets.token_urlsafe(), _Begun(user, secrets.token_urlsafe(), secrets.token_urlsafe())
+        """Return the URL at which a user signs in. `user` only fills in the name. Raises NotSignedIn."""
+        state, begun = secrets.token_urlsafe(), _Begun(secrets.token_urlsafe(), secrets.token_urlsafe())
         challenge = urlsafe_b64encode(sha256(begun.verifier.encode()).digest()).decode().rstrip("=")
-        fields = {"response_type": "code", "scope": "openid", "redirect_uri": self._redirect_uri, "login_hint": user}
+        fields = {"response_type": "code", "scope": SCOPE, "redirect_uri": self._redirect_uri, "login_hint": user}
         fields |= {"state": state, "nonce": begun.nonce, "code_challenge": challenge, "code_challenge_method": "S256"}
         provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
         pushed = await self._fetch(provider["pushed_authorization_request_endpoint"], fields)
@@ -61,13 +61,13 @@ class SampleApplication:
         fields = {"grant_type": "authorization_code", "code": code, "redirect_uri": self._redirect_uri}
         tokens = await self._fetch(provider["token_endpoint"], fields | {"code_verifier": begun.verifier})
         keys = KeySet.import_key_set(await self._fetch(provider["jwks_uri"]))
-        expected = {"iss": self._issuer, "aud": CLIENT, "nonce": begun.nonce, "sub": begun.user}
+        expected = {"iss": self._issuer, "aud": CLIENT, "nonce": begun.nonce}
         required: dict[str, Any] = {name: {"essential": True, "value": value} for name, value in expected.items()}
         try:
             claims = jwt.decode(tokens["id_token"], keys, algorithms=["RS256"]).claims
             jwt.JWTClaimsRegistry(leeway=5, **required).validate(claims)
         except JoseError:
-            raise NotSignedIn("The ID token is not valid for this user.") from None
+            raise NotSignedIn("The ID token is not valid for this sign-in.") from None
         return claims
 
     async def _fetch(self, url: str, fields: dict[str, str] | None = None) -> Any:

@@ -20,9 +20,10 @@ from demo.telephones.behavior import BY_HAND, PREFIX
 from demo.telephones.handset import Handset
 from demo.telephones.sound import KEYS
 from demo.tour.application import CALLBACK, NotSignedIn, SampleApplication
+from demo.tour.directory import PASSWORD
 from demo.tour.inbox import Email, emails_to
 from demo.tour.nodes import KILL, START, NodeSwitches
-from demo.users import STAFF
+from demo.users import NEWCOMER, NEWCOMER_GROUP, STAFF
 from demo.web import APPS_FILE, DEMO_SECRET_FILE, DevelopmentWeb
 from frontends.mailbox.service import codes_of
 from frontends.web.pages import TEMPLATES
@@ -32,8 +33,7 @@ from watchword.errors import NotFound, WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
 
-USER: Final = "alex"
-DETAILS: Final = Person(display_name="Alex Morgan", mail="alex@example.org")
+DETAILS: Final = Person(display_name="Alex Morgan", mail="alex@example.org", group=NEWCOMER_GROUP)
 LOOK_S: Final = 0.5
 ANSWER_S: Final = 1.0
 FOLDER: Final = Path(__file__).parent
@@ -43,7 +43,7 @@ METHODS: Final = {
     "sms": "a text message",
     "otp": "a code",
     "fido": "a passkey",
-    "pop": "the app",
+    "app": "the app",
 }
 # An email has inline styles, and its links open in a new tab.
 EMAIL_POLICY: Final = (
@@ -87,7 +87,9 @@ class DemoPages:
         self._templates = Environment(
             loader=FileSystemLoader(FOLDER / "pages"), autoescape=True, undefined=StrictUndefined, trim_blocks=True
         )
-        self._templates.globals.update(user=USER, person=DETAILS, web=web, number=f"{PREFIX}{BY_HAND}")
+        self._templates.globals.update(
+            user=NEWCOMER, password=PASSWORD, person=DETAILS, web=web, number=f"{PREFIX}{BY_HAND}"
+        )
 
     def routes(self) -> list[BaseRoute]:
         return [
@@ -113,7 +115,7 @@ class DemoPages:
             if "Leader" in self._states.values() and not self._progress.enrolled:
                 with suppress(WatchwordError, TimeoutError):
                     async with asyncio.timeout(ANSWER_S):
-                        user = (await self._client.get_user(USER)).user
+                        user = (await self._client.get_user(NEWCOMER)).user
                     self._progress.invited, self._progress.enrolled = True, user.had_token
             await asyncio.sleep(LOOK_S)
 
@@ -146,9 +148,9 @@ class DemoPages:
     async def _invite(self, request: Request) -> Response:
         try:
             if self._progress.invited:
-                await self._client.send_enrolment(USER)
+                await self._client.send_enrolment(NEWCOMER)
             else:
-                new = PersonChange(user_id=USER, presence=PRESENCE_NEW, person=DETAILS, welcome=True)
+                new = PersonChange(user_id=NEWCOMER, presence=PRESENCE_NEW, person=DETAILS, welcome=True)
                 await self._client.put_people([new])
         except WatchwordError as error:
             return await self._start(request, f"The email was not sent: {error}")
@@ -158,7 +160,7 @@ class DemoPages:
     async def _reset(self, request: Request) -> Response:
         try:
             with suppress(NotFound):
-                await self._client.delete_user(USER)
+                await self._client.delete_user(NEWCOMER)
         except WatchwordError as error:
             return await self._start(request, f"The user was not deleted: {error}")
         self._progress = Progress()
@@ -191,9 +193,8 @@ class DemoPages:
     async def _sign_in(self, request: Request) -> Response:
         if request.method != "POST":
             return self._page("application.html", problem="")
-        user = str((await request.form()).get("user", "")).strip().casefold()
         try:
-            return RedirectResponse(await self._application.begin(user), 303)
+            return RedirectResponse(await self._application.begin(NEWCOMER), 303)
         except NotSignedIn as why:
             return self._page("application.html", 503, problem=str(why))
 

@@ -74,8 +74,12 @@ def sign_in(demo: Page) -> Page:
     with demo.context.expect_page() as opened:
         press(demo, "Open the application")
     page = opened.value
+    password = page.inner_text("#password")
+    press(page, "Sign in with Watchword")
+    page.get_by_label("Password").fill(password)
     answer_call(demo, page, "Sign in")
     sees(page, "You’re signed in")
+    assert "Alex Morgan with a password and a phone call" in page.inner_text("main")
     return page
 
 

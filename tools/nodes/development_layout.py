@@ -73,6 +73,10 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return Address(SIMULATORS, self.app_port)
 
     @property
+    def directory_server(self) -> Address:
+        return Address(SIMULATORS, self.port)
+
+    @property
     def sip_trunk(self) -> Address:
         """A UDP port."""
         return Address(LOOPBACK, self.app_port)
