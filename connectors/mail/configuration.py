@@ -13,7 +13,7 @@ from connectors.look import SVG, Look, look_of
 from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.message import LOGO_URL, Letterhead, parse_address
 from connectors.mail.oauth import access_tokens
-from connectors.mail.option_warnings import warnings_about_options
+from connectors.mail.option_warnings import PORTAL_PAGE, warnings_about_options
 from connectors.mail.options import EnrollmentOptions, Options, ServerOptions
 from connectors.mail.template_notices import template_notices
 from connectors.mail.templates import SAMPLE_USER, SAMPLES, Templates, Text
@@ -87,7 +87,9 @@ def load_configuration(path: Path) -> Configuration:
     with errors_in(path):
         look = look_of(options, base)
         logo = look.logo if look.logo and look.logo.media_type != SVG else None  # Gmail and Outlook show no SVG
-        templates = Templates.load(own, options.language, _known(look, has_logo=logo is not None))
+        templates = Templates.load(
+            own, options.language, _known(look, options.enrolment.url, has_logo=logo is not None)
+        )
         url = _enrollment_url(options.enrolment)
         notices = _unused(base)
         if own:
@@ -111,12 +113,13 @@ def _unused(base: Path) -> tuple[str, ...]:
     return (f'{base / "templates"} is not used: write templates = "templates" at the top of the file',) if there else ()
 
 
-def _known(look: Look, *, has_logo: bool) -> dict[str, str]:
+def _known(look: Look, enrollment_url: str, *, has_logo: bool) -> dict[str, str]:
     """The values that every template can use."""
     return {
         "organisation": look.name,
         "contact": look.contact,
         "help_url": look.help_url,
+        "portal_url": f"{enrollment_url.removesuffix(PORTAL_PAGE)}/" if enrollment_url.endswith(PORTAL_PAGE) else "",
         "accent_color": look.accent,
         "logo": LOGO_URL if has_logo else "",
     }

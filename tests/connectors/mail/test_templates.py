@@ -416,3 +416,11 @@ def test_emails_have_the_organizations_look(tmp_path: Path, logo: bytes, is_atta
     images = [part.get_content() for part in first.walk() if part["content-id"]]
     assert (images, "cid:" in text.html) == ([logo] * is_attached, is_attached)
     assert first.as_bytes() == second.as_bytes()
+
+
+@pytest.mark.parametrize("language", ["en", "de", "fr"])
+def test_the_notice_of_a_change_links_to_the_portal(language: str) -> None:
+    templates = Templates.load(None, "en", KNOWN | {"portal_url": "https://mfa.example.org/"})
+    text = templates.fill("updated-user", language, {"user": "anna", "display_name": "Anna", "changed": ["pin"]})
+    assert ": https://mfa.example.org/\n" in text.plain
+    assert 'href="https://mfa.example.org/"' in text.html
