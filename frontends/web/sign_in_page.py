@@ -30,8 +30,7 @@ from frontends.web.site import Site, address_of, until_upgraded
 from frontends.web.visits import put
 from watchword import errors
 from watchword.access import Requirement
-from watchword.challenge_calls import SESSION_BYTES
-from watchword.methods import ALL, CODE, FALLBACKS, OATH_TOKEN, PASSKEY
+from watchword.methods import ALL, CODE, FALLBACKS, PASSKEY
 from watchword.v1.authentication_pb2 import Proof
 
 Finish = Callable[[Request, Answered], Awaitable[Response]]
@@ -163,16 +162,11 @@ class SignInPage:
         return decided
 
     async def _record_refusal(self, question: Question, request: Request) -> None:
-        """Begin a sign-in that the cluster rejects, so that staff see that a barred user's password was used."""
+        """Send a passcode that is never valid, so that staff see that a barred user's password was used."""
         who = question.sign_in(request)
         with suppress(errors.WatchwordError):
-            await self._site.cluster.begin(
-                who.user_id,
-                os.urandom(SESSION_BYTES),
-                method=OATH_TOKEN,
-                application=who.application,
-                address=who.address,
-                access=who.access,
+            await self._site.cluster.verify(
+                who.user_id, "-", application=who.application, address=who.address, access=who.access
             )
 
     async def _report(self, question: Question, request: Request) -> Response:

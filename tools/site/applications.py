@@ -29,6 +29,7 @@ PEERS: Final = {
     "ldap": "addresses",
     "saml": "entity_ids",
 }
+SUBJECT_HELP: Final = "With --oidc: what identifies users. With --first-factor, the default is permanent_id."
 LABELS: Final = {
     "servers": "{} servers",
     "certificate_name": "Name in the certificate",
@@ -55,6 +56,11 @@ LABELS: Final = {
 class FirstFactor(StrEnum):
     DIRECTORY = "directory"
     APPLICATION = "application"
+
+
+class Subject(StrEnum):
+    PERMANENT_ID = "permanent_id"
+    NAME = "name"
 
 
 def register(app: typer.Typer) -> None:
@@ -84,6 +90,7 @@ async def add(
     ] = None,
     first_factor: Annotated[FirstFactor | None, typer.Option(help="With --oidc: who checks the password.")] = None,
     passwordless: Annotated[bool, typer.Option("--passwordless", help="Also accept a passkey alone.")] = False,
+    subject: Annotated[Subject | None, typer.Option(help=SUBJECT_HELP, show_default=False)] = None,
 ) -> ExitCode:
     """Add an application, and print what to enter on its side.
 
@@ -105,7 +112,7 @@ async def add(
         raise InvalidArgument("an application has one kind", advice=advice)
     if service_account and not ldap:
         raise InvalidArgument("--service-account is for LDAP applications", advice="add --ldap, or remove it")
-    further = _sign_in_options(first_factor, passwordless=passwordless)
+    further = _sign_in_options(first_factor, subject, passwordless=passwordless, is_oidc=bool(oidc))
     further |= {"service_accounts": service_account} if service_account else {}
     further |= _saml_options(saml or [], acs_url or []) | ({"groups": group} if group else {})
     ((kind, peers),) = given.items()
@@ -148,9 +155,14 @@ async def _report_added(session: Session, client: "Client", name: str, text: str
     return ExitCode.OK
 
 
-def _sign_in_options(first_factor: FirstFactor | None, *, passwordless: bool) -> dict[str, Any]:
+def _sign_in_options(
+    first_factor: FirstFactor | None, subject: Subject | None, *, passwordless: bool, is_oidc: bool
+) -> dict[str, Any]:
+    """Without a first factor, `sub` stays the name: such an application compares it with its own user's."""
     options = {"first_factor": "directory", "passwordless": True} if passwordless else {}
-    return options | ({"first_factor": first_factor.value} if first_factor else {})
+    options |= {"first_factor": first_factor.value} if first_factor else {}
+    subject = subject or (Subject.PERMANENT_ID if is_oidc and options else None)
+    return options | ({"subject": subject.value} if subject else {})
 
 
 def _saml_options(given: list[str], acs_urls: list[str]) -> dict[str, Any]:

@@ -1,0 +1,25 @@
+"""Installs programs from conda-forge that tests need. The test is skipped if that fails."""
+
+import fcntl
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+
+INSTALL_S = 300
+
+
+def conda_program(name: str, version: str) -> str:
+    """The path of the program in the package of the same name. It is installed once for all tests."""
+    directory = Path(tempfile.gettempdir()) / f"watchword-tests-{name}-{version}"
+    installed = directory / "bin" / name
+    with Path(f"{directory}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not installed.exists() and (micromamba := shutil.which("micromamba")):
+            command = [micromamba, "create", "-y", "-p", str(directory), "-c", "conda-forge", "--override-channels"]
+            subprocess.run([*command, f"{name}={version}"], capture_output=True, timeout=INSTALL_S, check=False)
+    if not installed.exists():
+        pytest.skip(f"machine: {name} {version} can't be installed with micromamba")
+    return str(installed)

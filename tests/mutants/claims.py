@@ -1,0 +1,48 @@
+"""Mutants for what applications are told about users, optional PKCE, and the exits of the prompt."""
+
+from cluster.services.rules import assessing
+from cluster.state.users import claims as stored
+from frontends.oidc import asked
+from frontends.oidc.acr import AcrValues
+from frontends.oidc.codes import Codes
+from frontends.web import claims
+from frontends.web.second_factor import SecondFactor
+from frontends.web.sign_in_page import SignInPage
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+
+GUARDS = "applications and users are told only what is known, and what they may know"
+_FILE, _TOLD, _LET_IN = "tests/oidc/test_ordinary_applications.py::test_", "the application was told", "it was let in"
+
+# Each is a test, and its complaint.
+_ASKED = "an_application_gets_what_it_asks_for_and_its_own_groups", _TOLD
+_EMAIL = "an_email_address_that_another_user_has_is_withheld", _TOLD
+_UNREAD = "an_unread_group_ends_the_sign_in_and_is_reported", _LET_IN
+_READ = "claims_are_read_only_after_a_sign_in_and_not_by_a_namesake", _TOLD
+_NAMES = "each_group_needs_a_source_and_its_own_name", "DID NOT RAISE"
+_PKCE = "pkce_is_optional_only_with_a_secret_and_cannot_be_removed", _LET_IN
+_IN_A_ROW = "any_number_of_sign_ins_in_a_row_works", "a code was displaced"
+_ACR = "only_a_passkey_is_phishing_resistant_and_earlier_applications_keep_their_values", _TOLD
+_AMR = "amr_claims_only_what_happened", _TOLD
+_BARRED = "blocked_and_disabled_users_are_told_only_after_their_password", _TOLD
+_FRAUD = "fraud_is_reported_only_after_a_password_and_cancel_reports_nothing", "fraud was reported"
+
+MUTANTS = tuple(
+    Mutant(f"claims-{name}", GUARDS, editing(function, old, new), Test(_FILE + test), complaint)
+    for name, function, old, new, (test, complaint) in (
+        ("earlier-application", asked._wanted_claims, "client.options.first_factor", "True", _ASKED),
+        ("shared-email", stored.email_of, "== 1", ">= 1", _EMAIL),
+        ("unread-group", claims.claims_of, "if found.unknown_groups", "if False", _UNREAD),
+        ("without-sign-in", stored.may_be_read, "len(recent) == ATTEMPTS_KEPT", "True", _READ),
+        ("disabled-user", stored.may_be_read, " or not user.enabled", "", _READ),
+        ("namesake", stored.membership, "group.source not in {LOCAL, source}", "False", _READ),
+        ("posing-group", claims.check_groups, "seen.add(name)", "pass", _NAMES),
+        ("public-without-pkce", asked.check, " or client.needs_pkce", "", _PKCE),
+        ("removed-challenge", Codes.exchange, "else not verifier", "else True", _PKCE),
+        ("displaced-code", SecondFactor._keep_outcome, "_owner_of(kept_id)", "'alice'", _IN_A_ROW),
+        ("lenient-acr", AcrValues.methods, "if strict:", "if False:", _ACR),
+        ("app-as-pop", claims.amr_of, "method == APP", "False", _AMR),
+        ("barred-without-password", assessing.assessed, "access.password and (user", "(user", _BARRED),
+        ("stranger-reports", SignInPage._after, "if not question.without_password", "if True", _FRAUD),
+    )
+)

@@ -1,0 +1,77 @@
+"""More OpenID Connect applications, and the prompt's exits, in Chromium. test_applications.py has the short case."""
+
+import json
+
+import pytest
+
+from frontends.web.sign_in_flow import NOT_ENABLED, WRONG
+from tests.connectors.directory.samba import BASE
+from tests.sso import relying_parties
+from tests.sso.organization import EMAIL, FULL_NAME, GROUP, PASSWORD, USER
+from tests.sso.test_applications import organization
+from tests.web.accessibility import examine
+from tests.web.browsing import press, sees
+
+__all__ = ["organization"]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
+METHODS = ("PASSKEY", "CODE")
+
+
+def test_oauth2_proxy(organization, tmp_path):
+    permanent_id = organization.call(lambda client: client.get_identity(USER)).permanent_id
+    with relying_parties.oauth2_proxy(organization, tmp_path) as url:
+        for method in METHODS:
+            organization.sign_in(f"{url}/oauth2/start?rd=/in", method, f"{url}/in")
+            shown = json.loads(organization.page.goto(f"{url}/oauth2/userinfo").text())
+            assert shown == {"user": permanent_id, "email": EMAIL, "groups": [GROUP], "preferredUsername": USER}
+
+
+def test_gitea(organization, tmp_path):
+    page = organization.page
+    with relying_parties.gitea(organization, tmp_path) as url:
+        organization.sign_in(f"{url}/user/oauth2/watchword", "CODE", f"{url}/user/link_account")
+        press(page, "Complete Account")
+        page.wait_for_url(f"{url}/")
+        for method in METHODS:
+            organization.sign_in(f"{url}/user/oauth2/watchword", method, f"{url}/")
+            page.goto(f"{url}/user/settings")
+            assert page.input_value("[name=name]") == USER
+            assert EMAIL in page.inner_text("body")
+            assert page.goto(f"{url}/-/admin").status == 200, "the group did not arrive"
+
+
+def test_form_post_and_the_exits_of_the_prompt(organization, tmp_path):
+    def begin():
+        page.context.clear_cookies()
+        page.goto(url)
+        organization.give_password()
+
+    def set_account(flags):
+        change = f"changetype: modify\nreplace: userAccountControl\nuserAccountControl: {flags}"
+        organization.domain.change(f"dn: CN={USER},CN=Users,{BASE}\n{change}\n")
+
+    page = organization.page
+    with relying_parties.mod_auth_openidc(organization, tmp_path, "posted", "OIDCResponseMode form_post") as url:
+        assert FULL_NAME in organization.sign_in(url, "CODE")
+        begin()
+        examine(page, "prompt")
+        with page.context.expect_page() as opened:
+            press(page, "Manage devices")
+        opened.value.locator("input[name=user]").wait_for()
+        opened.value.close()
+        press(page, "Cancel")
+        page.get_by_text("access_denied").wait_for()
+        begin()
+        press(page, "This wasn’t me")
+        sees(page, "Sign-in canceled")
+        examine(page, "prompt-reported")
+        press(page, "Back to posted")
+        page.get_by_text("access_denied").wait_for()
+        set_account(66050)  # disabled
+        try:
+            begin()
+            for password, text in ((PASSWORD, NOT_ENABLED), ("a guess", WRONG)):
+                organization.enter("password", password)
+                assert page.inner_text("#problem") == text
+        finally:
+            set_account(66048)
