@@ -71,8 +71,9 @@ async def apply(
 ) -> ExitCode:
     """Check a site file, store it, and wait until the machines run it.
 
-    Machines take the change one at a time. If it fails on one, that machine keeps its last good revision, and the
-    others don't take the change. A file from `site show` is refused if another operator has changed the site since.
+    Machines take the change one at a time. If it fails on one, that machine keeps its last good revision, and
+    those that share a service with it don't take the change. A file from `site show` is refused if another operator has
+    changed the site since.
 
     Exit codes: 1 if another operator was first, or if the change has failed on a machine; 2 if the file is wrong.
 
