@@ -68,7 +68,7 @@ CONSOLE = (
     _row(
         "edit_other_options",
         LIMITED,
-        _always(editable.application_of, "options_of(name, found) == options"),
+        _always(editable.application_of, "options_of(name, found, web_options_of(options)) == options"),
         _FIXED,
         "it was removed",
     ),
@@ -104,7 +104,7 @@ CONSOLE = (
     _row(
         "write_without_escapes",
         LIMITED,
-        editing(applications._table, "in escaped)", "in application.peers)"),
+        editing(applications._toml, "{escaped}", "{value}"),
         _VALUE,
         "a value was changed",
     ),
@@ -157,7 +157,7 @@ CONSOLE = (
     _row(
         "replace_a_secret",
         SECRETS,
-        _never(applications._check_name, "reads.packed(SECRETS, name.encode()) is not None"),
+        _never(applications._check_name, "reads.packed(SECRETS, secret.encode()) is not None"),
         _SECRET,
         "a stored secret was replaced",
     ),

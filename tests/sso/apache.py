@@ -30,11 +30,11 @@ Require valid-user
 
 
 @contextmanager
-def apache(directory, port, tls, configuration, variables):
+def apache(directory, port, tls, configuration, variables, decoding="none"):
     """Yields the URL of PAGE, which shows these environment variables with `|` between them."""
     page = directory / f"pages{PAGE}"
     page.parent.mkdir(parents=True, exist_ok=True)
-    page.write_text("|".join(f'<!--#echo var="{each}" -->' for each in variables))
+    page.write_text("|".join(f'<!--#echo decoding="{decoding}" var="{each}" -->' for each in variables))
     loads = "".join(f"LoadModule {each}_module /usr/lib/apache2/modules/mod_{each}.so\n" for each in MODULES)
     file, log = directory / "apache.conf", directory / "error.log"
     file.write_text(loads + CONFIGURATION.format(directory=directory, port=port, tls=tls) + configuration)

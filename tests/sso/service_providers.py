@@ -97,8 +97,9 @@ def mellon(organization, directory):
 
 
 def mellon_at(organization, directory, port):
+    """It passes attribute values on as XML, so the page decodes them."""
     shown = [f"MELLON_{each}" for each in ("NAME_ID", "name", "email", "groups")]
-    return apache(directory, port, organization.tls, MELLON.format(directory=directory), shown)
+    return apache(directory, port, organization.tls, MELLON.format(directory=directory), shown, "entity")
 
 
 @contextmanager

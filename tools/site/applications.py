@@ -243,10 +243,12 @@ def _lines(document: dict[str, Any]) -> list[str]:
         label.format(document["kind"].upper()): document[key] for key, label in LABELS.items() if document.get(key)
     }
     width = 17 if document["kind"] == "saml" else 15
-    return [
-        f"  {label + ':':{width}} {', '.join(each) if isinstance(each, list) else each}"
-        for label, each in values.items()
-    ]
+    lines = []
+    for label, each in values.items():
+        value = ", ".join(each) if isinstance(each, list) else each
+        is_fingerprint = label.endswith(LABELS["sha256"])  # it would not fit beside its label
+        lines += [f"  {label}:", f"    {value}"] if is_fingerprint else [f"  {label + ':':{width}} {value}"]
+    return lines
 
 
 @command(application, "list", has_table=True)
