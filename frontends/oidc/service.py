@@ -11,7 +11,7 @@ from starlette.routing import Route
 
 from frontends.names import Domains
 from frontends.oidc import asked, user_claims
-from frontends.oidc.acr import AcrValues
+from frontends.oidc.acr import AcrValues, is_phishing_resistant
 from frontends.oidc.asked import Asked, Refused, Unanswerable
 from frontends.oidc.clients import browser_origins, load_clients
 from frontends.oidc.codes import Answered, Codes
@@ -186,6 +186,7 @@ class OidcPages:
         if wanted.essential:
             earning = await self._acrs.methods(strict=has_first_factor)
             methods &= {method for acr in wanted.acrs for method in earning.get(acr, ())}
+        needs_passkey = has_first_factor and wanted.essential and all(map(is_phishing_resistant, wanted.acrs))
         question = Question(
             user,
             typed,
@@ -198,7 +199,7 @@ class OidcPages:
             methods=tuple(sorted(methods)),
             key=client.application_key or client.id,
             needs_factor=wanted.essential,
-            max_age_s=wanted.max_age_s,
+            max_age_s=0 if needs_passkey else wanted.max_age_s,
         )
         if not await self._flow.prompt.is_answerable(question):
             return self._refuse(wanted, UNMET, "none of the methods that this request allows is available")
@@ -222,6 +223,8 @@ class OidcPages:
         if not await self._is_wanted_user(wanted, question.user):
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
         method, earning = answered.method, await self._acrs.methods(strict=question.first is not None)
+        if question.first and answered.remembered_s:  # a cookie is no passkey
+            earning = {acr: each for acr, each in earning.items() if not is_phishing_resistant(acr)}
         acr = next((each for each in wanted.acrs or (wanted.acr,) if method in earning.get(each, ())), "")
         if wanted.essential and not acr:
             return self._refuse(wanted, UNMET, "the user's method does not earn this acr")

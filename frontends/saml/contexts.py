@@ -61,8 +61,8 @@ def demands_of(classes: Collection[str]) -> Demands:
 
 
 def proofs_of(answered: Answered) -> list[str]:
-    """The values of the attribute `amr`. The cookie of a remembered browser is no passkey, even if one has set it."""
-    proofs = [each for each in amr_of(answered) if not (each == RESISTANT and answered.remembered_s)]
+    """The values of the attribute `amr`."""
+    proofs = amr_of(answered)
     return [*proofs, "multipleauthn"] if MULTIPLE in proofs else proofs  # Microsoft's name, which Salesforce reads
 
 

@@ -67,11 +67,14 @@ def amr_of(answered: Answered) -> list[str]:
     """The proofs that Watchword itself has checked, as values of `amr` (RFC 8176).
 
     Some applications take `pop` for phishing-resistant, which an approval in the app is not. A bypass replaces the
-    second factor, so it doesn't earn `mfa`. A passkey does so alone, because it verifies its user.
+    second factor, so it doesn't earn `mfa`. A passkey does so alone, because it verifies its user. The cookie of a
+    remembered browser is no passkey, even if one has set it.
     """
     method = answered.method
     known = ["pwd"] * answered.password_checked + ["pin"] * answered.pin_checked
     if not method:
         return known
+    if method == PASSKEY and answered.remembered_s:
+        return [*known, "mfa"]
     is_multiple = method == PASSKEY or (bool(known) and method != BYPASS)
     return [*known, "app" if method == APP else AMR[method], *["mfa"] * is_multiple]

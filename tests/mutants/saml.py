@@ -6,6 +6,7 @@ from cluster.state.site.revisions import set_secret
 from cluster.state.site.saml_keys import change_saml_key
 from frontends.saml import contexts, reading, writing
 from frontends.saml.service import Asked, SamlPages
+from frontends.web import claims
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -42,7 +43,7 @@ _ROWS = {
     ],
     ("responses", "only_a_passkey_is_reported_as_phishing_resistant", _UNTRUE): [
         ("any_class", contexts.earned, "CLASSES[each] in {NOTHING, *proofs}", "True"),
-        ("cookie_as_passkey", contexts.proofs_of, "answered.remembered_s", "False"),
+        ("cookie_as_passkey", claims.amr_of, "answered.remembered_s", "False"),
     ],
     ("responses", "force_authn_ignores_a_remembered_browser", "a cookie would do"): [
         ("ignore_force_authn", _BEGIN, "wanted.force_authn", "False"),

@@ -21,6 +21,7 @@ from tests.radius.in_process import written
 from tests.radius.openldap import PASSWORD, SERVICE_PASSWORD
 from tests.rules.conftest import org
 from tests.rules.organization import Organization
+from tests.rules.test_browsers import WEEK
 from tests.rules.test_helpdesk_scopes import problems
 from tests.web.entra import form_in
 from tests.web.in_process import web
@@ -42,6 +43,10 @@ NO_PKCE = {"code_challenge": "", "code_challenge_method": ""}
 @dataclass(kw_only=True)
 class Application(Wiki):
     org: Organization
+    cookie: str = ""
+
+    async def _request(self, method, path, **more):
+        return await super()._request(method, path, **{"headers": {"cookie": self.cookie}} | more)
 
     async def ask(self, **changes: str) -> httpx.Response:
         asked = flow.Flow(None).question | {"scope": "openid email profile"} | changes
@@ -189,7 +194,14 @@ async def test_only_a_passkey_is_phishing_resistant_and_earlier_applications_kee
     assert await reported(await wiki.sign_in()) == ("possession", "pwd", "otp", "mfa"), TOLD
     assert await reported(await wiki.sign_in(client_id="earlier"), client_id="earlier") == ("phrh", "otp")
     signed = await wiki.signed(await passkey_of(org, "alice"))
-    assert await reported(await wiki.send(await wiki.prompt(), passkey=signed)) == ("phr", "pwd", "fido", "mfa")
+    await org.apply(WEEK)
+    org.node.now_ms += 1000
+    page = await wiki.send(await wiki.prompt())  # the page that collects the cookies
+    answer = await wiki.send(await wiki.send(page, passkey=signed), do="remember")
+    assert await reported(answer) == ("phr", "pwd", "fido", "mfa")
+    wiki.cookie = answer.headers["set-cookie"].partition(";")[0]
+    assert await reported(await wiki.send(await wiki.prompt())) == ("possession", "pwd", "mfa"), TOLD
+    assert is_prompt(await wiki.prompt(claims='{"id_token": {"acr": {"essential": true, "value": "phr"}}}'))
 
 
 @pytest.mark.parametrize(
