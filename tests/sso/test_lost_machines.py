@@ -2,10 +2,11 @@
 
 import shutil
 import signal
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from itertools import count
 from urllib.parse import urlsplit
 
+import httpx
 import pytest
 
 from tests.debian_packages import program
@@ -59,12 +60,16 @@ def restore_on(machine, site, backup):
     shutil.rmtree(site.directory)
     machine.directory.mkdir(parents=True)
     site.machines = [machine]
-    site.profile = site.run("restore", backup, *site.place(machine), "--kek", site.kek, "--operator", "admin")[
-        "profile"
-    ]
+    told = site.run("restore", backup, *site.place(machine), "--kek", site.kek, "--operator", "operator")
+    site.profile = told["profile"]
     machine.start_node()
     machine.start_agent()
-    wait_for(lambda: machine.name in site.listed(), "the new machine's services")
+
+
+def serves(organization):
+    with suppress(httpx.HTTPError):
+        return organization.get(f"{organization.base}/health").is_success
+    return False
 
 
 def test_a_service_provider_notices_neither_a_lost_machine_nor_a_restore(tmp_path):
@@ -81,6 +86,7 @@ def test_a_service_provider_notices_neither_a_lost_machine_nor_a_restore(tmp_pat
             assert organization.text_at(url) == SHOWN
 
             restore_on(spare, site, tmp_path / "backup")
+            wait_for(lambda: serves(organization), "the new machine's pages")
             organization.counters = count(next(organization.counters) + SKIPPED)
             assert organization.sign_in(url, "CODE") == SHOWN
             assert organization.sign_in(f"{provider}/start", "PASSKEY", url) == SHOWN
