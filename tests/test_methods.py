@@ -46,7 +46,7 @@ def test_rules_and_applications_accept_each_spelling(method: str) -> None:
 
 @pytest.mark.parametrize("wanted", DEFAULTS)
 def test_a_default_method_is_accepted_in_each_spelling(wanted: str) -> None:
-    program, value = typer.Typer(), methods.API_VALUES[wanted]
+    program, value = typer.Typer(rich_markup_mode=None), methods.API_VALUES[wanted]
 
     @program.command()
     def show(method: MethodOption = None, allow: AllowOption = None) -> None:

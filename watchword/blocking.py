@@ -105,6 +105,7 @@ class BlockingClient:
     verify = _blocking(Client.verify)
     add_user = _blocking(Client.add_user)
     get_user = _blocking(Client.get_user)
+    find_full_names = _blocking(Client.find_full_names)
     list_users = _blocking(Client.list_users)
     enable_user = _blocking(Client.enable_user)
     disable_user = _blocking(Client.disable_user)

@@ -20,6 +20,12 @@ every_archive = pytest.mark.parametrize(
 )
 
 
+def site_in(shown: str) -> dict:
+    """The output of `site show` without the digest of the settings, since a release may add settings."""
+    tables = tomllib.loads(shown)
+    return tables | {"revision": tables["revision"].split("-")[::2]}
+
+
 @every_archive
 def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredCluster, version: str) -> None:
     for number in (1, 2, 3):
@@ -33,16 +39,12 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         if name == "staff":  # a report may gain columns, and the cluster of 0.2.0 got this client afterward
             new["columns"] = new["columns"][: len(old["columns"])]
             new["rows"] = [row for row in new["rows"] if row["who"] != "vpn"]
+        if name == "site":
+            old["file"], new["file"] = site_in(old["file"]), site_in(new["file"])
         assert missing(old, new, name) == []
 
     if (shown := stored.directory / "site.toml").exists():
-        assert (
-            missing(
-                tomllib.loads(shown.read_text()) | {"revision": ""},
-                tomllib.loads(stored.run("site", "show")[1]) | {"revision": ""},
-            )
-            == []
-        )
+        assert missing(site_in(shown.read_text()), site_in(stored.run("site", "show")[1])) == []
 
     added = stored.answer("events", "search", "--user", "anna", "--kind", "user_added")["events"]
     assert [event["at_ms"] for event in added][-1:] == [stored.stored("anna")["created_ms"]]

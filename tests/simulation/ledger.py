@@ -19,6 +19,8 @@ from cluster.state.members.commands import FinishKeyExchange, Invite, Join, Rais
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify, WithPin
+from cluster.state.users import resolver
+from cluster.state.users.commands import DeleteUser
 from tests.simulation.accounts import PEOPLE, Accounts
 from tests.simulation.checks import Applied, Results
 from tests.simulation.clients import Answer, Call, answer_of
@@ -145,6 +147,9 @@ class Ledger:
             case _ if isinstance(command, PEOPLE):
                 call = self._calls.get((envelope.client, envelope.request_id))
                 self.accounts.take(stamp_ms, command, envelope.generated, result, call)
+                is_deleted = isinstance(command, DeleteUser) and result.code is Code.OK
+                if is_deleted and self.accounts.command_version >= resolver.SINCE:
+                    self.site.user_deleted(command.user_id)
             case _ if isinstance(command, SITE):
                 self.site.take(command, envelope.client, result)
             case _ if result.code is not Code.OK:

@@ -33,11 +33,16 @@ class SiteModel:
         self._values: dict[str, list[records.Parts]] = {}  # of all versions of each secret
         self._agents: dict[str, str] = {}  # the enrollment of each machine
         self._lists: list[records.Parts] = []  # of all revisions of the access rules
+        self._deleted: set[tuple[int, str]] = set()  # users, each with the revision of the rules at that time
         self._enrolled: set[str] = set()
         self._reports: dict[str, records.MachineReport] = {}
 
     def is_agent(self, identity: str) -> bool:
         return any(identity.endswith(f"/machine/{name}/{enrolled}") for name, enrolled in self._agents.items())
+
+    def user_deleted(self, user_id: str) -> None:
+        """From now on, only the rules that deny apply to this name, until the list is replaced."""
+        self._deleted.add((len(self._lists), user_id))
 
     def restored(self) -> None:
         self._reports.clear()
@@ -73,6 +78,8 @@ class SiteModel:
     def is_refused_by_rule(self, user_id: str, result: Result) -> bool:
         """Checks a sign-in against the rules of the latest committed list, by trying one rule after another."""
         rules = msgspec.msgpack.decode(self._content(self._lists[-1]), type=list[Rule]) if self._lists else []
+        if (len(self._lists), user_id) in self._deleted:
+            rules = [each for each in rules if each.action is Action.DENY]
         rule = next((each for each in rules if user_id in each.users and not each.report_only), Rule(""))
         is_denied, is_refused = rule.action is Action.DENY, result.reason in {Reason.RULE_DENIED, Reason.RULE_METHOD}
         method = {"recovery-code": Proof.RECOVERY_CODE, "bypass": Proof.BYPASS}.get(result.token_id, Proof.CODE)

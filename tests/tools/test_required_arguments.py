@@ -24,6 +24,7 @@ VALUES = {
     "TEXT": "ticket-17",
     "NAME": "{user}",
     "GROUP": "staff",
+    "<passkey|app|code|call|text>": "call",
     "SERIAL": "SPARE1",
     "CODE": code(0),
     "CODE1": code(0),

@@ -186,7 +186,7 @@ def test_a_name_with_a_domain_beside_the_same_without_one(watchword: Run, node: 
     node.answers["GetUser"] = [CallError(ErrorKind.NO_SUCH_USER)]
     code, _, err = watchword("user", "add", name)
     assert (code, err) == (0, "")
-    assert "--prefix len" in watchword("user", "show", name)[2]
+    assert "--search len" in watchword("user", "show", name)[2]
 
 
 def test_a_user_before_the_serial_number(watchword: Run, node: FakeNode) -> None:

@@ -84,7 +84,7 @@ class ClusterView:
         if self.failure_tolerance == 0 and not self.leader_answered:
             leader = f", {self.leader}," if self.leader else ""
             return f"the cluster tolerates no further failure, as seen from here: its leader{leader} does not answer"
-        if len(self.nodes) == 1:
+        if self.failure_tolerance == 0 and len(self.nodes) == 1:
             return "the cluster tolerates no further failure: users can sign in only while its one node is running"
         if self.failure_tolerance == 0:
             return "the cluster tolerates no further failure: if another node fails, users cannot sign in"

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from tools.nodes.commands import HostsOption, LocationOption, MetricsOption
+from tools.restore.arguments import RestoreArguments
 from tools.session import Session, command
 from tools.times import moment_ms
 from tools.volumes import node_directory
@@ -217,7 +218,6 @@ def restore(
 
     For example: watchword restore --kit watchword-recovery-kit.txt /mnt/backups
     """
-    from tools.restore.arguments import RestoreArguments
     from tools.restore.restore_run import restore_command
 
     asked = RestoreArguments(
