@@ -284,7 +284,7 @@ def test_every_kind_asks_for_a_role(kind: Kind) -> None:
         "methods": (),
     }
     command = CURRENT.rows[kind].command
-    fields |= {"application": None} if kind == Kind.CHANGE_APPLICATION else {}
+    fields |= {"application": None} if kind in {Kind.CHANGE_APPLICATION, Kind.CHANGE_WEB_APPLICATION} else {}
     fields |= {"value": b"x"} if command.__name__ == "StoreCertificate" else {}
     fields = msgspec.structs.asdict(sample(msgspec.inspect.type_info(command))) | fields
     wanted = [field.name for field in msgspec.structs.fields(command) if field.required]

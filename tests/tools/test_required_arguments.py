@@ -56,6 +56,20 @@ VALUES = {
 INPUT = {"verify": code(0), "pin set": "735219", "secret set": "a secret"}
 # Commands that can't succeed here, with the reason that they must give. It must not be one of their defaults.
 REFUSALS = {
+    **dict.fromkeys(
+        (
+            "alerts test",
+            "mail preview",
+            "mail test",
+            "web entra people",
+            *(f"directory {each}" for each in ("check", "groups", "plan", "sync", "why")),
+        ),
+        "this machine does not run the service",
+    ),
+    "acknowledge": "no problem with this ID",
+    "application activate-key": "there is no SAML application",
+    "application prepare-key": "there is no SAML application",
+    "machine revoke-code": "there is no join code",
     "agent": "no certificate for an agent",
     "api-key revoke": "there is no API key",
     "application add": "give one of --radius",
