@@ -23,7 +23,7 @@ from cluster.state.core.results import Code, Decision
 from cluster.state.handlers import CURRENT
 from cluster.state.mail.commands import Outcome as MailOutcome
 from cluster.state.mail.records import MAILS, MailKind
-from cluster.state.sessions.commands import OfSession, OpenByPasskey, OwnPinFacts, PasswordStep, PinCheck
+from cluster.state.sessions.commands import CountPassword, OfSession, OpenByPasskey, OwnPinFacts, PasswordStep, PinCheck
 from cluster.state.sessions.records import SESSIONS, Proof
 from cluster.state.sign_in.commands import (
     IssueRecoveryCodes,
@@ -160,7 +160,7 @@ class Intrusion(Accounts):
 
     def _is_passed_on(self, command):
         """Whether an honest portal would send the command: it vouches only for a right password, and shows numbers."""
-        if command.KIND == Kind.COUNT_PASSWORD and command.step is PasswordStep.RIGHT:
+        if isinstance(command, CountPassword) and command.step is PasswordStep.RIGHT:
             return self.proof == "password" and (self._user_of(command.session) or command.user_id) in self.exposed
         return getattr(command, "shows_number", True)
 
@@ -300,7 +300,7 @@ class Intrusion(Accounts):
             self.passcodes.append(self.new_code)
         elif kind in (Kind.SET_OWN_PIN, Kind.CHANGE_PIN):
             self.pins.add(self.new_pin.salt)
-        elif kind == Kind.COUNT_PASSWORD:
+        elif isinstance(command, CountPassword):
             self.counted.append(f"request-{self.requests}")
         if kind in (Kind.MAIL_CONFIRMATION, Kind.SEND_ENROLLMENT, Kind.PUT_USER, Kind.TAKE_MAIL):
             self._read_mail()
