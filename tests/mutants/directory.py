@@ -42,6 +42,8 @@ MUTANTS = (
          ("possibly-kept", rule_groups.memberships_of, '("", POSSIBLY)', '("",)', "unknown was allowed"),
          ("possibly-denied", memberships.unknown_for, "index.for_groups(possible)", "0", "unknown was allowed"),
          ("possibly-protected", SourcedGroup.membership, "POSSIBLY + self.name", "None", "unknown was allowed")),
+    *_of(UNKNOWN, "rules/test_unknown_facts.py::test_a_group_stays_unknown_however_long_the_sites_directory_is_silent",
+         ("silent", memberships.unknown_for, "_is_of_site(reads, source)", "False", "unknown was allowed")),
     *_of(UNKNOWN, "rules/test_groups.py::test_a_member_whose_entry_has_a_new_id_may_still_be_one",
          ("possibly-moved", rule_groups.memberships_of, "stored.get(name, ())", "()", "unknown was allowed")),
     *_of("rules wait for every directory in use", f"{FROM_SITE}new_rules_do_not_wait_for_a_removed_directory",

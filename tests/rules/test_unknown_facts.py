@@ -14,6 +14,7 @@ from tests.rules.organization import DAY_MS, Organization
 from tests.rules.test_enforcement import rule
 from tests.web.entra import form_in
 from tests.web.in_process import BASE, web
+from watchword.v1.people_pb2 import HeldLease, PersonChange
 
 GUESTS = rule('networks = ["192.0.2.0/24"]', 'methods = ["passkey"]', name="Guests")
 
@@ -76,6 +77,19 @@ async def test_a_group_is_unknown_until_the_users_own_directory_has_read_it(org:
     assert await org.verify("anna", "vpn") == "ACCEPTED"
     org.node.now_ms += 8 * DAY_MS
     assert await org.verify("anna", "vpn") == "ACCEPTED", "a connector that is down must not lock everyone out"
+
+
+async def test_a_group_stays_unknown_however_long_the_sites_directory_is_silent(org: Organization) -> None:
+    await org.manage(directory=[])
+    own = await org.service("directory")
+    lease = HeldLease(name="directory", epoch=(await own.acquire_lease("directory", 3600)).epoch)
+    assert await own.put_people([PersonChange(user_id="anna", source_id="1")], lease=lease) == [None]
+    await own.report_groups(lease.name, lease.epoch, [])
+    await org.add("anna")
+    await org.apply(rule('groups = ["leavers"]', 'action = "deny"'), at_once=True)
+    org.node.now_ms += 8 * DAY_MS
+    await (await Connector.of(org, "other")).store_groups({}, ["leavers"])
+    assert await org.verify("anna", "vpn") == "RULE_DENIED", "unknown was allowed"
 
 
 async def test_the_dry_run_warns_if_only_ipv6_is_left_out(org: Organization) -> None:

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from functools import lru_cache
 
 from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads, command_version_of
-from cluster.state.core.names import is_user_id
+from cluster.state.core.names import SERVICE, is_user_id
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
@@ -64,7 +65,14 @@ def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
     for lease in in_use:
         if source == lease or source not in reports:
             found |= reports[lease][1]
+    if source in reports and source not in in_use and reports[source][0] and _is_of_site(reads, source):
+        found |= reports[source][1]  # it is silent, but has not been removed from the site file
     return found
+
+
+def _is_of_site(reads: Reads, source: str) -> bool:
+    lease = reads.read(LEASES, source.encode())
+    return lease is not None and lease.holder.startswith(SERVICE)
 
 
 @lru_cache(maxsize=32)
