@@ -103,7 +103,7 @@ def require_pins(cluster: Cluster, oath_pin: settings_pb2.OathPin.ValueType) -> 
 
 def sign_in(page: Page, user: str, code: str) -> None:
     page.get_by_label("User name").fill(user)
-    page.get_by_label("Code", exact=True).fill(code)
+    page.locator("#code").fill(code)  # its label follows a change of `oath_pin` only after a few seconds
     page.keyboard.press("Enter")
 
 

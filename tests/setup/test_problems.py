@@ -84,4 +84,5 @@ def test_every_machine_shows_the_same_problems(new_host, tmp_path):
     third.systemctl("stop", AGENT)
     for each in (second, third):
         each.systemctl("stop", NODE)
-    assert until_failing(first, "no_quorum", "node_away@vpn-2", "node_away@vpn-3", "machine_silent@vpn-3") == 2
+    of_machines = ("node_away@vpn-2", "service_failed:backups@vpn-2", "node_away@vpn-3", "machine_silent@vpn-3")
+    assert until_failing(first, "no_quorum", *of_machines) == 2

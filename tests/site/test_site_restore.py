@@ -238,4 +238,6 @@ async def scenario(site, tmp_path, ldap, mail):
     await outside.all_sign_in()
     ldap.change(person("carla"))
     await until(lambda: is_welcomed("ben", min(mails + 1, 3)), "the directory's new user")
-    assert (await asyncio.to_thread(site.command, "status")).stdout.startswith("Healthy")
+    await asyncio.to_thread(site.run, "acknowledge", "no_first_factor:wiki")
+    status = await asyncio.to_thread(site.command, "status")
+    assert status.stdout.startswith("Healthy"), status.stderr
