@@ -81,8 +81,8 @@ def test_every_machine_shows_the_same_problems(new_host, tmp_path):
     assert repeated.code == 0, repeated.stdout
     assert until_failing(second) == 0
 
-    third.systemctl("stop", AGENT)
     for each in (second, third):
+        each.systemctl("stop", AGENT)  # otherwise it may or may not report its node before the quorum is lost
         each.systemctl("stop", NODE)
-    of_machines = ("node_away@vpn-2", "service_failed:backups@vpn-2", "node_away@vpn-3", "machine_silent@vpn-3")
+    of_machines = ("node_away@vpn-2", "machine_silent@vpn-2", "node_away@vpn-3", "machine_silent@vpn-3")
     assert until_failing(first, "no_quorum", *of_machines) == 2

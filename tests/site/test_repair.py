@@ -15,8 +15,7 @@ from tests.node.test_configuration_watch import Stage
 
 PASTED_SITE = '# our name\n[web]\norganisation\u00a0= "Example\u00a0Ltd"\n'
 PASTED_RULES = '# temporary staff\n[[rules]]\nname = "No"\ngroups = ["field\u00a0staff"]\naction = "deny"\n'
-GARBLED = "\u200b".encode().decode("cp1252")  # removed only if all letters of the text are garbled
-TWO_DOCUMENTS = f'[[rules]]\nname = "ÃœbergrÃ¶ÃŸe"\nusers = ["x{GARBLED}y"]\n'
+TWO_DOCUMENTS = '[[rules]]\nname = "BÃ¼ro KÃ¶ln"\n'  # repaired only if all letters of the whole text are garbled
 
 
 def test_a_pasted_file_is_stored_as_exact_toml_with_its_comments():
