@@ -91,10 +91,12 @@ def test_copies_by_sftp_are_watched_and_restore_the_cluster(new_host, sftp, tmp_
         assert done.code == exit_code, done.stderr
     done, kit = new_kit(host, done.document, tmp_path)
     assert done.document["offsite"] == {"url": url, "can_write": False}, "a renewed kit keeps the account"
-    assert "off-site" not in host.run("status").stderr
-    assert "backups_not_shared" not in host.run("status").stderr, "a current off-site copy survives the machine"
+    said = host.run("status")
+    assert "offsite_drill_overdue" in said.stderr
+    assert "backups_not_shared" not in said.stderr, "a current off-site copy survives the machine"
     drill = host.run("drill", "--kit", kit, stdin=done.document["passphrase"])
     assert drill.code == 0, drill.stdout + drill.stderr
+    assert "off-site" not in host.run("status").stderr
 
     folder.chmod(0o555)
     add_bob(host)

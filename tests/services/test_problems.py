@@ -85,6 +85,19 @@ def test_a_site_with_backups_needs_a_recent_drill() -> None:
     assert names(2, 0, "backups") == names(9, 8, "backups") == names(9, 0) == []
 
 
+def test_copies_that_only_the_kit_can_read_need_their_own_drill(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(site, "offsite_url", lambda _: "sftp://now")
+
+    def names(day: int, folder: str, url: str = "sftp://now", step: str = "") -> list[str]:
+        nightly, offsite = Drill(at_ms=day * DAY_MS), Drill(at_ms=DAY_MS, offsite_url=url, failed_step=step)
+        found = ListMachinesResponse(last_drill=nightly, last_offsite_drill=offsite)
+        return [each.name for each in site.of_offsite_drill(found, {folder, "local"}, day * DAY_MS)]
+
+    assert names(31, "local") == names(99, "shared") == []
+    assert names(32, "local") == names(2, "local", "sftp://former") == ["offsite_drill_overdue"]
+    assert names(2, "shared", step="verify") == ["offsite_drill_failed"]
+
+
 def test_an_installed_site_needs_scheduled_backups() -> None:
     found = ListMachinesResponse(kit={"verified": True})
     assert [len([*site.of_schedule(found, has_archive=each)]) for each in (False, True)] == [1, 0]

@@ -34,6 +34,7 @@ from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools import host as hosts
 from tools.backup import creation
 from tools.backup.receiving import target_of
+from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.offsite.fetching import Wanted
 from tools.output import ExitCode, is_terminal
@@ -100,6 +101,8 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
     """Tell the cluster the result, for its list of problems. The result stands even if that is not possible."""
     failed = next((each["name"] for each in document["steps"] if each["ok"] is False), "")
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
+    if asked.kit is not None and (reader := kit_offsite.reader_in(asked.kit)):
+        result.offsite_url = reader.access.options.url
     try:
         async with session.client(timeout_s=RECORD_S) as client:
             if failed or asked.is_stored or "backups" not in (await client.list_machines()).services:

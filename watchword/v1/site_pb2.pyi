@@ -453,22 +453,26 @@ class Drill(_message.Message):
     AT_MS_FIELD_NUMBER: _builtins.int
     FAILED_STEP_FIELD_NUMBER: _builtins.int
     RECOVERY_MS_FIELD_NUMBER: _builtins.int
+    OFFSITE_URL_FIELD_NUMBER: _builtins.int
     at_ms: _builtins.int
     """When it was recorded, Unix time in milliseconds."""
     failed_step: _builtins.str
     """Empty if it succeeded."""
     recovery_ms: _builtins.int
     """The time from the verified backup to the first sign-in."""
+    offsite_url: _builtins.str
+    """The off-site storage that it restored from; empty for a folder or a new backup."""
     def __init__(
         self,
         *,
         at_ms: _builtins.int = ...,
         failed_step: _builtins.str = ...,
         recovery_ms: _builtins.int = ...,
+        offsite_url: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "failed_step", b"failed_step", "recovery_ms", b"recovery_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "failed_step", b"failed_step", "offsite_url", b"offsite_url", "recovery_ms", b"recovery_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1113,6 +1117,7 @@ class ListMachinesResponse(_message.Message):
     SERVICES_FIELD_NUMBER: _builtins.int
     KIT_FIELD_NUMBER: _builtins.int
     LAST_DRILL_FIELD_NUMBER: _builtins.int
+    LAST_OFFSITE_DRILL_FIELD_NUMBER: _builtins.int
     OFFSITE_FIELD_NUMBER: _builtins.int
     CONSOLE_SHARES_NAME_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
@@ -1134,6 +1139,10 @@ class ListMachinesResponse(_message.Message):
         """Absent if no drill was recorded."""
 
     @_builtins.property
+    def last_offsite_drill(self) -> Global___Drill:
+        """The latest drill with the off-site copies, which `last_drill` does not include. Absent if none was recorded."""
+
+    @_builtins.property
     def offsite(self) -> Global___OffsiteCopy:
         """Absent if the site has no off-site copies."""
 
@@ -1146,12 +1155,13 @@ class ListMachinesResponse(_message.Message):
         services: _abc.Iterable[_builtins.str] | None = ...,
         kit: Global___RecoveryKit | None = ...,
         last_drill: Global___Drill | None = ...,
+        last_offsite_drill: Global___Drill | None = ...,
         offsite: Global___OffsiteCopy | None = ...,
         console_shares_name: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "last_drill", b"last_drill", "offsite", b"offsite"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["kit", b"kit", "last_drill", b"last_drill", "last_offsite_drill", b"last_offsite_drill", "offsite", b"offsite"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "console_shares_name", b"console_shares_name", "kit", b"kit", "last_drill", b"last_drill", "machines", b"machines", "offsite", b"offsite", "revision", b"revision", "services", b"services"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changed_ms", b"changed_ms", "console_shares_name", b"console_shares_name", "kit", b"kit", "last_drill", b"last_drill", "last_offsite_drill", b"last_offsite_drill", "machines", b"machines", "offsite", b"offsite", "revision", b"revision", "services", b"services"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

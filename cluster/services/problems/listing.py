@@ -37,6 +37,7 @@ def all_problems(
         *site.of_kit(machines, status.keys.kek_id, now_ms),
         *site.of_schedule(machines, has_archive=status.node.HasField("archive")),
         *site.of_drill(machines, created_ms, now_ms),
+        *site.of_offsite_drill(machines, {each.archive.folder for each in (status.node, *status.peers)}, now_ms),
     ]
     yield
     found += services.of_state(state, now_ms)

@@ -1,6 +1,6 @@
 """The problems of machines, their services, web certificates, off-site copies, the kit and the drill. It is pure."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
@@ -12,6 +12,7 @@ from watchword.v1.site_pb2 import ListMachinesResponse, Machine
 
 KIT_RENEWAL_MS: Final = 90 * 86_400_000
 DRILL_OVERDUE_MS: Final = 50 * 3_600_000  # two nights, and the timer's random delay
+OFFSITE_DRILL_DAYS: Final = 30
 
 
 def of_site(found: ListMachinesResponse) -> Iterator[SiteProblem]:
@@ -122,3 +123,28 @@ def of_drill(found: ListMachinesResponse, created_ms: int, now_ms: int) -> Itera
             "no restore drill has run for two days; on one machine, run: systemctl enable --now watchword-drill.timer"
         )
         yield warning("drill_overdue", text, since_ms=due_ms)
+
+
+def of_offsite_drill(found: ListMachinesResponse, folders: Collection[str], now_ms: int) -> Iterator[SiteProblem]:
+    """`folders` has the state of each node's backup folder.
+
+    Machines can't read the off-site copies, so the nightly drill says nothing about them. Where no other copy would
+    survive, an administrator must test them with the kit.
+    """
+    drill, url = found.last_offsite_drill, offsite_url(found)
+    if not url:
+        return
+    is_tested = drill.offsite_url == url
+    due_ms = drill.at_ms + OFFSITE_DRILL_DAYS * 86_400_000 if is_tested else 0
+    if is_tested and drill.failed_step:
+        text = (
+            f'the drill with the off-site copies has failed at the step "{drill.failed_step}": fix the cause, and run:'
+            " watchword drill --kit KIT"
+        )
+        yield warning("offsite_drill_failed", text, since_ms=drill.at_ms)
+    elif "local" in folders and "shared" not in folders and due_ms < now_ms:
+        text = (
+            "only the off-site copies would survive the machines, and no drill has restored from them in the last"
+            f" {OFFSITE_DRILL_DAYS} days; run: watchword drill --kit KIT"
+        )
+        yield warning("offsite_drill_overdue", text, since_ms=due_ms)

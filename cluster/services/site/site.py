@@ -35,6 +35,7 @@ from cluster.state.site.commands import (
     PutPart,
     RecordDrill,
     RecordKit,
+    RecordOffsiteDrill,
     RemoveMachine,
     RemoveSecret,
     RequestCheck,
@@ -48,6 +49,7 @@ from cluster.state.site.records import (
     KEPT_SECRETS,
     KIT,
     LAST_DRILL,
+    LAST_OFFSITE_DRILL,
     MACHINE_REPORTS,
     MACHINES,
     NEEDS,
@@ -150,7 +152,9 @@ class SiteService(AgentCalls):
 
     async def RecordDrill(self, request: messages.RecordDrillRequest, context: Context) -> messages.RecordDrillResponse:
         step = fields.shown_text("drill.failed_step", request.drill.failed_step, _STEP_BYTES_MAX)
-        command = RecordDrill(step, fields.within("drill.recovery_ms", request.drill.recovery_ms, 0, _VERSION_MAX))
+        took_ms = fields.within("drill.recovery_ms", request.drill.recovery_ms, 0, _VERSION_MAX)
+        url = fields.shown_text("drill.offsite_url", request.drill.offsite_url, _KIT_BYTES_MAX)
+        command = RecordOffsiteDrill(step, took_ms, url) if url else RecordDrill(step, took_ms)
         await self._gateway.change(command, request.request_id, context)
         return messages.RecordDrillResponse()
 
@@ -227,8 +231,10 @@ class SiteService(AgentCalls):
     def machine_list(self) -> messages.ListMachinesResponse:
         state = self._gateway.state
         head, kit = revisions.head_of(state), state.read(KIT, SINGLE)
+        drill, offsite_drill = state.read(LAST_DRILL, SINGLE), state.read(LAST_OFFSITE_DRILL, SINGLE)
         return messages.ListMachinesResponse(
-            last_drill=messages.Drill(**asdict(drill)) if (drill := state.read(LAST_DRILL, SINGLE)) else None,
+            last_drill=messages.Drill(**asdict(drill)) if drill else None,
+            last_offsite_drill=messages.Drill(**asdict(offsite_drill)) if offsite_drill else None,
             kit=messages.RecoveryKit(**asdict(kit)) if kit else None,
             offsite=self.offsite_copy(),
             revision=head.revision,

@@ -85,6 +85,15 @@ class RecordDrill(Command, frozen=True):
     recovery_ms: int
 
 
+class RecordOffsiteDrill(RecordDrill, frozen=True):
+    """Its result is kept separately, so that a nightly drill with the local folder can't hide a failure."""
+
+    KIND = 900
+    SINCE = 8
+    ACCESS = RecordDrill.ACCESS
+    offsite_url: str
+
+
 class SetSecret(Command, frozen=True):
     """`replaces`: the secret's present version, or 0 for a new one."""
 

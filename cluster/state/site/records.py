@@ -198,6 +198,10 @@ class Drill(Record, frozen=True):
     recovery_ms: int
 
 
+class OffsiteDrill(Drill, frozen=True):
+    offsite_url: str
+
+
 class Machine(Record, frozen=True):
     """A machine with an agent. The table's key is its name. `enrolled_ms` is part of its certificates' identity."""
 
@@ -279,6 +283,7 @@ CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the 
 APPLICATION_GROUPS: Final = Table("application_groups", tuple[str, ...])  # at most one record, under the key SINGLE
 APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex)  # at most one record, under the key SINGLE
 LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
+LAST_OFFSITE_DRILL: Final = Table("last_offsite_drill", OffsiteDrill)  # at most one record, under the key SINGLE
 MACHINES: Final = Table("machines", Machine, unpacked=True)
 BARRED: Final = Table(
     "barred_nodes", str

@@ -16,7 +16,15 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.site import console_origin, contents, kept
-from cluster.state.site.commands import ActivateSite, RecordDrill, RecordKit, RemoveSecret, RequestCheck, SetSecret
+from cluster.state.site.commands import (
+    ActivateSite,
+    RecordDrill,
+    RecordKit,
+    RecordOffsiteDrill,
+    RemoveSecret,
+    RequestCheck,
+    SetSecret,
+)
 from cluster.state.site.declarations import services_at
 from cluster.state.site.directories import retire_others
 from cluster.state.site.records import (
@@ -28,6 +36,7 @@ from cluster.state.site.records import (
     HEAD,
     KIT,
     LAST_DRILL,
+    LAST_OFFSITE_DRILL,
     NEEDS,
     REVISIONS,
     REVISIONS_KEPT,
@@ -41,6 +50,7 @@ from cluster.state.site.records import (
     FileFacts,
     Head,
     Need,
+    OffsiteDrill,
     Parts,
     Revision,
     Secret,
@@ -154,8 +164,15 @@ def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex,
 
 
 @handles(RecordDrill)
-def record_drill(transaction: Transaction, command: RecordDrill, context: Context) -> Result:
+def record_drill(transaction: Transaction, command: RecordDrill, RecordOffsiteDrill, context: Context) -> Result:
     transaction.write(LAST_DRILL, SINGLE, Drill(context.now_ms, command.failed_step, command.recovery_ms))
+    return context.changed("drill_finished", command.failed_step or "ok")
+
+
+@handles(RecordOffsiteDrill)
+def record_offsite_drill(transaction: Transaction, command: RecordOffsiteDrill, context: Context) -> Result:
+    drill = OffsiteDrill(context.now_ms, command.failed_step, command.recovery_ms, command.offsite_url)
+    transaction.write(LAST_OFFSITE_DRILL, SINGLE, drill)
     return context.changed("drill_finished", command.failed_step or "ok")
 
 
