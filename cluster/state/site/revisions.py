@@ -164,7 +164,7 @@ def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex,
 
 
 @handles(RecordDrill)
-def record_drill(transaction: Transaction, command: RecordDrill, RecordOffsiteDrill, context: Context) -> Result:
+def record_drill(transaction: Transaction, command: RecordDrill, context: Context) -> Result:
     transaction.write(LAST_DRILL, SINGLE, Drill(context.now_ms, command.failed_step, command.recovery_ms))
     return context.changed("drill_finished", command.failed_step or "ok")
 
