@@ -18,7 +18,7 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up quick quick-tests test test-long test-install docs deb image all-tests lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install up quick quick-tests test test-long test-install docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
@@ -28,8 +28,9 @@ help:
 	@echo "make test-long [TESTS=PATH]  run the scenarios that are too slow for make test"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
 	@echo "make docs                    build the documentation site: build/manual/index.html"
-	@echo "make deb                     build the packages for Debian 12 and 13 in dist/ (as root)"
+	@echo "make deb                     build the packages for Debian and Ubuntu in dist/, or for this system with ARGS=--here (as root)"
 	@echo "make image                   build the container image in dist/ (as root)"
+	@echo "make audit                   check the pinned libraries against published advisories"
 	@echo "make lint                    check style, types and import rules"
 	@echo "make format                  format the source code"
 	@echo "make proto                   generate watchword/v1 from proto/"
@@ -84,6 +85,9 @@ deb: install
 
 image: install
 	.venv/bin/python -m tests.install.image $(ARGS)
+
+audit: install
+	.venv/bin/python -P packaging/audit.py requirements.txt requirements-dev.txt $(ARGS)
 
 lint: install
 	.venv/bin/ruff check

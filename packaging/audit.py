@@ -1,0 +1,86 @@
+"""Checks the pinned libraries against the advisories that PyPI publishes. `make audit` runs this.
+
+Exit codes: 0 if no library is affected; 1 if one is; 3 if the answer is unknown for any library.
+"""
+
+import argparse
+import re
+import ssl
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+import httpx
+import msgspec
+
+Pin = tuple[str, str]  # a library's name and version
+
+# Some mirrors give an empty list for every library. This release has advisories, so it shows whether to believe that.
+KNOWN_AFFECTED: Final = ("jinja2", "2.10")
+
+
+class Advisory(msgspec.Struct):
+    id: str
+    fixed_in: list[str] = []
+    withdrawn: str | None = None
+
+
+class Release(msgspec.Struct):
+    vulnerabilities: list[Advisory]
+
+
+def advisories_of(index: httpx.Client, pin: Pin) -> list[Advisory] | str:
+    """The advisories in effect, or the reason why they are unknown."""
+    try:
+        answer = index.get("/pypi/{}/{}/json".format(*pin))
+        if not answer.is_success:
+            return f"HTTP {answer.status_code}"
+        release = msgspec.json.decode(answer.content, type=Release)
+    except httpx.HTTPError as error:
+        return str(error) or type(error).__name__
+    except msgspec.DecodeError:
+        return "the answer has no list of advisories"
+    return [each for each in release.vulnerabilities if not each.withdrawn]
+
+
+def audit(index: httpx.Client, pins: list[Pin]) -> tuple[int, list[str]]:
+    """The exit code, and the lines to print."""
+    control = advisories_of(index, KNOWN_AFFECTED) or "it leaves out known advisories"
+    if isinstance(control, str):
+        return 3, [
+            f"No library was checked: can't get advisories from {index.base_url.host} ({control}).",
+            "Run this again on a machine that reaches PyPI itself.",
+        ]
+    with ThreadPoolExecutor(8) as pool:
+        answers = dict(zip(map(" ".join, pins), pool.map(partial(advisories_of, index), pins), strict=True))
+    unknown = [f"{pin}: not checked ({answer})" for pin, answer in answers.items() if isinstance(answer, str)]
+    found = [
+        f"{pin}: {each.id}, fixed in {', '.join(each.fixed_in) or 'no release yet'}"
+        for pin, answer in answers.items()
+        if not isinstance(answer, str)
+        for each in answer
+    ]
+    summary = f"Checked {len(pins) - len(unknown)} of {len(pins)} libraries. Advisories: {len(found)}."
+    return (1 if found else 3 if unknown else 0), [*found, *unknown, summary]
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("requirements", nargs="+", type=Path)
+    parser.add_argument("--index", default="https://index.example")
+    given = parser.parse_args()
+    text = "\n".join(each.read_text() for each in given.requirements)
+    pins = sorted(set(re.findall(r"^([\w.-]+)(?:\[.*?\])?==([^\s;]+)", text, re.MULTILINE)))
+    if not pins:
+        parser.error("these files pin no library")
+    trusted = ssl.create_default_context()
+    with httpx.Client(base_url=given.index, verify=trusted, timeout=20, follow_redirects=True) as index:
+        code, lines = audit(index, pins)
+    sys.stdout.write("\n".join(lines) + "\n")
+    return code
+
+
+if __name__ == "__main__":
+    sys.exit(main())
