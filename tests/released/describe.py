@@ -1,12 +1,14 @@
 """Prints, as JSON, what programs rely on in a release: `python -P describe.py DIRECTORY`.
 
 It reads the packages in DIRECTORY: commands with their options, messages and services of `watchword.v1`, the client
-library's signatures, and the stable upper-case words of the server's answers.
+library's signatures, and the stable upper-case words of the server's answers. From 0.3.0 on, it also reads exit
+codes and the names of events.
 """
 
 from __future__ import annotations
 
 import ast
+import functools
 import importlib
 import inspect
 import json
@@ -14,6 +16,7 @@ import pkgutil
 import re
 import sys
 from collections.abc import Iterator
+from enum import IntEnum
 from pathlib import Path
 from typing import Any
 
@@ -21,22 +24,29 @@ REASON = re.compile(r"[A-Z][A-Z0-9]*(_[A-Z0-9]+)+")
 CLIENT = {f"watchword.{name}" for name in ("blocking", "client", "coalesce", "errors", "profile", "verification")}
 
 
-def commands() -> dict[str, Any]:
-    """By its words: each command's options, and how many arguments it needs and takes."""
+@functools.cache
+def each_command() -> list[tuple[str, Any]]:
     import typer
 
     from tools.main import application
 
     def walk(command: Any, words: tuple[str, ...]) -> Iterator[tuple[str, Any]]:
-        if hasattr(command, "commands"):
-            for name, inner in command.commands.items():
-                yield from walk(inner, (*words, name))
-            return
+        if not hasattr(command, "commands"):
+            yield " ".join(words), command
+        for name, inner in getattr(command, "commands", {}).items():
+            yield from walk(inner, (*words, name))
+
+    return list(walk(typer.main.get_command(application()), ()))
+
+
+def commands() -> dict[str, Any]:
+    """By its words: each command's options, and how many arguments it needs and takes."""
+    found = {}
+    for words, command in each_command():
         options = {name: not each.is_flag for each in command.params if hasattr(each, "is_flag") for name in each.opts}
         arguments = [each for each in command.params if not hasattr(each, "is_flag")]
-        yield " ".join(words), {"options": options, "required": sum(each.required for each in arguments)}
-
-    return dict(walk(typer.main.get_command(application()), ()))
+        found[words] = {"options": options, "required": sum(each.required for each in arguments)}
+    return found
 
 
 def messages() -> dict[str, Any]:
@@ -95,6 +105,37 @@ def reasons(directory: Path) -> list[str]:
     return sorted({*filter(REASON.fullmatch, strings), *(row.reason for row in table)})
 
 
+def exit_codes() -> dict[str, Any]:
+    """The named codes, the codes that each kind of error leads to, and those that the commands' help promises."""
+    from cluster.node import errors as node
+    from tools.output import exit_code_of
+
+    found: dict[str, Any] = {name: code for name, code in vars(node).items() if name.startswith("EXIT_")}
+    for module in (f"{each}.errors" for each in ("watchword", "datastore", "cluster.raft", "cluster.node")):
+        for name, kind in inspect.getmembers(importlib.import_module(module), inspect.isclass):
+            if issubclass(kind, Exception) and kind.__module__ == module:
+                error = kind.__new__(kind)
+                codes = exit_code_of(error), node.exit_code_of_failure(error), getattr(kind, "exit_code", None)
+                found[f"{module}.{name}"] = dict(zip(("command", "running node", "starting node"), codes, strict=True))
+    for words, command in each_command():
+        promised = (command.help or "").partition("Exit codes:")[2].partition("\n\n")[0]
+        found[words] = dict.fromkeys(re.findall(r"\b\d+\b", promised))
+    # Loading the commands has defined these classes, wherever a release keeps them.
+    found |= {kind.__name__: dict(kind.__members__) for kind in IntEnum.__subclasses__() if "Exit" in kind.__name__}
+    return found
+
+
+def outcomes() -> dict[str, Any]:
+    from cluster.state.core.results import EVENT_KINDS
+    from tools.generate_reference.log_meanings import MEANINGS
+
+    return {
+        "exit codes": exit_codes(),
+        "audit events": dict.fromkeys(EVENT_KINDS),
+        "log events": {f"{program}: {name}": None for program, names in MEANINGS.items() for name in names},
+    }
+
+
 if __name__ == "__main__":
     directory = Path(sys.argv[1])
     sys.path.insert(0, str(directory))
@@ -104,4 +145,6 @@ if __name__ == "__main__":
         "client": client(),
         "reasons": reasons(directory),
     }
+    if (directory / "frontends/site").exists():  # from 0.3.0 on
+        contract |= outcomes()
     json.dump(contract, sys.stdout)

@@ -51,3 +51,10 @@ def test_new_parameters_may_be_left_out(contracts: tuple[dict[str, Any], dict[st
         if not optional and parameter not in parameters
     ]
     assert needed == []
+
+
+@pytest.mark.parametrize("part", ["exit codes", "audit events", "log events"])
+def test_exit_codes_and_event_names_stay_the_same(contracts, version: str, part: str) -> None:
+    old, new = contracts
+    assert (part in old) == (version not in {"0.1.0", "0.2.0"})
+    assert missing(old.get(part, {}), new[part]) == []
