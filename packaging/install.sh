@@ -3,7 +3,7 @@
 #
 #     sh packaging/install.sh [--uid NUMBER]
 #
-# --uid is the number of the new user `watchword`.
+# --uid is the number of the new user `watchword`. The variable PYTHON names the Python to use.
 # Nodes and other servers are neither started nor stopped.
 set -eu
 umask 022 # the services' users must be able to read the program
@@ -23,16 +23,26 @@ if [ "$(readlink /usr/bin/watchword)" = /opt/watchword/.venv/bin/watchword ]; th
 fi
 
 pip=/opt/watchword/.venv/bin/pip
-if ! python3 -c 'import ensurepip, venv' 2>/dev/null; then
-    command -v apt-get >/dev/null || { echo "install.sh: first install what Debian calls python3-venv" >&2 && exit 1; }
-    echo "installing python3-venv"
-    apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq -y python3-venv >/dev/null
+# On some systems, such as RHEL 9, python3 is too old, and a newer one is installed beside it.
+python=
+for candidate in ${PYTHON:-python3 $(seq -f python3.%g 11 20)}; do
+    if "$candidate" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then python=$candidate && break; fi
+done
+if [ -z "$python" ]; then
+    echo "install.sh: Watchword needs Python 3.11 or newer${PYTHON:+, which $PYTHON is not}." >&2
+    echo "Install it (RHEL 9: dnf install python3.12), or name it with PYTHON=PATH." >&2 && exit 1
+fi
+if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
+    package=${python##*/}-venv
+    command -v apt-get >/dev/null || { echo "install.sh: first install venv and pip for $python" >&2 && exit 1; }
+    echo "installing $package"
+    apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq -y "$package" >/dev/null
 fi
 
 echo "installing the packages of requirements.txt into /opt/watchword, which takes a minute"
 install -d -m 0755 /opt/watchword/units /usr/local/bin /etc/systemd/system
-# After an upgrade of the system's Python, the environment must be made anew.
-"$pip" --version >/dev/null 2>&1 || python3 -m venv /opt/watchword/.venv --clear
+# After an upgrade of the system's Python, the environment must be made anew, and so must one of a Python that is too old.
+"$pip" --version 2>/dev/null | grep -Eq 'python 3\.(1[1-9]|[2-9][0-9])' || "$python" -m venv /opt/watchword/.venv --clear
 "$pip" --quiet --disable-pip-version-check install --require-hashes -r requirements.txt
 echo "installing Watchword"
 "$pip" --quiet --disable-pip-version-check install --no-deps --force-reinstall .

@@ -1,12 +1,13 @@
-"""Builds the packages `watchword` and `watchword-voice` for the Debian release that it runs on.
+"""Builds the packages `watchword` and `watchword-voice` for the system that it runs on.
 
 It changes /opt/watchword, so it belongs in a throwaway system that environment.sh has prepared. `make deb` does both.
 SOURCE/manual must hold the built documentation site.
 
-    /opt/watchword/.venv/bin/python build.py SOURCE OUT xz|zstd
+    /opt/watchword/.venv/bin/python build.py SOURCE OUT xz|zstd MAINTAINER
 """
 
 import gzip
+import hashlib
 import importlib.metadata
 import json
 import os
@@ -24,7 +25,6 @@ HERE: Final = Path(__file__).resolve().parent
 ENVIRONMENT: Final = Path("/opt/watchword/.venv")
 COMMAND: Final = ENVIRONMENT / "bin/watchword"
 PIP: Final = ("/opt/builder/bin/pip", "--quiet", "--disable-pip-version-check", "--no-cache-dir")
-MAINTAINER: Final = "Watchword maintainers <watchword@example.org>"
 # The SIP library contains an old OpenSSL, so only those who make calls should have it.
 SIP_LIBRARY: Final = "baresip-python"
 COMPLETIONS: Final = {
@@ -34,6 +34,7 @@ COMPLETIONS: Final = {
 }
 MANUAL: Final = "usr/share/doc/watchword/manual"
 LICENSE_FILE: Final = re.compile(r"LICEN[CS]E|COPYING|NOTICE", re.IGNORECASE)
+NOTICE: Final = re.compile(r"^\W*Copyright (?:\(c\) |© )?(\d{4}\b.*\w.*)", re.IGNORECASE | re.MULTILINE)
 
 Library = importlib.metadata.Distribution
 
@@ -110,7 +111,23 @@ def manual_component(licenses: Path) -> dict[str, Any]:
     return {"type": "data", "name": "manual", "licenses": [{"expression": "Apache-2.0"}], "components": parts}
 
 
-def add_documents(root: Path, version: str, libraries: list[Library]) -> None:
+def copyright_file(libraries: list[Library], *, has_manual: bool) -> str:
+    """Watchword's own notice and license, and those of everything that the package bundles."""
+    lines = [(HERE / "copyright").read_text()]
+    for library in libraries:
+        about = [each for each in library.files or () if each.parts[0].endswith(".dist-info")]
+        files = [Path(each.locate()) for each in about if LICENSE_FILE.search(str(each))]
+        notices = (found for each in files for found in NOTICE.findall(each.read_text(errors="replace")))
+        lines += [f"{library.name} {library.version}", f"    License: {license_of(library)}"]
+        # The GNU licenses begin with a notice about their own text.
+        lines += [f"    Copyright {each}" for each in dict.fromkeys(notices) if "Free Software Foundation" not in each]
+        lines += [*(f"    {each}" for each in files), ""]
+    if has_manual:
+        lines += ["The scripts, styles and icons of the manual", f"    /{MANUAL}/licenses.txt", ""]
+    return "\n".join(lines)
+
+
+def add_documents(root: Path, version: str, maintainer: str, libraries: list[Library]) -> None:
     """Add the list of what the package contains (SBOM), the licenses, and the change log that Debian requires."""
     folder = root / "usr/share/doc" / root.name
     manuals = list(root.glob(f"{MANUAL}/licenses.txt"))
@@ -122,20 +139,34 @@ def add_documents(root: Path, version: str, libraries: list[Library]) -> None:
         "components": [*map(component, libraries), *map(manual_component, manuals)],
     }
     write(folder / "sbom.cdx.json", json.dumps(bill, indent=2) + "\n")
-    lines = ["Watchword is under the Apache License 2.0: /usr/share/common-licenses/Apache-2.0.", ""]
-    lines += ["This package contains the following. The files below each name have its copyright and license.", ""]
-    for library in libraries:
-        lines.append(f"{library.name} {library.version}: {license_of(library)}")
-        files = [each for each in library.files or () if each.parts[0].endswith(".dist-info")]
-        lines += [f"    {library.locate_file(each)}" for each in files if LICENSE_FILE.search(str(each))]
-    for file in manuals:
-        lines += ["The scripts, styles and icons of the manual", f"    /{file.relative_to(root)}"]
-    write(folder / "copyright", "\n".join(lines) + "\n")
+    write(folder / "copyright", copyright_file(libraries, has_manual=bool(manuals)))
     entry = f"{root.name} ({version}) stable; urgency=medium\n\n  * See /usr/share/doc/watchword/changelog.gz.\n\n"
-    write(folder / "changelog.Debian.gz", f"{entry} -- {MAINTAINER}  {formatdate(localtime=True)}\n")
+    write(folder / "changelog.Debian.gz", f"{entry} -- {maintainer}  {formatdate(localtime=True)}\n")
+
+
+def checksums(root: Path) -> str:
+    """The list with which `dpkg --verify` and debsums find changed files."""
+    files = (each for each in sorted(root.rglob("*")) if each.is_file() and not each.is_symlink())
+    return "".join(
+        f"{hashlib.md5(each.read_bytes(), usedforsecurity=False).hexdigest()}  {each.relative_to(root)}\n"
+        for each in files
+        if each.parent != root / "DEBIAN"
+    )
+
+
+def python_dependency() -> str:
+    """The compiled libraries fit only the version of Python that the environment was made with."""
+    minor, this = sys.version_info.minor, Path(sys.executable).resolve()
+    if this == Path("/usr/bin/python3").resolve():
+        return f"python3 (>= 3.{minor}), python3 (<< 3.{minor + 1})"
+    if this == Path(f"/usr/bin/python3.{minor}"):
+        return this.name
+    raise SystemExit(f"a package can't depend on {this}: name one of the system's own with PYTHON=/usr/bin/python3.N")
 
 
 def pack(root: Path, file: Path, values: dict[str, str], compression: str) -> None:
+    write(root / "usr/share/lintian/overrides" / root.name, (HERE / "lintian-overrides").read_text())
+    write(root / "DEBIAN/md5sums", checksums(root))
     size_kib = run("du", "--summarize", "--apparent-size", "-k", root).split()[0]
     write(root / "DEBIAN/control", (HERE / f"{root.name}.control").read_text().format(size_kib=size_kib, **values))
     run("chmod", "-R", "u=rwX,go=rX", root)  # whatever the umask of the checkout was
@@ -145,16 +176,16 @@ def pack(root: Path, file: Path, values: dict[str, str], compression: str) -> No
     run("dpkg-deb", "--root-owner-group", f"-Z{compression}", level, "--build", root, file)
 
 
-def build(source: Path, out: Path, compression: str, scratch: Path) -> None:
+def build(source: Path, out: Path, compression: str, maintainer: str, scratch: Path) -> None:
     server = install_server(source, scratch)
-    release = f"debian{platform.freedesktop_os_release()['VERSION_ID']}"
+    system = platform.freedesktop_os_release()
+    release = re.sub(r"[^a-z0-9.]", "", system["ID"] + system.get("VERSION_ID", system.get("VERSION_CODENAME", "")))
     values = {
         # With a tilde, Debian sorts a preliminary version before its release.
         "version": re.sub(r"\.?(dev|a|b|rc)", r"~\1", server.version) + f"-1+{release}",
         "architecture": run("dpkg", "--print-architecture").strip(),
-        "maintainer": MAINTAINER,
-        "python": f"3.{sys.version_info.minor}",
-        "next_python": f"3.{sys.version_info.minor + 1}",
+        "maintainer": maintainer,
+        "python": python_dependency(),
     }
     main, voice = scratch / "watchword", scratch / "watchword-voice"
     (main / "opt/watchword").mkdir(parents=True)
@@ -170,11 +201,11 @@ def build(source: Path, out: Path, compression: str, scratch: Path) -> None:
         (main / place).rename(voice / place)
     libraries = sorted(importlib.metadata.distributions(), key=lambda each: each.name.lower())
     for root, contents in ((main, [each for each in libraries if each.name != sip.name]), (voice, [sip])):
-        add_documents(root, values["version"], contents)
+        add_documents(root, values["version"], maintainer, contents)
         pack(root, out / f"{root.name}_{server.version}_{release}_{values['architecture']}.deb", values, compression)
 
 
 if __name__ == "__main__":
     os.umask(0o022)
     with tempfile.TemporaryDirectory() as temporary:
-        build(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3], Path(temporary))
+        build(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3], sys.argv[4], Path(temporary))

@@ -1,16 +1,19 @@
-"""The root file systems of test machines: a minimal Debian, and layers of packages on top of it.
+"""The root file systems of test machines: a minimal Debian or Ubuntu, and layers of packages on top of it.
 
 Each is built once, as root, and kept in the folder that WATCHWORD_BASES names (default: /var/cache/watchword-tests).
 A layer's name contains a hash of its script, so a changed script builds a new one. The folder can be deleted whenever
-no machine runs. Building is the only step that uses the host's network. WATCHWORD_MIRROR names a Debian mirror.
+no machine runs. Building is the only step that uses the host's network. WATCHWORD_MIRROR names a Debian mirror,
+and WATCHWORD_UBUNTU_MIRROR one for Ubuntu.
 """
 
 import fcntl
+import functools
 import hashlib
 import os
 import shutil
 import subprocess
 import tempfile
+import urllib.request
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
@@ -20,13 +23,15 @@ from tests.debian_packages import program
 Base = tuple[Path, ...]
 
 ROOT = Path(__file__).resolve().parents[2]
-SUITES = {12: "bookworm", 13: "trixie"}
+UBUNTU = 24
+SUITES = {12: "bookworm", 13: "trixie", UBUNTU: "noble"}
 MINIMAL = "systemd,systemd-sysv,dbus,iproute2,procps,ca-certificates,openssl,python3"
 # What the package depends on, beyond the minimal system. Machines reach no mirror.
 DEPENDENCIES = {
     12: "haproxy libtss2-esys-3.0.2-0 libtss2-rc0 libtss2-tcti-device0",
     13: "haproxy libtss2-esys-3.0.2-0t64 libtss2-rc0t64 libtss2-tcti-device0t64",
 }
+DEPENDENCIES[UBUNTU] = DEPENDENCIES[13]
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin"
 BUILD_S = 1800
 
@@ -51,6 +56,18 @@ packages() {
     $apt update && $apt install -y --no-install-recommends -o Dpkg::Options::=--force-unsafe-io "$@"
     rm -rf /usr/sbin/policy-rc.d /var/cache/apt/archives/*.deb /var/cache/apt/*.bin /var/lib/apt/lists/*_*
 }
+"""
+# Makes Debian 12 stand in for Ubuntu 24.04: the Python in /usr/local/python becomes the system's.
+AS_UBUNTU = """
+dpkg --purge --force-depends python3 python3-minimal libpython3-stdlib
+mkdir -p /run/python3/usr/bin && ln -s /usr/local/python/bin/python3.12 /run/python3/usr/bin/python3
+for name in python3 python3-venv; do
+    mkdir -p /run/$name/DEBIAN
+    printf 'Package: %s\\nVersion: 3.12.3\\nArchitecture: all\\nMaintainer: none\\nDescription: stand-in\\n' $name \\
+        >/run/$name/DEBIAN/control
+    dpkg-deb --build /run/$name && dpkg --install /run/$name.deb
+done
+sed -i 's/^ID=.*/ID=ubuntu/; s/^VERSION_ID=.*/VERSION_ID=24.04/' /usr/lib/os-release
 """
 
 
@@ -93,11 +110,15 @@ def call(*command: str | Path, environment: Mapping[str, str] | None = None) -> 
 
 
 def debian(release: int) -> Base:
-    """A minimal Debian that boots with systemd. It has neither a compiler nor pip."""
+    """A minimal Debian or Ubuntu that boots with systemd. It has neither a compiler nor pip."""
 
     def build(folder: Path) -> None:
         debootstrap, mirror = program("debootstrap", "debootstrap"), os.environ.get("WATCHWORD_MIRROR", "").split()
-        call(debootstrap, "--variant=minbase", f"--include={MINIMAL}", SUITES[release], folder, *mirror)
+        options = ["--variant=minbase", f"--include={MINIMAL}"]
+        if release == UBUNTU:  # its releases share one script, which an older debootstrap has under no newer name
+            options.append("--components=main,universe")
+            mirror = [ubuntu_mirror(), "/usr/share/debootstrap/scripts/gutsy"]
+        call(debootstrap, *options, SUITES[release], folder, *mirror)
         for package in folder.glob("var/cache/apt/archives/*.deb"):
             package.unlink()
         for name in ("machine-id", "resolv.conf"):
@@ -133,6 +154,29 @@ def layer(name: str, base: Base, script: str, files: Mapping[str, bytes] | None 
     return (kept(f"{name}-{digest}", build), *base)
 
 
+@functools.cache
+def ubuntu_mirror() -> str | None:
+    """None if the mirror does not answer."""
+    mirror = os.environ.get("WATCHWORD_UBUNTU_MIRROR", "https://mirror.example/ubuntu")
+    try:
+        urllib.request.urlopen(f"{mirror}/dists/{SUITES[UBUNTU]}/InRelease", timeout=20).close()
+    except OSError:
+        print("No Ubuntu mirror answers: Debian 12 with Python 3.12 stands in for Ubuntu 24.04.")  # noqa: T201
+        return None
+    return mirror
+
+
+def ubuntu_stand_in() -> Base:
+    def build(folder: Path) -> None:
+        assert shutil.which("micromamba"), "install micromamba for Python 3.12, or set WATCHWORD_UBUNTU_MIRROR"
+        place = ("--prefix", folder / "usr/local/python", "--relocate-prefix", "/usr/local/python", "--always-copy")
+        call("micromamba", "create", "--yes", *place, "--channel", "conda-forge", "python=3.12")
+
+    return layer("as-ubuntu", (kept("python3.12", build), *server(12)), AS_UBUNTU)
+
+
 def server(release: int = 12) -> Base:
     """A machine on which the package can be installed."""
+    if release == UBUNTU and not ubuntu_mirror():
+        return ubuntu_stand_in()
     return layer(f"server{release}", debian(release), f"packages {DEPENDENCIES[release]}")

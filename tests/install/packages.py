@@ -4,6 +4,7 @@ import argparse
 import functools
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -13,19 +14,25 @@ from pathlib import Path
 from tests.install import bases
 from tests.install.bases import ROOT
 
+MAINTAINER = "Watchword maintainers <watchword@example.org>"
 # For the tests' builds. It is deleted when the process ends.
 _scratch = functools.cache(tempfile.TemporaryDirectory)
 
 
-def builder(release: int) -> bases.Base:
-    """A base that has the pinned libraries in /opt/watchword."""
+def environment_files() -> dict[str, bytes]:
+    """The script that installs the pinned libraries, and the files that it reads."""
     setuptools = re.search(rb"^setuptools==.*?[^\\]$", (ROOT / "requirements-dev.txt").read_bytes(), re.M | re.S)
     assert setuptools is not None
-    files = {
+    return {
         "build-tools.txt": setuptools[0],
         "requirements.txt": (ROOT / "requirements.txt").read_bytes(),
         "environment.sh": (ROOT / "packaging/deb/environment.sh").read_bytes(),
     }
+
+
+def builder(release: int) -> bases.Base:
+    """A base that has the pinned libraries in /opt/watchword."""
+    files = environment_files()
     return bases.layer(f"builder{release}", with_pip(release), "sh /run/files/environment.sh /run/files", files)
 
 
@@ -48,15 +55,31 @@ def build_manual(to: Path) -> None:
     subprocess.run(command, cwd=ROOT, check=True, env={**os.environ, "NO_MKDOCS_2_WARNING": "1"})
 
 
-def build(release: int, out: Path, *, fast: bool, version: str | None = None) -> list[Path]:
-    """Writes the packages `watchword` and `watchword-voice` to `out`, and returns them in this order."""
+def run_here(script: str, scratch: Path) -> None:
+    """Runs the build with this system's Python. It gets an empty /opt, so an installed Watchword is not touched."""
+    for name, content in environment_files().items():
+        (scratch / name).write_bytes(content)
+    prepare = 'cd "$1"; mkdir opt; mount --bind opt /opt; sh environment.sh .'
+    bases.call("unshare", "--mount", "sh", "-euc", f"{prepare}; {script}", "sh", scratch)
+
+
+def build(
+    release: int | None, out: Path, *, fast: bool, version: str | None = None, maintainer: str = MAINTAINER
+) -> list[Path]:
+    """Writes the packages `watchword` and `watchword-voice` to `out`, and returns them in this order.
+
+    Without a release, they are built for this system.
+    """
     out.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as scratch:
         copy_source(Path(scratch, "source"), version)
         build_manual(Path(scratch, "source/manual"))
-        script = "/opt/watchword/.venv/bin/python -B -P /run/build/source/packaging/deb/build.py"
-        arguments = f"/run/build/source /run/build {'zstd' if fast else 'xz'}"
-        bases.run_in(builder(release), f"{script} {arguments}", {"/run/build": Path(scratch)})
+        script = '/opt/watchword/.venv/bin/python -B -P source/packaging/deb/build.py "$PWD/source" . '
+        script += shlex.join(["zstd" if fast else "xz", maintainer])
+        if release is None:
+            run_here(script, Path(scratch))
+        else:
+            bases.run_in(builder(release), f"cd /run/build; {script}", {"/run/build": Path(scratch)})
         files = sorted(Path(scratch).glob("*.deb"), reverse=True)
         return [Path(shutil.move(file, out / file.name)) for file in files]
 
@@ -74,15 +97,24 @@ def voice(package: Path) -> Path:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--release", type=int, choices=bases.SUITES, action="append", help="default: all")
+    systems = parser.add_mutually_exclusive_group()
+    systems.add_argument(
+        "--release", type=int, choices=bases.SUITES, action="append", help="24 is Ubuntu; default: all"
+    )
+    systems.add_argument("--here", action="store_true", help="build for this system, with its Python")
+    parser.add_argument("--maintainer", default=MAINTAINER, metavar="'NAME <ADDRESS>'")
     parser.add_argument("--out", type=Path, default=ROOT / "dist")
     parser.add_argument("--fast", action="store_true", help="compress less, for a trial")
     parser.add_argument("--version", help="build under another version number, to try an upgrade")
     arguments = parser.parse_args()
+    if not re.fullmatch(r"[^<>\n]+ <[^\s<>]+@[^\s<>]+>", arguments.maintainer):
+        parser.error("write the maintainer as 'NAME <ADDRESS>'")
     if os.geteuid() != 0:
-        sys.exit("the packages are built in a chroot, which needs root: run this with sudo")
-    for release in arguments.release or bases.SUITES:
-        for file in build(release, arguments.out, fast=arguments.fast, version=arguments.version):
+        sys.exit("the packages are built in isolation from this system, which needs root: run this with sudo")
+    for release in [None] if arguments.here else arguments.release or bases.SUITES:
+        for file in build(
+            release, arguments.out, fast=arguments.fast, version=arguments.version, maintainer=arguments.maintainer
+        ):
             sys.stdout.write(f"{file}\n")
 
 

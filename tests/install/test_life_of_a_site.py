@@ -21,7 +21,6 @@ from tests.install.terminal import from_manual, typed
 from tests.web.browsing import press
 from tools.install.dialog import QUESTIONS
 from tools.install.topics import CONFIRM
-from watchword.version import __version__
 
 COMMANDS_S = 300
 DNS_LATE_S = 120
@@ -86,14 +85,18 @@ class Site:
         (self.lab.folder / f"{machine.name}.screen").write_text(screen)  # to see what the last command has shown
         return screen
 
-    def install_new_machines(self, release: int) -> None:
-        base = bases.server(release)
-        self.machines = [domain.member(self.lab, f"vpn-{number}", number, base) for number in (1, 2, 3)]
-        install = from_manual("install.md", "install").replace("VERSION_debian12", f"{__version__}_debian{release}")
+    def install_new_machines(self, release: int, package: Path | None = None, count: int = 3) -> None:
+        base, package = bases.server(release), package or packages.built(release)
+        self.machines = [domain.member(self.lab, f"vpn-{number}", number, base) for number in range(1, count + 1)]
+        install = from_manual("install.md", "install").replace("watchword_VERSION_debian12_amd64.deb", package.name)
         for machine in self.machines:
             machine.run("mkdir /mnt/backups; echo '/share/backups /mnt/backups none bind' >> /etc/fstab; mount -a")
-            shutil.copy(packages.built(release), machine.path("/root"))
+            shutil.copy(package, machine.path("/root"))
             self.follow(machine, install)
+
+    def verify_kit(self) -> None:
+        self.machines[0].run(f"cp {KIT} /share")
+        typed(self.machines[0], f"watchword kit verify /share/{KIT}", {"": self.passphrase})
 
     def join(self, screen: str) -> None:
         """Lets the other machines join with the host and the code on the first one's screen."""
@@ -144,8 +147,7 @@ def new_site(lab: Lab, other_answers: dict[str, str]) -> Site:
     screen = site.follow(site.machines[0], from_manual("install.md", "setup"), answers)
     assert "warning" not in screen, screen
     site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
-    site.machines[0].run(f"cp {KIT} /share")
-    typed(site.machines[0], f"watchword kit verify /share/{KIT}", {"": site.passphrase})
+    site.verify_kit()
     site.join(screen)
     secret = re.search(r"Shared secret: +(\S+)", screen)[1]
     site.gateway = Gateway(site.dc, secret, [each.address for each in site.machines])

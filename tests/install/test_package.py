@@ -1,9 +1,10 @@
-"""The packages on a single machine of each Debian release, which has no compiler, no pip and no network."""
+"""The packages on a single machine of each system, which has no compiler, no pip and no network."""
 
 import json
 import re
 import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -41,6 +42,10 @@ def test_a_node_serves(machine: Machine) -> None:
     wait_for(lambda: serves(machine), "the node")
     assert machine.attempt("command -v gcc pip pip3 /opt/watchword/.venv/bin/pip").stdout == ""
     assert machine.run("dpkg --verify watchword") == ""
+    assert machine.run("systemctl is-enabled watchword-renew.timer; systemctl is-active $_").split() == [
+        "enabled",
+        "active",
+    ]
 
 
 def test_the_manual_page_has_the_commands(machine: Machine) -> None:
@@ -80,7 +85,7 @@ def test_calls_need_a_second_package(machine: Machine, release: int) -> None:
 
 
 def test_the_package_of_another_release_is_refused(machine: Machine, release: int) -> None:
-    (other,) = set(bases.SUITES) - {release}
+    other = min(set(bases.SUITES) - {release})
     shutil.copy(packages.built(other), machine.lab.share)
     done = machine.attempt(f"apt-get install -y --allow-downgrades /share/{packages.built(other).name}")
     assert done.returncode != 0
@@ -92,3 +97,13 @@ def test_a_removal_stops_the_node_and_a_new_installation_starts_it(machine: Mach
     assert machine.attempt("pgrep -u watchword; ls -d /opt/watchword").stdout == ""
     machine.install(packages.built(release))
     wait_for(lambda: serves(machine), "the node")
+
+
+@pytest.mark.usefixtures("lab")
+def test_lintian_finds_no_error_in_the_packages_for_this_system(tmp_path: Path) -> None:
+    maintainer = "Corp's IT <it@corp.example>"
+    for package in packages.build(None, tmp_path, fast=False, maintainer=maintainer):
+        assert bases.call("dpkg-deb", "--field", package, "Maintainer") == f"{maintainer}\n"
+        assert "copyright" in bases.call("dpkg-deb", "--info", package, "md5sums")
+    base = bases.layer("lintian", bases.debian(12), "packages lintian")
+    bases.run_in(base, "lintian --allow-root --display-level '>=error' /run/built/*.deb", {"/run/built": tmp_path})

@@ -13,7 +13,7 @@ STUBS = {
     "id": '[ "$1" != -u ] || echo 0',
     "install": 'for each; do case $each in /*) mkdir -p "$each" ;; esac; done',
     "python3": '[ "$2" != venv ] || { mkdir -p "$3/bin" && cd "${0%/*}" && cp pip watchword "$3/bin"; }',
-    "pip": 'echo "$*" >>"$0.log"',
+    "pip": 'echo "$*" >>"$0.log"; [ "$1" != --version ] || echo "pip 23.0 (python 3.11)"',
     "watchword": "echo 1.2.3",
     "gcc": "",
 }
@@ -22,14 +22,14 @@ STUBS = {
 class Machine:
     def __init__(self, directory: Path) -> None:
         self.root = directory / "root"
-        release, self._bin = directory / "release" / "packaging", directory / "bin"
-        for each in (release, self._bin, self.root / "usr" / "include" / "sasl"):
+        release, self.bin = directory / "release" / "packaging", directory / "bin"
+        for each in (release, self.bin, self.root / "usr" / "include" / "sasl"):
             each.mkdir(parents=True)
         for header in ("ldap.h", "sasl/sasl.h"):
             (self.root / "usr" / "include" / header).touch()
         for name, text in STUBS.items():
-            (self._bin / name).write_text(f"#!/bin/sh\n{text}\n")
-            (self._bin / name).chmod(0o755)
+            (self.bin / name).write_text(f"#!/bin/sh\n{text}\n")
+            (self.bin / name).chmod(0o755)
         text = (ROOT / "packaging" / "install.sh").read_text()
         self._script = release / "install.sh"
         self._script.write_text(re.sub(r"(?<![\w.$}])/(?=(opt|usr|var|etc|run)/)", f"{self.root}/", text))
@@ -45,16 +45,16 @@ class Machine:
     def pip(self) -> Path:
         return self.root / "opt" / "watchword" / ".venv" / "bin" / "pip"
 
-    def install(self, *arguments: str) -> str:
+    def install(self, *arguments: str, code: int = 0) -> str:
         done = subprocess.run(
             ["/bin/sh", self._script, *arguments],
-            env={"PATH": f"{self._bin}:/usr/bin:/bin"},
+            env={"PATH": f"{self.bin}:/usr/bin:/bin"},
             capture_output=True,
             text=True,
             check=False,
         )
-        assert (done.returncode, done.stderr) == (0, ""), done.stderr
-        return done.stdout
+        assert (done.returncode, bool(done.stderr)) == (code, bool(code)), done.stderr
+        return done.stdout + done.stderr
 
 
 @pytest.fixture
@@ -93,3 +93,13 @@ def test_other_users_can_run_the_program_whatever_the_umask(machine: Machine) ->
     finally:
         os.umask(before)
     assert {each.stat().st_mode & 0o005 for each in (machine.pip, *machine.pip.parents[:3])} == {0o005}
+
+
+def test_a_newer_python_is_found_beside_an_old_one(machine: Machine) -> None:
+    suitable = (machine.bin / "python3").rename(machine.bin / "suitable")
+    for name in ("python3", *(f"python3.{minor}" for minor in range(11, 21))):
+        (machine.bin / name).symlink_to("/bin/false")
+    assert "dnf install python3.12" in machine.install(code=1)
+    assert not machine.pip.exists()
+    suitable.replace(machine.bin / "python3.12")
+    assert machine.install().endswith("done: 1.2.3\n")
