@@ -127,6 +127,19 @@ def test_by_keyboard_alone_and_without_scripts(desk: Desk) -> None:
         assert desk.cluster.calls == [("unlock_user", "anna")]
 
 
+def test_the_navigation_is_a_menu_on_a_phone_and_needs_no_script(desk: Desk) -> None:
+    with desk.page(java_script_enabled=False) as page:
+        navigation = page.get_by_role("navigation", name="Main navigation")
+        assert navigation.get_by_role("link", name="Users").is_visible()
+        page.set_viewport_size({"width": 390, "height": 800})
+        assert navigation.get_by_role("link").count() == 0
+        assert page.locator("main").bounding_box()["y"] < 130
+        navigation.get_by_role("button", name="Menu").click()
+        navigation.get_by_role("link", name="Users").click()
+        page.wait_for_url(f"{BASE}/console/people")
+        assert navigation.locator("[aria-current]").text_content() == "Users"
+
+
 def test_new_sign_ins_appear_by_themselves_unless_somebody_pauses(desk: Desk) -> None:
     with desk.page(timezone_id="Asia/Tokyo") as page:
         page.goto(f"{BASE}/console/sign-ins")
