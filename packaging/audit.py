@@ -1,4 +1,4 @@
-"""Checks the pinned libraries against the advisories that PyPI publishes. `make audit` runs this.
+"""Checks the pinned libraries against the advisories in the OSV database. `make audit` runs this.
 
 Exit codes: 0 if no library is affected; 1 if one is; 3 if the answer is unknown for any library.
 """
@@ -17,24 +17,25 @@ import msgspec
 
 Pin = tuple[str, str]  # a library's name and version
 
-# Some mirrors give an empty list for every library. This release has advisories, so it shows whether to believe that.
+# An empty answer means that there is no advisory. This release has some, so it shows whether to believe that.
 KNOWN_AFFECTED: Final = ("jinja2", "2.10")
 
 
 class Advisory(msgspec.Struct):
     id: str
-    fixed_in: list[str] = []
+    summary: str = ""
     withdrawn: str | None = None
 
 
-class Release(msgspec.Struct):
-    vulnerabilities: list[Advisory]
+class Release(msgspec.Struct, forbid_unknown_fields=True):
+    vulns: list[Advisory] = []
+    next_page_token: str = ""
 
 
-def advisories_of(index: httpx.Client, pin: Pin) -> list[Advisory] | str:
+def advisories_of(database: httpx.Client, pin: Pin) -> list[Advisory] | str:
     """The advisories in effect, or the reason why they are unknown."""
     try:
-        answer = index.get("/pypi/{}/{}/json".format(*pin))
+        answer = database.post("/v1/query", json={"package": {"ecosystem": "PyPI", "name": pin[0]}, "version": pin[1]})
         if not answer.is_success:
             return f"HTTP {answer.status_code}"
         release = msgspec.json.decode(answer.content, type=Release)
@@ -42,22 +43,23 @@ def advisories_of(index: httpx.Client, pin: Pin) -> list[Advisory] | str:
         return str(error) or type(error).__name__
     except msgspec.DecodeError:
         return "the answer has no list of advisories"
-    return [each for each in release.vulnerabilities if not each.withdrawn]
+    found = [each for each in release.vulns if not each.withdrawn]
+    return "the answer is incomplete" if release.next_page_token and not found else found
 
 
-def audit(index: httpx.Client, pins: list[Pin]) -> tuple[int, list[str]]:
+def audit(database: httpx.Client, pins: list[Pin]) -> tuple[int, list[str]]:
     """The exit code, and the lines to print."""
-    control = advisories_of(index, KNOWN_AFFECTED) or "it leaves out known advisories"
+    control = advisories_of(database, KNOWN_AFFECTED) or "it leaves out known advisories"
     if isinstance(control, str):
         return 3, [
-            f"No library was checked: can't get advisories from {index.base_url.host} ({control}).",
-            "Run this again on a machine that reaches PyPI itself.",
+            f"No library was checked: can't get advisories from {database.base_url.host} ({control}).",
+            "Run this again on a machine that can reach it.",
         ]
     with ThreadPoolExecutor(8) as pool:
-        answers = dict(zip(map(" ".join, pins), pool.map(partial(advisories_of, index), pins), strict=True))
+        answers = dict(zip(map(" ".join, pins), pool.map(partial(advisories_of, database), pins), strict=True))
     unknown = [f"{pin}: not checked ({answer})" for pin, answer in answers.items() if isinstance(answer, str)]
     found = [
-        f"{pin}: {each.id}, fixed in {', '.join(each.fixed_in) or 'no release yet'}"
+        f"{pin}: {each.id} {each.summary}"
         for pin, answer in answers.items()
         if not isinstance(answer, str)
         for each in answer
@@ -69,15 +71,15 @@ def audit(index: httpx.Client, pins: list[Pin]) -> tuple[int, list[str]]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("requirements", nargs="+", type=Path)
-    parser.add_argument("--index", default="https://index.example")
+    parser.add_argument("--database", default="https://api.osv.dev")
     given = parser.parse_args()
     text = "\n".join(each.read_text() for each in given.requirements)
     pins = sorted(set(re.findall(r"^([\w.-]+)(?:\[.*?\])?==([^\s;]+)", text, re.MULTILINE)))
     if not pins:
         parser.error("these files pin no library")
     trusted = ssl.create_default_context()
-    with httpx.Client(base_url=given.index, verify=trusted, timeout=20, follow_redirects=True) as index:
-        code, lines = audit(index, pins)
+    with httpx.Client(base_url=given.database, verify=trusted, timeout=20, follow_redirects=True) as database:
+        code, lines = audit(database, pins)
     sys.stdout.write("\n".join(lines) + "\n")
     return code
 

@@ -3,17 +3,15 @@
 Each is built once, as root, and kept in the folder that WATCHWORD_BASES names (default: /var/cache/watchword-tests).
 A layer's name contains a hash of its script, so a changed script builds a new one. The folder can be deleted whenever
 no machine runs. Building is the only step that uses the host's network. WATCHWORD_MIRROR names a Debian mirror,
-and WATCHWORD_UBUNTU_MIRROR one for Ubuntu.
+and WATCHWORD_UBUNTU_MIRROR one for Ubuntu. Without the latter, Debian 12 with Python 3.12 stands in for Ubuntu.
 """
 
 import fcntl
-import functools
 import hashlib
 import os
 import shutil
 import subprocess
 import tempfile
-import urllib.request
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
@@ -23,7 +21,7 @@ from tests.debian_packages import program
 Base = tuple[Path, ...]
 
 ROOT = Path(__file__).resolve().parents[2]
-UBUNTU = 24
+UBUNTU, UBUNTU_MIRROR = 24, os.environ.get("WATCHWORD_UBUNTU_MIRROR")
 SUITES = {12: "bookworm", 13: "trixie", UBUNTU: "noble"}
 MINIMAL = "systemd,systemd-sysv,dbus,iproute2,procps,ca-certificates,openssl,python3"
 # What the package depends on, beyond the minimal system. Machines reach no mirror.
@@ -117,7 +115,7 @@ def debian(release: int) -> Base:
         options = ["--variant=minbase", f"--include={MINIMAL}"]
         if release == UBUNTU:  # its releases share one script, which an older debootstrap has under no newer name
             options.append("--components=main,universe")
-            mirror = [ubuntu_mirror(), "/usr/share/debootstrap/scripts/gutsy"]
+            mirror = [UBUNTU_MIRROR, "/usr/share/debootstrap/scripts/gutsy"]
         call(debootstrap, *options, SUITES[release], folder, *mirror)
         for package in folder.glob("var/cache/apt/archives/*.deb"):
             package.unlink()
@@ -154,18 +152,6 @@ def layer(name: str, base: Base, script: str, files: Mapping[str, bytes] | None 
     return (kept(f"{name}-{digest}", build), *base)
 
 
-@functools.cache
-def ubuntu_mirror() -> str | None:
-    """None if the mirror does not answer."""
-    mirror = os.environ.get("WATCHWORD_UBUNTU_MIRROR", "https://mirror.example/ubuntu")
-    try:
-        urllib.request.urlopen(f"{mirror}/dists/{SUITES[UBUNTU]}/InRelease", timeout=20).close()
-    except OSError:
-        print("No Ubuntu mirror answers: Debian 12 with Python 3.12 stands in for Ubuntu 24.04.")  # noqa: T201
-        return None
-    return mirror
-
-
 def ubuntu_stand_in() -> Base:
     def build(folder: Path) -> None:
         assert shutil.which("micromamba"), "install micromamba for Python 3.12, or set WATCHWORD_UBUNTU_MIRROR"
@@ -177,6 +163,6 @@ def ubuntu_stand_in() -> Base:
 
 def server(release: int = 12) -> Base:
     """A machine on which the package can be installed."""
-    if release == UBUNTU and not ubuntu_mirror():
+    if release == UBUNTU and not UBUNTU_MIRROR:
         return ubuntu_stand_in()
     return layer(f"server{release}", debian(release), f"packages {DEPENDENCIES[release]}")

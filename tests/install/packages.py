@@ -112,6 +112,8 @@ def main() -> None:
     if os.geteuid() != 0:
         sys.exit("the packages are built in isolation from this system, which needs root: run this with sudo")
     for release in [None] if arguments.here else arguments.release or bases.SUITES:
+        if release == bases.UBUNTU and not bases.UBUNTU_MIRROR:
+            sys.stderr.write("WATCHWORD_UBUNTU_MIRROR is not set, so Debian with Python 3.12 stands in for Ubuntu.\n")
         for file in build(
             release, arguments.out, fast=arguments.fast, version=arguments.version, maintainer=arguments.maintainer
         ):
