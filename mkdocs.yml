@@ -15,11 +15,12 @@ theme:
   name: material
   font: false
   favicon: favicon.svg
-  icon: {logo: material/shield-key}
+  logo: favicon.svg
   features: [content.code.copy, navigation.prune, navigation.tabs, navigation.sections, navigation.top]
   palette:
-    - {media: "(prefers-color-scheme: light)", scheme: default}
-    - {media: "(prefers-color-scheme: dark)", scheme: slate}
+    - {media: "(prefers-color-scheme: light)", scheme: default, primary: custom, accent: custom}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: custom, accent: custom}
+extra_css: [colors.css]
 
 extra:
   generator: false
@@ -33,6 +34,7 @@ extra:
     project/CONTRIBUTING.md: 0.2
     project/: 0
     decisions/: 0
+    saml.md: 2
     pysyncobj.md: 0.1
     recovery-by-hand.md: 0.3
     format.md: 0.2

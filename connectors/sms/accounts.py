@@ -9,7 +9,8 @@ from typing import Final
 from connectors.sms.provider import Fate, Provider, Sending, Text
 from watchword.v1.phones_pb2 import Route
 
-BAD_REQUESTS_MAX: Final = 3  # in a row; fewer may be due to users' numbers
+# This many refused requests in a row are a problem of the account. A single one may be due to a user's phone number.
+BAD_REQUESTS_MAX: Final = 3
 TESTS_MAX: Final = 10
 
 

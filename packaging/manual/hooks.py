@@ -61,6 +61,17 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
         ("licenses.txt", HERE / "licenses.txt"),
     ):
         files.append(File.generated(config, name, abs_src_path=str(source)))
+    files.append(File.generated(config, "colors.css", content=colors()))
+
+
+def colors() -> str:
+    """Return a style sheet that gives the theme the product's colors."""
+    light, dark = re.findall(r"--act: (#\w+)", (ROOT / "frontends/web/static/style.css").read_text())[:2]
+    return "".join(
+        f'[data-md-color-scheme="{scheme}"][data-md-color-primary] {{ --md-primary-fg-color: {light};'
+        f" --md-accent-fg-color: {link}; --md-typeset-a-color: {link}; }}\n"
+        for scheme, link in (("default", light), ("slate", dark))
+    )
 
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, **_: object) -> str:

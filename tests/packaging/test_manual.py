@@ -30,18 +30,19 @@ def test_the_site_builds_and_works_without_a_network(tmp_path: Path) -> None:
     assert tmp_path / "assets/iframe-worker.js" in loaded
     assert [file for file in loaded if not file.is_file()] == []
     assert "<p>```" not in "".join(page.read_text() for page in tmp_path.rglob("*.html"))
-    assert first_search_result(tmp_path, "add a VPN") == "radius.html"
-
-
-def first_search_result(site: Path, query: str) -> str:
-    """Search in Chromium, from file:// and without a network."""
+    wanted = {"add a VPN": "radius", "reset mfa": "everyday", "enrollment": "portal", "saml": "saml"}
     with chromium() as browser:
-        page = browser.new_page(offline=True)
+        assert {query: first_search_result(browser, tmp_path, query) for query in wanted} == wanted
+
+
+def first_search_result(browser, site: Path, query: str) -> str:
+    """Search in Chromium, from file:// and without a network."""
+    with browser.new_page(offline=True) as page:
         page.goto((site / "index.html").as_uri())
         page.get_by_role("textbox", name="Search").fill(query)
         page.keyboard.press("End")
         link = page.locator(".md-search-result__link").first.get_attribute("href", timeout=120_000)
-    return str(link).removeprefix(f"{site.as_uri()}/")
+    return str(link).removeprefix(f"{site.as_uri()}/").removesuffix(".html")
 
 
 def test_a_broken_link_or_anchor_fails_the_build(tmp_path: Path) -> None:

@@ -40,7 +40,9 @@ def read_source(file: Path, credentials: Path) -> Source:
         raise SiteError(f"{file}: {error}", advice=error.advice or "check its name") from error
     command = next((each for each, marks in MARKS.items() if marks & options.keys()), None)
     if command is None:
-        raise SiteError(f"{file}: the site has no service for such a file", advice=f"leave it out; see {MANUAL}")
+        raise SiteError(
+            f"{file}: this is not the configuration file of a known service", advice=f"leave it out; see {MANUAL}"
+        )
     try:
         msgspec.convert(options, OPTIONS[command], strict=True)
     except msgspec.ValidationError as error:

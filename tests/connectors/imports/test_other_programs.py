@@ -88,7 +88,7 @@ def test_languages_in_columns_of_other_programs(heading: str, cell: str, languag
 @pytest.mark.parametrize(
     "address", ["-anna@example.org", "anna@example.org-", "SMTP%3Aanna@example.org", "#¡REF!", "anna@exam..."]
 )
-def test_what_came_along_is_no_part_of_an_address(address: str) -> None:
+def test_an_email_address_with_stray_characters_is_refused(address: str) -> None:
     assert isinstance(read(f"user,mail\nanna,{address}\n")[0], Problem)
 
 

@@ -175,7 +175,7 @@ def test_a_column_number_has_phone_numbers_if_they_are_written_so(heading: str, 
 @pytest.mark.parametrize(
     ("heading", "number"), [("BSN", "1234567{}"), ("緊急連絡先", "06 123456{}"), ("Nummer", "00012{}")]
 )
-def test_other_numbers_need_none(heading: str, number: str) -> None:
+def test_columns_with_other_numbers_need_no_country(heading: str, number: str) -> None:
     rows = "".join(f"u{count},u{count}@firma.nl,{number.format(count)}\n" for count in range(10, 20))
     assert all(isinstance(each, UserRow) for each in read(f"user,email,{heading}\n{rows}"))
 

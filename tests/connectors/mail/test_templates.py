@@ -257,7 +257,7 @@ def test_the_folder_of_a_country_is_named(tmp_path: Path, folder: str, word: str
 
 
 @pytest.mark.parametrize(("password", "count"), [("abc ", 1), ("abcd efgh ijkl mnop", 0)])
-def test_what_came_along_with_the_password_is_named(tmp_path: Path, password: str, count: int) -> None:
+def test_a_space_at_the_end_of_the_password_is_reported(tmp_path: Path, password: str, count: int) -> None:
     write(tmp_path, "password", password).chmod(0o600)
     options = (
         'profile = "a"\nsender = "it@x.test"\n[server]\nhost = "x.test"\nuser = "it"\npassword = "file:password"\n'
