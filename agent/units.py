@@ -22,6 +22,7 @@ from agent.program_files import SOCKETS, Order
 from datastore.private_files import replace_file
 from frontends.site import offsite
 from frontends.site.services import HAPROXY
+from watchword.linux import pidfd_open
 
 RUNTIME: Final = Path("/run/watchword-agent")
 PROGRAMS: Final = Path("/run/watchword-services")  # has each unit's RuntimeDirectory
@@ -133,7 +134,7 @@ async def _cause(unit: str, instance: str, refusal: str) -> str:
 async def _ended(pid: int) -> None:
     loop, ended = asyncio.get_running_loop(), asyncio.Event()
     with suppress(ProcessLookupError):
-        descriptor = os.pidfd_open(pid)
+        descriptor = pidfd_open(pid)
         loop.add_reader(descriptor, ended.set)
         try:
             await ended.wait()

@@ -25,6 +25,7 @@ from pathlib import Path
 from runpy import run_path
 
 from tests.warm_start import ADDRESS, LENGTH_BYTES, LIKE, OWN_NETWORK, likeness
+from watchword.linux import pidfd_open
 
 ENDING = (signal.SIGINT, signal.SIGTERM)
 # Programs whose modules are imported only when they run.
@@ -67,7 +68,7 @@ def serve(tests: list[str]) -> int:
     import_all()
     command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.side_by_side", *tests]
     pytest = os.spawnve(os.P_NOWAIT, sys.executable, command, environment)
-    ended = os.pidfd_open(pytest)
+    ended = pidfd_open(pytest)
     for number in ENDING:
         signal.signal(number, lambda number, _frame: os.kill(pytest, number))
     start_copies(listener, ended)
@@ -102,7 +103,7 @@ def start_copies(listener: socket.socket, ended: int) -> None:
         if listener in readable:
             connection, _ = listener.accept()
             copy = copy_for(connection)
-            copies[connection] = copy, os.pidfd_open(copy.pid or 0)
+            copies[connection] = copy, pidfd_open(copy.pid or 0)
 
 
 def copy_for(connection: socket.socket) -> BaseProcess:
@@ -155,4 +156,4 @@ if __name__ == "__main__":
     if len(sys.argv) > 1:
         sys.exit(serve(sys.argv[1:]))
     import_all()
-    start_copies(socket.socket(fileno=0), os.pidfd_open(os.getppid()))
+    start_copies(socket.socket(fileno=0), pidfd_open(os.getppid()))

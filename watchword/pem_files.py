@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from watchword.linux import memfd_create
 from watchword.text_files import ZERO_WIDTH, UnusableFile, unmixed
 
 # The first and last lines of PEM, also with the dashes and spaces of a word processor.
@@ -71,7 +72,7 @@ def pem_file(path: Path) -> Iterator[Path]:
     if clean == data:
         yield path
         return
-    descriptor = os.memfd_create(path.name[:200])
+    descriptor = memfd_create(path.name[:200])
     try:
         with open(descriptor, "wb", closefd=False) as file:
             file.write(clean)

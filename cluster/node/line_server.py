@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import socket
 import ssl
 from collections import Counter
@@ -15,6 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from cluster.raft.known_hosts import KnownHosts
+from watchword.linux import memfd_create
 
 REQUEST_BYTES_MAX: Final = 4 * 1024
 REPLY_BYTES_MAX: Final = 64 * 1024
@@ -41,7 +41,7 @@ def tls_context(*, is_server: bool, identity_pem: bytes = b"", trusted_pem: byte
     if trusted_pem:
         context.load_verify_locations(cadata=trusted_pem.decode())
     if identity_pem:
-        with open(os.memfd_create("identity"), "wb", buffering=0) as file:
+        with open(memfd_create("identity"), "wb", buffering=0) as file:
             file.write(identity_pem)
             context.load_cert_chain(f"/proc/self/fd/{file.fileno()}")
     return context

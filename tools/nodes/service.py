@@ -18,6 +18,7 @@ from cluster.node.errors import ConfigurationError
 from datastore.keys import CREDENTIALS_DIRECTORY
 from tools.ownership import ROOT, other_owner
 from tools.unit_credentials import as_credentials
+from watchword.linux import memfd_create
 
 # As for systemd, the first that exists applies. install.sh and administrators write the first, the package the second.
 UNITS: Final = (Path("/etc/systemd/system/watchword.service"), Path("/usr/lib/systemd/system/watchword.service"))
@@ -66,7 +67,7 @@ def _opened(name: str, file: Path) -> Iterator[Path]:
     if name != KEK or not sealing.is_sealed(host.this_host()):
         yield file
         return
-    with open(os.memfd_create(name), "wb", buffering=0) as copy:
+    with open(memfd_create(name), "wb", buffering=0) as copy:
         os.fchmod(copy.fileno(), 0o400)
         copy.write(sealing.stored(host.this_host()))
         yield Path(f"/proc/{os.getpid()}/fd/{copy.fileno()}")
