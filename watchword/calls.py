@@ -2,13 +2,14 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
+from typing import TypeVar, cast
 
 import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
 from watchword import errors
+from watchword.call_stream import SharingChannel
 from watchword.failover import FailoverPolicy
 from watchword.incarnation import IncarnationMemory
 from watchword.v1.administration_pb2_grpc import AdministrationStub
@@ -54,23 +55,24 @@ class Stubs:
     """The services of one endpoint, over one channel that connects when it is first used."""
 
     def __init__(self, endpoint: str, credentials: grpc.ChannelCredentials) -> None:
-        self.channel = grpc.aio.secure_channel(endpoint, credentials, options=CHANNEL_OPTIONS)
-        self.authentication = AuthenticationStub(self.channel)
-        self.administration = AdministrationStub(self.channel)
-        self.cluster = ClusterStub(self.channel)
-        self.events = EventsStub(self.channel)
-        self.backup = BackupStub(self.channel)
-        self.people = PeopleStub(self.channel)
-        self.challenges = ChallengesStub(self.channel)
-        self.errands = ErrandsStub(self.channel)
-        self.phones = PhonesStub(self.channel)
-        self.self_service = SelfServiceStub(self.channel)
-        self.app = AppStub(self.channel)
-        self.store_app = StoreAppStub(self.channel)
-        self.console = ConsoleStub(self.channel)
-        self.rules = RulesStub(self.channel)
-        self.site = SiteStub(self.channel)
-        self.api_keys = ApiKeysStub(self.channel)
+        self.channel = SharingChannel(grpc.aio.secure_channel(endpoint, credentials, options=CHANNEL_OPTIONS))
+        channel = cast("grpc.aio.Channel", self.channel)
+        self.authentication = AuthenticationStub(channel)
+        self.administration = AdministrationStub(channel)
+        self.cluster = ClusterStub(channel)
+        self.events = EventsStub(channel)
+        self.backup = BackupStub(channel)
+        self.people = PeopleStub(channel)
+        self.challenges = ChallengesStub(channel)
+        self.errands = ErrandsStub(channel)
+        self.phones = PhonesStub(channel)
+        self.self_service = SelfServiceStub(channel)
+        self.app = AppStub(channel)
+        self.store_app = StoreAppStub(channel)
+        self.console = ConsoleStub(channel)
+        self.rules = RulesStub(channel)
+        self.site = SiteStub(channel)
+        self.api_keys = ApiKeysStub(channel)
 
 
 class Calls:

@@ -387,9 +387,10 @@ class Client(
                 await self._sleep(attempt.delay_s)
             endpoint = self._endpoints[attempt.endpoint]
             try:
-                call = method(self._stubs_of(endpoint))(request, timeout=attempt.timeout_s, metadata=self._metadata)
-                response = await call
-                self._incarnations.check(await call.trailing_metadata(), endpoint)
+                stubs = self._stubs_of(endpoint)
+                response: Response
+                response, metadata = await stubs.channel.call(method(stubs), request, attempt.timeout_s, self._metadata)
+                self._incarnations.check(metadata, endpoint)
             except errors.OlderIncarnation as older:
                 failed.append(older)
                 failover.failed()

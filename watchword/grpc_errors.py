@@ -122,6 +122,18 @@ def failed_of(status: status_pb2.Status, endpoint: str) -> Failed:
     return Failed(code, _error(code, details, endpoint), details.retry_after_s)
 
 
+def rpc_error_of(status: status_pb2.Status, metadata: tuple[tuple[str, str | bytes], ...]) -> grpc.aio.AioRpcError:
+    """The error in a result of a stream, as a single call would have raised it."""
+    trailing = grpc.aio.Metadata(*metadata, (_DETAILS_KEY, status.SerializeToString()))
+    code = _CODES.get(status.code, grpc.StatusCode.UNKNOWN)
+    return grpc.aio.AioRpcError(code, grpc.aio.Metadata(), trailing, status.message)
+
+
+def local_error(code: grpc.StatusCode, message: str) -> grpc.aio.AioRpcError:
+    """An error as gRPC on this machine would raise it."""
+    return grpc.aio.AioRpcError(code, grpc.aio.Metadata(), grpc.aio.Metadata(), message)
+
+
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 

@@ -67,6 +67,7 @@ from cluster.services.core.gate import Gate
 from cluster.services.core.health import Health
 from cluster.services.core.slices import at_once
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.core.streams import Streams
 from cluster.services.members.backup import BackupService
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
@@ -224,6 +225,7 @@ class Node:
         self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
         self._views.offsite = self._site.offsite_copy
         self._console = self._console_service()
+        self._call_streams = Streams()
         self._gate = self._make_gate(measures)
         self._client_port = ClientPort(
             configuration.ports["client_address"], self._build_server, drain_s=float(self._options.limits.drain_s)
@@ -406,6 +408,7 @@ class Node:
             api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             site=self._site,
             rules=RulesService(self._gateway, self._hashes, self._clock.wall_ms, self._console.samples),
+            call_streams=self._call_streams,
             connections_max=connections_max(raise_limit()),
         )
 
@@ -518,6 +521,7 @@ class Node:
             task.cancel()
         self._set_serving(serving=False)
         self._authentication.streams.drain()
+        self._call_streams.drain()
         self._consensus.observation.waiting_room.close()
         self._trail.close()
         self._backups.close()
@@ -555,6 +559,7 @@ class Node:
             task.cancel()
         self._set_serving(serving=False)
         self._authentication.streams.drain()
+        self._call_streams.drain()
         self._consensus.observation.waiting_room.close()
         self._trail.close()
         self._backups.close()

@@ -118,6 +118,7 @@ RETRY_AFTER_S: Final = 0.25
 # Calls in flight on one node, by service: an overloaded service leaves the others usable.
 CALLS_IN_FLIGHT_MAX: Final = {
     "watchword.v1.Authentication": 4_096,
+    "watchword.v1.Calls": 512,  # streams; the calls on them count for their own services
     "watchword.v1.Administration": 256,
     "watchword.v1.Cluster": 64,
     "watchword.v1.Events": 16,
@@ -150,7 +151,7 @@ PENDING_SOME_ENDED: Final = 1_024
 PENDING_MAX: Final = 2_048
 PENDING_S_MAX: Final = 1
 
-# Streams of sign-ins. MESSAGE_RECEIVED_BYTES_MAX holds for each of their messages, too.
+# VerifyStream and Calls.Stream, which are counted separately. MESSAGE_RECEIVED_BYTES_MAX holds for their messages, too.
 BATCH_REQUESTS_MAX: Final = 512
 VERIFY_STREAMS_MAX: Final = 512
 VERIFY_STREAMS_PER_IDENTITY_MAX: Final = 32
@@ -159,7 +160,7 @@ STREAM_REQUESTS_IN_FLIGHT_MAX: Final = 4_096
 # Requests in flight of all streams of a node. Less than the proposer's queue holds: the rest is for single calls.
 NODE_STREAM_REQUESTS_MAX: Final = 8_192
 RESULTS_MAX: Final = 1_024  # in one message
-RESULTS_BYTES_MAX: Final = 512 * 1024  # of the request ids in one message, approximately
+RESULTS_BYTES_MAX: Final = 512 * 1024  # of the request ids or responses in one message, approximately
 # A stream ends if the client does not read a response within this time.
 STREAM_WRITE_S_MAX: Final = 10.0
 # The interval between checks of the roles of a stream's client. The stream ends if a role was revoked.

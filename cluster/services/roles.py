@@ -173,6 +173,9 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "GetPermanentId": allow(Role.FRONTEND),
         "GetAcrRules": allow(Role.FRONTEND),
     },
+    "Calls": {
+        "Stream": allow(*Role),  # each call on it is authorized by its own row
+    },
     "Administration": {
         "GetIdentity": allow(*READERS),
         "ReleaseAccount": ReleaseAccount.ACCESS,

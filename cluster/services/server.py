@@ -1,7 +1,7 @@
 """The gRPC server of a node: its services, health and reflection, behind the gate and mutual TLS."""
 
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple, cast
 
 import grpc
 from grpc import aio
@@ -9,7 +9,9 @@ from grpc_health.v1 import health, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection
 
 from cluster.services import limits
-from cluster.services.core.gate import Gate
+from cluster.services.core.call_streams import CallsService
+from cluster.services.core.gate import Gate, Handler
+from cluster.services.core.streams import Streams
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
@@ -21,6 +23,8 @@ from watchword.v1 import (
     authentication_pb2_grpc,
     backup_pb2,
     backup_pb2_grpc,
+    calls_pb2,
+    calls_pb2_grpc,
     challenges_pb2,
     challenges_pb2_grpc,
     cluster_pb2,
@@ -67,6 +71,7 @@ HEALTH_NAMES: Final = (
             (site_pb2, "Site"),
             (api_keys_pb2, "ApiKeys"),
             (rules_pb2, "Rules"),
+            (calls_pb2, "Calls"),
         )
     ),
 )
@@ -128,18 +133,23 @@ class PhoneServicers(NamedTuple):
     store_app: store_app_pb2_grpc.StoreAppServicer
 
 
-class _Unregistered:
-    """Wraps a server for the generated code, so that it does not register methods individually.
+class _Methods:
+    """Wraps a server for the generated code. It collects all handlers, and registers only those of Authentication.
 
-    grpc.aio waits for a call of each registered method separately, and scans all these waits on every call. With sixty
-    methods, that is a fifth of the cost of a call. Unregistered methods share one wait.
+    grpc.aio waits for a call of each registered method separately, so sign-ins do not delay the calls of other
+    services. But it scans all these waits on every call. With sixty methods, that is a fifth of the cost of a call.
+    Unregistered methods share one wait.
     """
 
-    def __init__(self, server: aio.Server) -> None:
+    def __init__(self, server: Any) -> None:
         self.add_generic_rpc_handlers = server.add_generic_rpc_handlers
+        self.handlers: dict[str, Handler] = {}
+        self._register = server.add_registered_method_handlers
 
-    def add_registered_method_handlers(self, service: str, handlers: object) -> None:
-        pass
+    def add_registered_method_handlers(self, service: str, handlers: dict[str, Handler]) -> None:
+        self.handlers |= {f"/{service}/{name}": handler for name, handler in handlers.items()}
+        if service == "watchword.v1.Authentication":
+            self._register(service, handlers)
 
 
 def build_server(
@@ -158,6 +168,7 @@ def build_server(
     api_keys: api_keys_pb2_grpc.ApiKeysServicer,
     rules: rules_pb2_grpc.RulesServicer,
     health_servicer: health_pb2_grpc.HealthServicer,
+    call_streams: Streams | None = None,
     connections_max: int = limits.CONNECTIONS_MAX,
 ) -> aio.Server:
     """Build a server without a port. Add one with `server_credentials`, then start the server in the running loop.
@@ -167,25 +178,26 @@ def build_server(
     """
     options = (*OPTIONS, ("grpc.max_allowed_incoming_connections", connections_max))
     server = aio.server(interceptors=(gate,), options=options, maximum_concurrent_rpcs=limits.CALLS_MAX)
-    # Registered, so that sign-ins do not delay the calls of other services.
-    authentication_pb2_grpc.add_AuthenticationServicer_to_server(authentication, server)
-    others = cast("aio.Server", _Unregistered(server))
-    administration_pb2_grpc.add_AdministrationServicer_to_server(administration, others)
-    cluster_pb2_grpc.add_ClusterServicer_to_server(cluster, others)
-    events_pb2_grpc.add_EventsServicer_to_server(events, others)
-    backup_pb2_grpc.add_BackupServicer_to_server(backup, others)
-    people_pb2_grpc.add_PeopleServicer_to_server(people, others)
-    challenges_pb2_grpc.add_ChallengesServicer_to_server(phones.challenges, others)
-    errands_pb2_grpc.add_ErrandsServicer_to_server(phones.errands, others)
-    phones_pb2_grpc.add_PhonesServicer_to_server(phones.phones, others)
-    app_pb2_grpc.add_AppServicer_to_server(phones.app, others)
-    store_app_pb2_grpc.add_StoreAppServicer_to_server(phones.store_app, others)
-    self_service_pb2_grpc.add_SelfServiceServicer_to_server(self_service, others)
-    console_pb2_grpc.add_ConsoleServicer_to_server(console, others)
-    site_pb2_grpc.add_SiteServicer_to_server(site, others)
-    api_keys_pb2_grpc.add_ApiKeysServicer_to_server(api_keys, others)
-    rules_pb2_grpc.add_RulesServicer_to_server(rules, others)
-    health_pb2_grpc.add_HealthServicer_to_server(health_servicer, others)
+    methods = _Methods(server)
+    wrapped = cast("aio.Server", methods)
+    authentication_pb2_grpc.add_AuthenticationServicer_to_server(authentication, wrapped)
+    administration_pb2_grpc.add_AdministrationServicer_to_server(administration, wrapped)
+    cluster_pb2_grpc.add_ClusterServicer_to_server(cluster, wrapped)
+    events_pb2_grpc.add_EventsServicer_to_server(events, wrapped)
+    backup_pb2_grpc.add_BackupServicer_to_server(backup, wrapped)
+    people_pb2_grpc.add_PeopleServicer_to_server(people, wrapped)
+    challenges_pb2_grpc.add_ChallengesServicer_to_server(phones.challenges, wrapped)
+    errands_pb2_grpc.add_ErrandsServicer_to_server(phones.errands, wrapped)
+    phones_pb2_grpc.add_PhonesServicer_to_server(phones.phones, wrapped)
+    app_pb2_grpc.add_AppServicer_to_server(phones.app, wrapped)
+    store_app_pb2_grpc.add_StoreAppServicer_to_server(phones.store_app, wrapped)
+    self_service_pb2_grpc.add_SelfServiceServicer_to_server(self_service, wrapped)
+    console_pb2_grpc.add_ConsoleServicer_to_server(console, wrapped)
+    site_pb2_grpc.add_SiteServicer_to_server(site, wrapped)
+    api_keys_pb2_grpc.add_ApiKeysServicer_to_server(api_keys, wrapped)
+    rules_pb2_grpc.add_RulesServicer_to_server(rules, wrapped)
+    calls_pb2_grpc.add_CallsServicer_to_server(CallsService(gate, methods.handlers, call_streams or Streams()), wrapped)
+    health_pb2_grpc.add_HealthServicer_to_server(health_servicer, wrapped)
     reflection.enable_server_reflection(
         (*(name for name in HEALTH_NAMES if name), health.SERVICE_NAME, reflection.SERVICE_NAME), server
     )

@@ -80,7 +80,9 @@ class FakeNode(grpc.GenericRpcHandler):
         self._server.start()
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> Any:
-        method = self._methods[handler_call_details.method]
+        method = self._methods.get(handler_call_details.method)
+        if method is None:
+            return None  # gRPC answers UNIMPLEMENTED, as an older node does to Calls.Stream
         if method.client_streaming:
             return grpc.stream_stream_rpc_method_handler(
                 self._stream, authentication_pb2.VerifyBatch.FromString, lambda message: message.SerializeToString()

@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Callable
 from typing import Any
 
+from cluster.services.core.streams import StreamLimits
 from cluster.services.sign_in.authentication import AuthenticationService
-from cluster.services.sign_in.streams import StreamLimits
 from tests.services.direct_node import DirectNode
 from tests.services.running_server import Services
 

@@ -39,6 +39,7 @@ from watchword.v1 import (
     authentication_pb2,
     authentication_pb2_grpc,
     backup_pb2,
+    calls_pb2,
     challenges_pb2,
     cluster_pb2,
     cluster_pb2_grpc,
@@ -103,6 +104,7 @@ def every_rpc() -> list[tuple[str, type[Message]]]:
             cluster_pb2,
             events_pb2,
             backup_pb2,
+            calls_pb2,
             people_pb2,
             challenges_pb2,
             errands_pb2,
@@ -154,6 +156,7 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
         "/watchword.v1.Challenges/RecheckSignIn",
         "/watchword.v1.Challenges/RequestSetupLink",
         "/watchword.v1.Authentication/VerifyStream",
+        "/watchword.v1.Calls/Stream",
         "/watchword.v1.Authentication/BeginPasskey",
         "/watchword.v1.Authentication/ChangePin",
         "/watchword.v1.Authentication/PutContinuation",
@@ -221,8 +224,8 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         *("GetSite", "ListSecrets", "ListMachines", "Follow", "ListProblems", "ReportProblems"),
     }
     without = {method for method, request in every_rpc() if "request_id" not in request.DESCRIPTOR.fields_by_name}
-    assert {method.rpartition("/")[2] for method in without} == {*reads, "VerifyStream"}, (
-        "VerifyStream has one in each of its requests"
+    assert {method.rpartition("/")[2] for method in without} == {*reads, "VerifyStream", "Stream"}, (
+        "a stream has one in each of its requests"
     )
 
 

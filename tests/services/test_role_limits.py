@@ -41,6 +41,6 @@ def test_connectors_for_phones_and_email_start_no_sign_in_and_edit_no_user():
     common = {"Administration/RenewClient", "People/GetConnector", "People/PutConnector", "Cluster/GetStatus"}
     common |= {"Cluster/GetAuthority", "Cluster/ReportHolder"}
     common |= {f"Cluster/{each}" for each in ("AcquireLease", "RenewLease", "ReleaseLease", "ListLeases")}
-    common |= {"Cluster/ReportFailedServers"}
+    common |= {"Cluster/ReportFailedServers", "Calls/Stream"}
     assert methods_of(Role.CALLER) - common == {"Errands/Attend", "Errands/Report"}
     assert methods_of(Role.MAILER) - common == {"People/TakeMail", "People/FinishMail", "People/ListMail"}

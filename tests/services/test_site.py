@@ -212,6 +212,7 @@ async def test_an_agent_can_call_only_the_methods_of_agents(site: Site) -> None:
         "Site/SetLocation",  # only its own
         "Site/ReportProblems",
         "Cluster/ReportFailedServers",
+        "Calls/Stream",
         "Administration/RenewClient",
         "Cluster/GetAuthority",
         "Cluster/ReportHolder",

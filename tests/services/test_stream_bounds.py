@@ -7,7 +7,7 @@ import grpc
 import pytest
 
 from cluster.services import limits
-from cluster.services.sign_in.streams import StreamLimits
+from cluster.services.core.streams import StreamLimits
 from tests.services.certificates import Authority
 from tests.services.direct_node import first_state
 from tests.services.running_server import RunningServer, details_of, reason_of, run_server

@@ -135,14 +135,15 @@ class Gate(aio.ServerInterceptor):
             if handler is None:
                 return None  # gRPC answers UNIMPLEMENTED
             # Bounded, since only existing methods get here.
-            guarded = self._guarded[method] = self._guard(method, handler)
+            guarded = self._guarded[method] = self.guard(method, handler)
         return guarded
 
     def in_flight(self, service: str) -> int:
         """Return the number of calls of a service ("package.Service") that are in progress."""
         return self._in_flight[service]
 
-    def _guard(self, method: str, handler: Handler) -> Handler:
+    def guard(self, method: str, handler: Handler) -> Handler:
+        """Return a handler that lets each call pass the gate before it reaches `handler`."""
         deserializer = _safe(handler.request_deserializer)
         if handler.response_streaming:
             stream = handler.stream_stream or handler.unary_stream
@@ -249,7 +250,7 @@ class Gate(aio.ServerInterceptor):
         if self._in_flight[service] >= limits.CALLS_IN_FLIGHT_MAX[service]:
             raise CallError(ErrorKind.TOO_MANY_CALLS, f"calls of {service}")
         self._in_flight[service] += 1
-        # gRPC runs each call in its own task, so the value does not outlive the call.
+        # Each call runs in its own task, so the value does not outlive the call.
         _caller.set(Caller(entered or identity.client, method, authorize))
         try:
             yield

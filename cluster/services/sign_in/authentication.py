@@ -11,12 +11,13 @@ from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.core.streams import StreamLimits
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
 from cluster.services.sign_in.first_factor import FirstFactorCalls, identified
 from cluster.services.sign_in.ms_chap import no_code
 from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, without_pin
-from cluster.services.sign_in.streams import StreamLimits, VerifyStreams
+from cluster.services.sign_in.streams import VerifyStreams
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
 from cluster.state.core.records import NO_ACCESS, AccessContext, Role

@@ -18,8 +18,10 @@ from grpc import aio
 from cluster.node.backup.on_demand_backups import RESERVE_BYTES, OnDemandBackups
 from cluster.node.certificates.x509 import make_issuing, make_root
 from cluster.services.audit.events import EventsService
+from cluster.services.core.call_streams import CallsService
 from cluster.services.core.gate import Gate
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.core.streams import Streams
 from cluster.services.members.backup import BackupService
 from cluster.services.roles import ALLOWED, FOR_INVITED
 from cluster.state.apply import State
@@ -44,6 +46,8 @@ from watchword.v1 import (
     authority_pb2,
     backup_pb2,
     backup_pb2_grpc,
+    calls_pb2,
+    calls_pb2_grpc,
     challenges_pb2,
     challenges_pb2_grpc,
     cluster_pb2,
@@ -89,7 +93,7 @@ _LOOP = asyncio.new_event_loop()
 _MODULES = (
     authentication_pb2, administration_pb2, backup_pb2, cluster_pb2, codes_pb2, events_pb2, keys_pb2, leases_pb2,
     members_pb2, people_pb2, settings_pb2, challenges_pb2, errands_pb2, phones_pb2, self_service_pb2,
-    app_pb2, store_app_pb2, console_pb2, site_pb2, api_keys_pb2, rules_pb2, authority_pb2,
+    app_pb2, store_app_pb2, console_pb2, site_pb2, api_keys_pb2, rules_pb2, authority_pb2, calls_pb2,
 )  # fmt: skip
 
 
@@ -238,6 +242,7 @@ def _opened(node: DirectNode, backups: OnDemandBackups, failed: list[dict[str, A
     api_keys_pb2_grpc.add_ApiKeysServicer_to_server(services.api_keys, handlers)
     rules_pb2_grpc.add_RulesServicer_to_server(services.rules, handlers)
     site_pb2_grpc.add_SiteServicer_to_server(services.site, handlers)
+    calls_pb2_grpc.add_CallsServicer_to_server(CallsService(gate, handlers.by_method, Streams()), handlers)
     return gate, handlers.by_method
 
 
@@ -324,6 +329,7 @@ def seeds() -> dict[str, bytes]:
     }
     signed_in = user + token + spoken("Verify", "frontend", verify)
     stream = spoken("VerifyStream", "frontend", authentication_pb2.VerifyBatch(requests=[verify]))
+    carried = calls_pb2.StreamedCall(method="/watchword.v1.Authentication/Verify", request=verify.SerializeToString())
     pin = codes_pb2.SetPinRequest(request_id="r-4", user_id="alice", pin="4711")
     with_pin = authentication_pb2.VerifyRequest(request_id="r-5", user_id="alice", passcode="4711755224")
     pins = user + token + spoken("SetPin", "operator", pin) + spoken("Verify", "frontend", with_pin)
@@ -336,6 +342,7 @@ def seeds() -> dict[str, bytes]:
         **found,
         "signed in": signed_in,
         "stream": user + token + stream,
+        "carried": user + token + spoken("Stream", "frontend", calls_pb2.CallBatch(calls=[carried])),
         "pins": bytes([_PIN_REQUIRED]) + pins,
         "sealed for somebody": user + token + backup + exported,
         "sealed for nobody": spoken(

@@ -1,0 +1,204 @@
+"""Sends the calls of sign-ins to one node on a shared stream (Calls.Stream), which costs less than single calls.
+
+A call ends with the response or the gRPC error that a single call would have had, so failover treats both alike.
+Nothing is sent before the node has said that the stream is open. If it does not open, the calls go out singly.
+"""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import count, islice
+from typing import Any, Final, TypeAlias
+
+import grpc
+import grpc.aio
+from google.protobuf.message import Message
+
+from watchword.grpc_errors import is_nodes_own, local_error, rpc_error_of
+from watchword.incarnation import Metadata
+from watchword.v1.calls_pb2 import CallBatch, CallResult, CallResults, StreamedCall
+from watchword.v1.calls_pb2_grpc import CallsStub
+from watchword.verify_stream import BATCH_BYTES_MAX
+
+# The beginnings of the paths that a stream carries. Other methods may have large responses, which would delay sign-ins.
+CARRIED: Final = tuple(
+    f"/watchword.v1.{each}"
+    for each in ("Authentication/", "Challenges/", "SelfService/", "App/", "StoreApp/", "Console/SignIn")
+)
+BATCH_CALLS_MAX: Final = 128
+# A stream takes calls for this long. So it never holds on to a connection that the node or a new certificate replaces.
+STREAM_S: Final = 60.0
+REFUSED_S: Final = 10.0  # after a node has refused a stream, it gets single calls for this long
+
+Outcome: TypeAlias = CallResult | grpc.aio.AioRpcError | None  # None: the stream did not open
+
+
+class SharingChannel:
+    """Wraps a channel for the generated stubs, and makes their unary calls on a stream where that is possible."""
+
+    def __init__(self, channel: grpc.aio.Channel) -> None:
+        self.unary_stream, self.stream_stream = channel.unary_stream, channel.stream_stream
+        self._channel = channel
+        self._begin = CallsStub(channel).Stream
+        self._carried: dict[object, tuple[str, Callable[[bytes], Any]]] = {}
+        self._streams: list[_Stream] = []  # only the last one takes calls
+
+    def unary_unary(self, path: str, **options: Any) -> object:
+        method: object = self._channel.unary_unary(path, **options)
+        if path.startswith(CARRIED):
+            self._carried[method] = path, options["response_deserializer"]
+        return method
+
+    async def call(
+        self, method: Any, request: Message, timeout_s: float, metadata: tuple[tuple[str, str | bytes], ...]
+    ) -> tuple[Any, Metadata]:
+        """Call a stub's method, and return the response and the node's metadata. Raises AioRpcError."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + timeout_s
+        if method in self._carried:
+            path, decode = self._carried[method]
+            call = StreamedCall(method=path, request=request.SerializeToString())
+            for key, value in metadata:
+                call.metadata[key] = value.encode() if isinstance(value, str) else value
+            if call.ByteSize() <= BATCH_BYTES_MAX and (stream := self._stream(loop.time())):
+                outcome = await stream.ask(call, deadline)
+                if isinstance(outcome, CallResult):
+                    if outcome.HasField("response"):
+                        return decode(outcome.response), stream.metadata
+                    raise rpc_error_of(outcome.error, stream.metadata)
+                if outcome is not None:
+                    raise outcome
+        single = method(request, timeout=deadline - loop.time(), metadata=metadata)
+        return await single, await single.trailing_metadata()
+
+    async def close(self) -> None:
+        """Close the channel, which cancels the calls in progress."""
+        if readers := [each.reader for each in self._streams if each.reader.cancel()]:
+            await asyncio.wait(readers)
+        await self._channel.close()
+
+    def _stream(self, now: float) -> "_Stream | None":
+        if self._streams and now < self._streams[-1].refused_until:
+            return None
+        if not self._streams or self._streams[-1].is_retired:
+            self._streams = [*(each for each in self._streams if not each.reader.done()), _Stream(self._begin())]
+        return self._streams[-1]
+
+
+@dataclass(slots=True)
+class _Pending:
+    call: StreamedCall
+    deadline: float
+    outcome: asyncio.Future[Outcome]
+
+
+class _Stream:
+    """One stream. A retired stream takes no more calls, and ends with the last of those that it has."""
+
+    def __init__(self, call: "grpc.aio.StreamStreamCall[CallBatch, CallResults]") -> None:
+        self.metadata: tuple[tuple[str, str | bytes], ...] = ()
+        self.is_retired = False
+        self.refused_until = 0.0
+        self._call = call
+        self._loop = asyncio.get_running_loop()
+        self._numbers = count(1)
+        self._waiting: dict[int, _Pending] = {}
+        self._unsent: dict[int, _Pending] = {}
+        self._canceled: list[int] = []
+        self._messages = 0  # received so far
+        self._is_silent = False
+        self._changed = asyncio.Event()  # wakes the writer
+        self._writer: asyncio.Task[None] | None = None  # None until the stream is open
+        self._aging = self._loop.call_later(STREAM_S, self._retire)
+        self.reader = self._loop.create_task(self._read())
+        self.reader.add_done_callback(self._release)
+
+    async def ask(self, call: StreamedCall, deadline: float) -> Outcome:
+        number = call.number = next(self._numbers)
+        pending = self._waiting[number] = self._unsent[number] = _Pending(call, deadline, self._loop.create_future())
+        timer = self._loop.call_at(deadline, self._expire, pending, self._messages)
+        self._changed.set()
+        try:
+            return await pending.outcome
+        finally:
+            timer.cancel()
+            was_sent = self._unsent.pop(number, None) is None
+            if self._waiting.pop(number, None) and was_sent:
+                self._canceled.append(number)
+                self._changed.set()
+            if self.is_retired:
+                self._retire()
+
+    def _expire(self, pending: _Pending, messages_before: int) -> None:
+        _settle(pending, local_error(grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded"))
+        if self._messages == messages_before:
+            # Otherwise calls would pile up for a frozen node, which would carry them out when it wakes up.
+            self._is_silent = self.is_retired = True
+
+    def _retire(self) -> None:
+        self.is_retired = True
+        self._changed.set()
+        if self._is_silent and not self._waiting:
+            self.reader.cancel()
+
+    async def _write(self) -> None:
+        with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):  # the reader reports the error
+            while self._waiting or self._canceled or not self.is_retired:
+                if self._unsent or self._canceled:
+                    await self._call.write(self._next_batch())
+                else:
+                    self._changed.clear()
+                    await self._changed.wait()
+            await self._call.done_writing()
+
+    def _next_batch(self) -> CallBatch:
+        batch, size, now = CallBatch(canceled=self._canceled[:BATCH_CALLS_MAX]), 0, self._loop.time()
+        del self._canceled[:BATCH_CALLS_MAX]
+        for number, pending in list(islice(self._unsent.items(), BATCH_CALLS_MAX)):
+            size += pending.call.ByteSize()
+            if size > BATCH_BYTES_MAX and batch.calls:
+                break
+            del self._unsent[number]
+            if not pending.outcome.done():
+                pending.call.timeout_ms = max(1, int((pending.deadline - now) * 1000))
+                batch.calls.append(pending.call)
+        return batch
+
+    async def _read(self) -> None:
+        try:
+            async for message in self._call:
+                self._messages += 1
+                if self._writer is None:
+                    self.metadata = tuple(await self._call.initial_metadata() or ())
+                    self._writer = self._loop.create_task(self._write())
+                for result in message.results:
+                    if pending := self._waiting.pop(result.number, None):
+                        _settle(pending, result)
+        except grpc.aio.AioRpcError as error:
+            self._ended(error)
+        else:
+            self._ended(local_error(grpc.StatusCode.UNAVAILABLE, "the node ended the stream"))
+
+    def _ended(self, error: grpc.aio.AioRpcError) -> None:
+        self.is_retired = True
+        if self._writer is None and error.code() not in {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED}:
+            self.refused_until = self._loop.time() + REFUSED_S
+        if not is_nodes_own(error):  # gRPC reports INTERNAL if the connection breaks during a write
+            error = local_error(grpc.StatusCode.UNAVAILABLE, error.details() or "")
+        for pending in self._waiting.values():
+            _settle(pending, error if self._writer else None)
+
+    def _release(self, _reader: object) -> None:
+        self.is_retired = True
+        self._aging.cancel()
+        self._call.cancel()
+        if self._writer is not None:
+            self._writer.cancel()
+        for pending in self._waiting.values():
+            pending.outcome.cancel()
+
+
+def _settle(pending: _Pending, outcome: Outcome) -> None:
+    if not pending.outcome.done():
+        pending.outcome.set_result(outcome)
