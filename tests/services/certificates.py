@@ -27,6 +27,8 @@ class Authority:
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "test authority")])
         builder = self._builder(self._name, self._key.public_key(), ONE_DAY)
+        usage = x509.KeyUsage(*[False] * 5, key_cert_sign=True, crl_sign=True, encipher_only=False, decipher_only=False)
+        builder = builder.add_extension(usage, critical=True)
         constraints = x509.BasicConstraints(ca=True, path_length=0)
         certificate = builder.add_extension(constraints, critical=True).sign(self._key, hashes.SHA256())
         self.certificate_pem = certificate.public_bytes(serialization.Encoding.PEM)
@@ -62,6 +64,9 @@ class Authority:
             .serial_number(x509.random_serial_number())
             .not_valid_before(now - 2 * ONE_DAY)
             .not_valid_after(now + valid_for)
+            # From Python 3.13 on, clients require these, and the authority's key usage.
+            .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()), critical=False)
         )
 
     def server_identity(self) -> TlsIdentity:
