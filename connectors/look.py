@@ -8,14 +8,12 @@ from typing import Annotated, Final, Protocol
 from msgspec import Meta
 
 from connectors.errors import ConfigurationError
+from watchword.colors import CONTRAST_MIN, WHITE, contrast, readable
 
 Accent = Annotated[str, Meta(pattern=r"^(#[0-9A-Fa-f]{6})?\Z")]
 HelpUrl = Annotated[str, Meta(pattern=r"^((https://|mailto:|tel:)[!#-;=?-~]{1,500})?\Z")]
 
 DEFAULT_ACCENT: Final = "#0b57a4"
-WHITE: Final = "#ffffff"
-BLACK: Final = "#000000"
-CONTRAST_MIN: Final = 4.5  # for text, by WCAG 2.2 level AA
 LOGO_BYTES_MAX: Final = 256 << 10
 SVG: Final = "image/svg+xml"
 _FORMATS: Final = {
@@ -34,6 +32,8 @@ class LookOptions(Protocol):
     def contact(self) -> str: ...
     @property
     def logo(self) -> str: ...
+    @property
+    def logo_has_name(self) -> bool: ...
     @property
     def accent_color(self) -> str: ...
     @property
@@ -57,6 +57,7 @@ class Look:
     logo: Logo | None = None
     accent: str = DEFAULT_ACCENT
     help_url: str = ""
+    logo_has_name: bool = False  # the name is then not repeated beside the logo
 
 
 def look_of(options: LookOptions, base: Path) -> Look:
@@ -64,7 +65,7 @@ def look_of(options: LookOptions, base: Path) -> Look:
     check_accent(options.accent_color)
     logo = _read_logo(base / options.logo) if options.logo else None
     accent = options.accent_color.lower() or DEFAULT_ACCENT
-    return Look(options.organisation, options.contact, logo, accent, options.help_url)
+    return Look(options.organisation, options.contact, logo, accent, options.help_url, options.logo_has_name)
 
 
 def check_accent(color: str) -> None:
@@ -83,34 +84,14 @@ def _read_logo(path: Path) -> Logo:
             data = file.read(LOGO_BYTES_MAX + 1)
     except OSError as error:
         raise ConfigurationError(f"logo: {path} can't be read ({error.strerror})", advice="check the path") from error
+    return logo_of(data)
+
+
+def logo_of(data: bytes) -> Logo:
+    """Recognize an image. Raises ConfigurationError."""
     if len(data) > LOGO_BYTES_MAX:
         raise ConfigurationError("logo: the file is larger than 256 KiB", advice="scale it to a height of 128 pixels")
     for media_type, start in _FORMATS.items():
         if start.match(data):
             return Logo(media_type, data)
     raise ConfigurationError("logo: the file is not a PNG, JPEG or SVG image", advice="convert it to PNG")
-
-
-def contrast(one: str, other: str) -> float:
-    """Return the contrast ratio of two colors as WCAG defines it, from 1 to 21."""
-    darker, lighter = sorted((_luminance(one), _luminance(other)))
-    return (lighter + 0.05) / (darker + 0.05)
-
-
-def mixed(color: str, other: str, percent: int) -> str:
-    """Blend this percentage of `other` into `color`."""
-    pairs = zip(bytes.fromhex(color[1:]), bytes.fromhex(other[1:]), strict=True)
-    return "#" + bytes(round(own + (theirs - own) * percent / 100) for own, theirs in pairs).hex()
-
-
-def readable(color: str, background: str, ratio: float = CONTRAST_MIN) -> str:
-    """Darken or lighten a color just enough to have this contrast with the background."""
-    end = max((BLACK, WHITE), key=lambda each: contrast(each, background))
-    shades = (mixed(color, end, percent) for percent in range(100))
-    return next((each for each in shades if contrast(each, background) >= ratio), end)
-
-
-def _luminance(color: str) -> float:
-    channels = (each / 255 for each in bytes.fromhex(color[1:]))
-    red, green, blue = (each / 12.92 if each <= 0.04045 else ((each + 0.055) / 1.055) ** 2.4 for each in channels)
-    return float(0.2126 * red + 0.7152 * green + 0.0722 * blue)

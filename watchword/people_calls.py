@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
-from watchword.calls import Calls
+from watchword.calls import Calls, newer_call
 from watchword.errors import WatchwordError
 from watchword.grpc_errors import failed_of
 from watchword.v1 import people_pb2 as people
@@ -131,6 +131,12 @@ class PeopleCalls(Calls):
             request_id=self._request_id(request_id), name=text("name", name), run=text("run", run)
         )
         await self._call(lambda stubs: stubs.people.ApproveConnector, request)
+
+    async def request_sync(self, name: str, *, request_id: str | None = None) -> None:
+        """Ask the directory connector with this lease to compare all users now."""
+        request = people.RequestSyncRequest(request_id=self._request_id(request_id), name=text("name", name))
+        with newer_call():
+            await self._call(lambda stubs: stubs.people.RequestSync, request)
 
 
 def _refusals(response: people.PutPeopleResponse) -> Sequence[WatchwordError | None]:

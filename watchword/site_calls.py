@@ -11,6 +11,7 @@ from watchword import errors
 from watchword.calls import Calls, Stubs, newer_call
 from watchword.incarnation import checked_error
 from watchword.v1 import site_pb2 as site
+from watchword.v1.rules_pb2 import PutRulesPartRequest
 from watchword.verification import text
 
 PART_BYTES: Final = 48 * 1024
@@ -55,6 +56,33 @@ class SiteCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.site.ChangeApplication, request)
 
+    async def change_branding(
+        self, branding: site.ChangeBrandingRequest, logo: bytes = b"", *, request_id: str | None = None
+    ) -> int:
+        """Change the organization's look, with a new logo if one is given. Returns the new revision."""
+        request = site.ChangeBrandingRequest(request_id=self._request_id(request_id))
+        request.MergeFrom(branding)
+        with newer_call():
+            for part in _parts_of(logo):
+                upload = PutRulesPartRequest(request_id=self._request_id(None), data=part)  # a console may send these
+                await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
+                request.logo.append(sha256(part).digest())
+            return (await self._call(lambda stubs: stubs.site.ChangeBranding, request)).revision
+
+    async def list_applications(self) -> dict[str, str]:
+        """The display name of each application, by its name in the site file and in rules."""
+        with newer_call():
+            found = await self._call(lambda stubs: stubs.site.ListApplications, site.ListApplicationsRequest())
+        return dict(sorted(found.display_names.items()))
+
+    async def is_service_account(self, name: str, other_names: Sequence[str], directory_id: str) -> bool:
+        """Whether a directory account belongs to no user. Only the site's LDAP proxy may ask."""
+        request = site.CheckServiceAccountRequest(
+            user_id=text("name", name), other_names=other_names, directory_id=directory_id
+        )
+        with newer_call():
+            return (await self._call(lambda stubs: stubs.site.CheckServiceAccount, request)).is_no_user
+
     async def get_saml_certificates(self, application: str) -> Sequence[site.SamlCertificate]:
         """The certificate of the key that signs for a SAML application, and then that of a prepared key."""
         request = site.GetSiteRequest(certificates_of=text("application", application))
@@ -81,9 +109,7 @@ class SiteCalls(Calls):
         await self._call(lambda stubs: stubs.site.SetSecret, request)
 
     async def _upload(self, content: bytes) -> list[bytes]:
-        if len(content) > CONTENT_BYTES_MAX:
-            raise errors.InvalidArgument(f"the content has {len(content):,} bytes, and the limit is 1 MiB")
-        parts = [content[start : start + PART_BYTES] for start in range(0, len(content), PART_BYTES)]
+        parts = _parts_of(content)
         with newer_call():
             for part in parts:
                 request = site.PutPartRequest(request_id=self._request_id(None), data=part)
@@ -199,3 +225,9 @@ class SiteCalls(Calls):
     async def report_machine(self, report: site.MachineReport) -> None:
         request = site.ReportMachineRequest(request_id=self._request_id(None), report=report)
         await self._call(lambda stubs: stubs.site.ReportMachine, request)
+
+
+def _parts_of(content: bytes) -> list[bytes]:
+    if len(content) > CONTENT_BYTES_MAX:
+        raise errors.InvalidArgument(f"the content has {len(content):,} bytes, and the limit is 1 MiB")
+    return [content[start : start + PART_BYTES] for start in range(0, len(content), PART_BYTES)]

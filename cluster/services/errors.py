@@ -106,6 +106,9 @@ class ErrorKind(Enum):
         "this node's machine was removed, so the node can't enroll it again",
         "an operator can: `watchword machine invite NAME --out AGENT_DIRECTORY`",
     )
+    NOT_THE_PROXY = _denied(
+        "only the site's LDAP proxy may check service accounts", "in a hand-written file, use `service_accounts`"
+    )
     NOT_THIS_APPLICATION = _denied(
         "a service of the site may name only its own applications",
         "check them with `watchword application list`",
@@ -362,6 +365,16 @@ class ErrorKind(Enum):
         "choose another one",
         "name",
     )
+    SERVICE_ACCOUNT_IS_USER = _precondition(
+        "a service account has the name of a user, who would sign in without a second factor",
+        "give the application an account of its own",
+        "service_accounts",
+    )
+    BRANDING_FIXED = _precondition(
+        "the table [organization] or its logo can be changed only in the site file",
+        "change it with `watchword site edit`",
+        "organization",
+    )
     SITE_FULL = _precondition(
         "the site's revisions and secrets would exceed 32 MiB",
         "remove large files with `watchword secret remove`",
@@ -388,7 +401,7 @@ class ErrorKind(Enum):
         "there is no SAML application {name}", "see `watchword application list`", "name"
     )
     MACHINE_OUTDATED = _precondition(
-        "a machine runs the previous release, which can't read this application's options",
+        "a machine runs the previous release, which can't read these options",
         "upgrade all machines in `watchword machine list` first",
         "application",
         reason="CLUSTER_VERSION",

@@ -40,6 +40,7 @@ from cluster.state.clients.commands import (
     RenewClient,
     RenewLease,
     ReportHolder,
+    RequestSync,
     RevokeClient,
     StepAuthority,
 )
@@ -101,6 +102,7 @@ from cluster.state.site.commands import (
     ActivateSite,
     AddMachine,
     ChangeApplication,
+    ChangeBranding,
     ChangeSamlKey,
     DeliverSecrets,
     IssueToMachine,
@@ -123,6 +125,7 @@ from cluster.state.tokens.commands import (
     DeleteToken,
     DisableToken,
     EnableToken,
+    ImportToken,
     PutToken,
     ReleasePhones,
     ReportLost,
@@ -150,6 +153,7 @@ from watchword import api_keys
 READERS: Final = frozenset({Role.OPERATOR, Role.HELPDESK, Role.AUDITOR})  # they also see why a sign-in was rejected
 AUDIT: Final = frozenset({Role.OPERATOR, Role.AUDITOR})
 LEASES: Final = READERS | {Role.CONNECTOR, Role.MAILER, Role.CALLER}
+_PUT_TOKENS: Final = ImportToken.ACCESS._replace(key=PutToken.ACCESS.key)  # the caller decides which one is proposed
 
 # A helpdesk sees no secrets, so it can't enroll a token: the answer shows the secret. Only the email connector reads
 # emails, which contain PINs and links. `caller` is a role of its own, so that no other connector can answer a call.
@@ -188,8 +192,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "UnlockUser": UnlockUser.ACCESS,
         "AddToken": AddToken.ACCESS,
         "CheckToken": AddToken.ACCESS,
-        "PutTokens": PutToken.ACCESS,
-        "CheckTokens": PutToken.ACCESS,
+        "PutTokens": _PUT_TOKENS,
+        "CheckTokens": _PUT_TOKENS,
         "AssignToken": AssignToken.ACCESS,
         "UnassignToken": UnassignToken.ACCESS,
         "ListTokens": allow(*READERS, console=True),
@@ -253,6 +257,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RetryMail": RetryMail.ACCESS,
         "GetConnector": allow(*LEASES, console=True),
         "PutConnector": PutConnector.ACCESS,
+        "RequestSync": RequestSync.ACCESS,
         "ApproveConnector": ApproveConnector.ACCESS,
     },
     "Challenges": {
@@ -345,6 +350,9 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ActivateSite": ActivateSite.ACCESS,
         "GetSite": allow(*AUDIT, console=True),
         "ChangeApplication": ChangeApplication.ACCESS,
+        "ChangeBranding": ChangeBranding.ACCESS,
+        "ListApplications": allow(*READERS, console=True),
+        "CheckServiceAccount": allow(Role.FRONTEND),
         "ChangeSamlKey": ChangeSamlKey.ACCESS,
         "RecordDrill": RecordDrill.ACCESS,
         "SetSecret": SetSecret.ACCESS,
@@ -368,7 +376,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     },
     "ApiKeys": {
         "AddApiKey": AddApiKey.ACCESS,
-        "ListApiKeys": allow(*AUDIT),
+        "ListApiKeys": allow(*AUDIT, console=True),
         "RevokeApiKey": RevokeApiKey.ACCESS,
     },
     "Backup": {

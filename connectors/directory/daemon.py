@@ -1,4 +1,4 @@
-"""Runs the directory connector until it is stopped: at intervals, after an approval, and for the rules' new groups."""
+"""Runs the directory connector at intervals, on request, after an approval, and for the rules' new groups."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -31,26 +31,37 @@ async def serve(configuration: Configuration, log: FilteringBoundLogger) -> NoRe
     """
     options = configuration.options
     async with cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX) as client:
+        requested_ms = 0
 
         async def until_due_s() -> float:
+            nonlocal requested_ms
             connector = await client.get_connector(options.lease)
             memory = unpacked(connector.memory if connector else b"")
+            requested_ms = connector.requested_ms if connector else 0
+            if requested_ms != memory.requested_ms:
+                return 0
             now = now_ms()
             until_s = (due_ms(memory, options, connector.approved if connector else "", now) - now) / 1000
             return min(until_s, POLL_S) if memory.waiting else until_s
 
-        sleep = partial(_follow_new_groups, client, configuration)
+        async def sleep(seconds: float) -> None:
+            await _follow_new_groups(client, configuration, seconds, known_request_ms=requested_ms)
+
         await run_repeatedly(lambda: _run(client, configuration, log), until_due_s, log, sleep)
 
 
-async def _follow_new_groups(client: Client, configuration: Configuration, seconds: float) -> None:
-    """Wait for this long. Meanwhile, read the groups for which new access rules are waiting."""
+async def _follow_new_groups(
+    client: Client, configuration: Configuration, seconds: float, known_request_ms: int = 0
+) -> None:
+    """Wait for this long, or for an operator's next request. Meanwhile, read the groups that new rules wait for."""
     loop, lease = asyncio.get_running_loop(), configuration.options.lease
     until_s, tried = loop.time() + seconds, set[str]()
     while (left_s := until_s - loop.time()) > 0:
         await asyncio.sleep(min(left_s, GROUPS_POLL_S))
         with suppress(WatchwordError):  # the next run reports what is wrong
             wanted = await wanted_groups(client, lease)
+            if wanted is not None and wanted.requested_ms > known_request_ms and seconds > POLL_S:
+                return  # a shorter wait may follow a failed run, which must not be repeated any sooner
             if wanted is not None and set(wanted.names) - {each.name for each in wanted.reported if each.known} - tried:
                 await under_lease(client, lease, partial(follow_groups, client, configuration))
                 tried.update(wanted.names)

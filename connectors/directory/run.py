@@ -173,7 +173,9 @@ class Run:
         connector = await self._client.get_connector(options.lease)
         memory = unpacked(connector.memory if connector else b"")
         approved = connector.approved if connector else ""
-        memory = msgspec.structs.replace(memory, begun_ms=now_ms())
+        requested_ms = connector.requested_ms if connector else 0
+        full = full or requested_ms != memory.requested_ms
+        memory = msgspec.structs.replace(memory, begun_ms=now_ms(), requested_ms=requested_ms)
         try:
             await follow_groups(self._client, self._configuration, self._lease)  # even if the rest fails or waits
             full = full or by_names or is_full(memory, options, memory.begun_ms)

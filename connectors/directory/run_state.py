@@ -52,6 +52,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     failed_servers: tuple[tuple[str, str], ...] = ()  # each with its problem
     troubles: tuple[str, ...] = ()  # the kinds of all problems, for `watchword status`
     hidden: tuple[StoredProblem, ...] = ()  # a part of `told`, and only while it is packed
+    requested_ms: int = 0  # the operator's last request for which a run was begun, by the cluster's clock
 
     def with_failed_servers(self, problems: Mapping[str, str]) -> "Memory":
         failed = tuple((_cut(server, 80), _cut(problem, 80)) for server, problem in problems.items())

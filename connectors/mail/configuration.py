@@ -122,6 +122,7 @@ def _known(look: Look, enrollment_url: str, *, has_logo: bool) -> dict[str, str]
         "portal_url": f"{enrollment_url.removesuffix(PORTAL_PAGE)}/" if enrollment_url.endswith(PORTAL_PAGE) else "",
         "accent_color": look.accent,
         "logo": LOGO_URL if has_logo else "",
+        "logo_text": look.name if has_logo and look.logo_has_name else "",
     }
 
 

@@ -65,6 +65,7 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
     organisation: Line = ""
     contact: Line = ""
     logo: str = ""
+    logo_has_name: bool = False
     accent_color: Accent = ""
     help_url: HelpUrl = ""
     per_minute: Annotated[int, Meta(ge=1, le=60_000)] | None = None

@@ -55,7 +55,7 @@ SAMPLE_USER: Final = {"user": "anna", "display_name": "Anna Berg"}  # without a 
 # What a template gets if a value is not configured, or a node is too old to report it.
 DEFAULTS: Final[Mapping[str, Any]] = {
     **dict.fromkeys(("logo", "help_url", "portal_url", "method", "phone_ending", "expires", "changed_at"), ""),
-    **dict.fromkeys(("device_change", "device_kind", "device_name"), ""),
+    **dict.fromkeys(("logo_text", "device_change", "device_kind", "device_name"), ""),
     **dict.fromkeys(("reminder", "was_enrolled"), False),
     "accent_color": DEFAULT_ACCENT,
 }

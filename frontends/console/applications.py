@@ -16,14 +16,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.site.peers import are_plain_entity_ids
+from cluster.state.site.peers import wrong_details
 from cluster.state.site.records import (
     EDITABLE_KINDS,
     GENERATED,
     SECRET_NAME,
     WEB_KINDS,
     Application,
-    WebOptions,
+    Details,
     options_of,
 )
 from frontends.addresses import may_be_redirect, parse_network
@@ -36,7 +36,7 @@ from frontends.site.running import connection_details
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
-from watchword.v1.site_pb2 import EditableApplication, GetSiteResponse, WebApplication
+from watchword.v1.site_pb2 import ApplicationDetails, EditableApplication, GetSiteResponse
 
 APPLICATIONS: Final = "/console/applications"
 APPLICATION: Final = "/console/application"
@@ -126,7 +126,7 @@ class Entered(NamedTuple):
     application: Application
     is_new: bool
     revision: int
-    web: WebOptions | None = None
+    web: Details | None = None
     unreadable_metadata: str = ""
 
 
@@ -214,7 +214,7 @@ class ApplicationPages:
         site, tables = await site_of(staff)
         name, kind = request.query_params.get("name", ""), request.query_params.get("kind", "")
         if name in site.editable and (found := editable.application_of(name, tables["applications"][name])):
-            web = editable.web_options_of(tables["applications"][name])
+            web = editable.details_of(tables["applications"][name])
             return self._form(staff, site, Entered(name, found, is_new=False, revision=site.revision, web=web))
         if name or kind not in site.addable:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
@@ -245,7 +245,9 @@ class ApplicationPages:
         ):
             return self._form(staff, site, entered, **objections)
         message = _message_of(entered.application, entered.web)
-        request_id = self.console.request_id(form, "application", entered.name, *message.peers, *message.web.entity_ids)
+        request_id = self.console.request_id(
+            form, "application", entered.name, *message.peers, *message.details.entity_ids
+        )
         try:
             done = await staff.client.change_application(entered.name, message, entered.revision, request_id=request_id)
         except (errors.FailedPrecondition, errors.InvalidArgument) as error:
@@ -283,13 +285,13 @@ class ApplicationPages:
         _, tables = await site_of(staff)
         if (kept := editable.application_of(name, tables.get("applications", {}).get(name, {}))) is None:
             return self.console.back(staff.visit, "application_fixed")
-        message = _message_of(kept, editable.web_options_of(tables["applications"][name]))
+        message = _message_of(kept, editable.details_of(tables["applications"][name]))
         done = await staff.client.change_application(name, message, revision, new_secret=True, request_id=request_id)
         return await self._details(staff.noting("secret_replaced"), name, done.secret)
 
 
-def _message_of(application: Application, web: WebOptions | None) -> EditableApplication:
-    return EditableApplication(**asdict(application), web=WebApplication(**asdict(web)) if web else None)
+def _message_of(application: Application, web: Details | None) -> EditableApplication:
+    return EditableApplication(**asdict(application), details=ApplicationDetails(**asdict(web)) if web else None)
 
 
 def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
@@ -303,7 +305,7 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     web, checks_passwords = None, kind == "radius" and form.get("password") == "ldap"
     if kind in WEB_KINDS:
         is_permanent = is_new or tables.get("applications", {}).get(name, {}).get("subject") == "permanent_id"
-        web = WebOptions(tuple(dict.fromkeys(entity_ids)), is_permanent)
+        web = Details(tuple(dict.fromkeys(entity_ids)), is_permanent)
         checks_passwords = form.get("first_factor") != "application"
     application = Application(kind, tuple(dict.fromkeys(filter(None, peers))), checks_passwords)
     return Entered(name, application, is_new, number_in(form, "revision"), web, metadata)
@@ -320,7 +322,7 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
     if entered.unreadable_metadata:
         return found | {"metadata": WRONG_METADATA}
     web = entered.web
-    if web and application.kind == "saml" and not are_plain_entity_ids(web.entity_ids):
+    if web and application.kind == "saml" and wrong_details("saml", web):
         found["entity_ids"] = WRONG_ENTITY_IDS
     if not application.peers or not all(map(may_be_redirect if web else _is_network, application.peers)):
         found["peers"] = WRONG_URIS if web else WRONG_NETWORKS

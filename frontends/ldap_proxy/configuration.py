@@ -29,6 +29,9 @@ class Application:
         """
         return next((each for each in self.options.service_accounts if _comparable(each) == _comparable(name)), "")
 
+    def is_checked_account(self, name: str) -> bool:
+        return any(_comparable(each) == _comparable(name) for each in self.options.checked_service_accounts)
+
 
 def _comparable(name: str) -> str:
     return canonical_name(name) if "=" in name else name.casefold()

@@ -142,7 +142,7 @@ class Connection:
         """Return the response: the directory's own, unless the name, the password or the second factor is wrong."""
         self._note_activity(self._context.application.options.timeout_s)
         try:
-            listed = self._context.application.service_account(bind.name)
+            listed = self._context.application.service_account(bind.name) or await self._checked_account(bind.name)
             if bind.name and not listed:
                 return await self._bind_user(request, bind)
             upstream, result = await self._try_password(request, listed, bind.password)
@@ -155,6 +155,16 @@ class Connection:
         self._log.info("ldap_bind", accepted=not result.code, because=because, why=result.why)
         self._use(upstream, is_bound=bool(listed) and not result.code)
         return result.frame
+
+    async def _checked_account(self, name: str) -> str:
+        """The DN of an account in `checked_service_accounts`. It is empty unless that is known to be no user's."""
+        if not name or not self._context.application.is_checked_account(name):
+            return ""
+        try:
+            found = await self._context.directory.find_account(name)
+            return found[0] if found and await self._context.second_factor.is_service_account(found[1]) else ""
+        except (AmbiguousName, errors.InvalidArgument):
+            return ""
 
     async def _as_wrong_password(self, request: Message) -> bytes:
         """Have the directory refuse an invented account, so that an unknown user gets the same text as a known one."""

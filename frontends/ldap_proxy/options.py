@@ -11,6 +11,8 @@ from frontends.options import Name
 from frontends.password.domains import responsible
 from frontends.password.options import LdapOptions
 
+Accounts = Annotated[tuple[Annotated[str, Meta(min_length=1, max_length=1024)], ...], Meta(max_length=32)]
+
 
 class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     """[[clients]] An application that binds to the proxy."""
@@ -18,9 +20,9 @@ class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     name: Name
     addresses: Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)]
     port: Annotated[int, Meta(ge=0, le=65_535)] = 0
-    service_accounts: Annotated[
-        tuple[Annotated[str, Meta(min_length=1, max_length=1024)], ...], Meta(max_length=32)
-    ] = ()
+    application: Annotated[str, Meta(max_length=128)] = ""
+    service_accounts: Accounts = ()
+    checked_service_accounts: Accounts = ()
     domain: Annotated[str, Meta(pattern=r"^[^\s@\\/]*\Z", max_length=253)] = ""
     allow_plain: bool = False
     code_digits: Literal[0, 6, 8] = 6

@@ -48,8 +48,8 @@ class Attempt:
     @property
     def origin(self) -> dict[str, Any]:
         """What each request to the cluster says. It has no address, since the application's is not the user's."""
-        name = self.application.name
-        return {"application": name, "access": AccessContext(name, password_checked=True)}
+        name, shown = self.application.name, self.application.application
+        return {"application": shown or name, "access": AccessContext(name, password_checked=True)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +97,10 @@ class SecondFactor:
         if outcome.accepted:
             await self._remember(attempt)
         return outcome
+
+    async def is_service_account(self, account: RightPassword) -> bool:
+        """Whether the account is no user's. Raises WatchwordError if the cluster gives no decision."""
+        return await self._cluster.is_service_account(account.name, account.others, account.directory_id)
 
     async def _without_code(self, attempt: Attempt, methods: frozenset[str], sign_in: str) -> Outcome:
         user = attempt.account.name

@@ -1,40 +1,65 @@
-"""Tells the cluster which applications of a site file the console may edit, and which kinds it may add. It is pure."""
+"""Tells the cluster which tables of a site file the console may edit, and which applications it may add. It is pure."""
 
 import re
 from collections.abc import Iterator
 from typing import Final
+from uuid import UUID
+
+from msgspec.structs import replace
 
 from cluster.state.core.records import Role
 from cluster.state.site.declarations import SERVICE_OF
-from cluster.state.site.peers import are_plain_entity_ids, has_plain_peers
+from cluster.state.site.peers import has_plain_peers, wrong_details
 from cluster.state.site.records import (
     EDITABLE_KINDS,
+    KINDS_WITH_SECRET,
+    LOGO,
+    LOGO_USES,
     METHOD_LINE,
     WEB_KINDS,
     Application,
     ApplicationIndex,
+    Details,
     Editable,
+    IndexExtension,
     Need,
     Offer,
-    WebOptions,
+    Organization,
+    display_option,
     options_of,
     saml_key_of,
 )
 from frontends.addresses import parse_network
 from frontends.site import services
-from frontends.site.reading import SiteError, Tables, parsed, uses_in
+from frontends.site.reading import PREFIX, SiteError, Tables, parsed, uses_in
 from frontends.site.texts import dumped
 
 _NEW: Final = "+"  # stands for an application that the console may add; no real one has this name
 _KEPT: Final = "method_in_password"  # the cluster keeps this option if it is written as METHOD_LINE
 _SAMPLE: Final = "sample-of-the-console"
+_SAMPLE_PEERS: Final = dict.fromkeys(WEB_KINDS, "https://example.org") | {"entra": str(UUID(int=0))}
+_ORGANIZATION: Final = re.compile(rb"[ \t]*\[[ \t]*(organization)[ \t]*\]")
 _HEADER: Final = re.compile(rb"""[ \t]*\[[ \t]*applications[ \t]*\.[ \t]*["']?([a-z0-9._-]+)["']?[ \t]*\]""")
 
 
-def web_options_of(options: Tables) -> WebOptions | None:
-    if "first_factor" not in options:
-        return None
-    return WebOptions(tuple(options.get("entity_ids", ())), options.get("subject") == "permanent_id")
+def details_of(options: Tables) -> Details | None:
+    """The details of an application, or None if it is written without any."""
+    details = Details(
+        tuple(options.get("entity_ids", ())),
+        options.get("subject") == "permanent_id",
+        options.get(display_option(options["kind"]), ""),
+        tuple(options.get("groups", ())),
+        options.get("application_id", ""),
+        tuple(options.get("checked_service_accounts", ())),
+    )
+    is_simple = options["kind"] in KINDS_WITH_SECRET and "first_factor" not in options
+    return None if is_simple and details == Details() else details
+
+
+def peers_of(options: Tables) -> tuple[str, ...]:
+    """The values that say which program an application is."""
+    found = options.get(EDITABLE_KINDS[options["kind"]][1], ()) if options["kind"] in EDITABLE_KINDS else ()
+    return (found,) if isinstance(found, str) else tuple(found)
 
 
 def application_of(name: str, options: Tables) -> Application | None:
@@ -42,47 +67,77 @@ def application_of(name: str, options: Tables) -> Application | None:
     kind = options.get("kind")
     if kind not in EDITABLE_KINDS:
         return None
-    options = {option: value for option, value in options.items() if option != _KEPT}
-    if kind == "saml" and not are_plain_entity_ids(tuple(options.get("entity_ids", ()))):
+    options = {option: value for option, value in options.items() if (kind, option) != ("radius", _KEPT)}
+    if (details := details_of(options)) and wrong_details(kind, details):
         return None
     checks_passwords = options.get("password") == "ldap" or options.get("first_factor") == "directory"
-    found = Application(kind, tuple(options.get(EDITABLE_KINDS[kind][1], ())), checks_passwords)
-    return found if options_of(name, found, web_options_of(options)) == options and has_plain_peers(found) else None
+    found = Application(kind, peers_of(options), checks_passwords)
+    return found if options_of(name, found, details) == options and has_plain_peers(found) else None
 
 
-def index_of(file: bytes, tables: Tables, *, first_factors: bool = True) -> ApplicationIndex:
-    """The index of a site file, whose validated tables are `tables`. `first_factors`: all nodes can write them."""
+def index_of(file: bytes, tables: Tables, *, extended: bool = True) -> ApplicationIndex:
+    """The index of a site file, whose validated tables are `tables`. `extended`: all nodes know an IndexExtension."""
     written = parsed(file)
     applications = written.get("applications", {})
     editable = {
         name: Editable(application, *places)
-        for name, *places in _tables_in(file)
+        for name, *places in _tables_in(file, _HEADER)
         if (application := application_of(name, applications.get(name, {}))) is not None
+        and (extended or details_of(applications[name]) is None)
         and (_KEPT not in applications[name] or METHOD_LINE in file[places[1] : places[2]].splitlines())
     }
     if not _can_be_edited(file, written, editable):
         return ApplicationIndex()
     fixed = {name: each for name, each in tables["applications"].items() if name not in editable}
     offers, uses = {}, dict[str, tuple[str, ...]]()
-    for kind in EDITABLE_KINDS:
-        if (found := _offer(kind, written, tables | {"applications": fixed}, first_factors=first_factors)) is not None:
+    for kind in EDITABLE_KINDS if extended else KINDS_WITH_SECRET:
+        if (found := _offer(kind, written, tables | {"applications": fixed}, first_factors=extended)) is not None:
             offers[kind] = found[0]
             uses |= found[1]
-    labels = {each[option].lower() for each in fixed.values() for option in ("id", "application") if option in each}
-    gateways = (each for each in fixed.values() if each["kind"] == "radius")
-    addresses = {str(parse_network(text)) for each in gateways for text in each["addresses"]}
-    names = {*fixed, *labels, *(uses_in(tables).keys() - editable.keys())}
-    return ApplicationIndex(editable, offers, uses, tuple(sorted(names)), tuple(sorted(addresses)))
+    labels = {each[key] for each in fixed.values() for key in ("id", display_option(each["kind"])) if key in each}
+    folded = (each.encode().lower().decode() for each in labels)  # only ASCII, as in the cluster
+    names = {*fixed, *folded, *(uses_in(tables).keys() - editable.keys())}
+    extension = IndexExtension(
+        details={name: details for name in editable if (details := details_of(applications[name]))},
+        groups={
+            name: tuple(each["groups"])
+            for name, each in applications.items()
+            if each["kind"] in WEB_KINDS and "groups" in each
+        },
+        ldap_addresses=_addresses(fixed, "ldap"),
+        organization=_organization(file, written, tables),
+    )
+    index = ApplicationIndex(editable, offers, uses, tuple(sorted(names)), _addresses(fixed, "radius"))
+    return replace(index, extension=extension) if extended else index
 
 
-def _tables_in(file: bytes) -> Iterator[tuple[str, int, int, int]]:
-    """Yield what looks like the table of an application: its name, and its places as in `Editable`."""
+def _addresses(applications: Tables, kind: str) -> tuple[str, ...]:
+    texts = (text for each in applications.values() if each["kind"] == kind for text in each["addresses"])
+    return tuple(sorted({str(parse_network(text)) for text in texts}))
+
+
+def _organization(file: bytes, written: Tables, tables: Tables) -> Organization | None:
+    """None if the table can't be replaced on its own, or if the secret of a logo is also used for something else."""
+    *_, start, end = next(_tables_in(file, _ORGANIZATION), ("", 0, 0, 0))
+    table, uses = written.get("organization", {}), uses_in(tables)
+    logo = table.get("logo", "").removeprefix(PREFIX)
+    if any(tuple(uses.get(each, LOGO_USES)) != LOGO_USES for each in (logo, LOGO)):
+        return None
+    try:
+        is_apart = parsed(file[:start] + file[end:] + b"\n[organization]\n") == written | {"organization": {}}
+    except SiteError:
+        return None
+    return Organization(start, end, logo, table.get("help_url", "")) if is_apart else None
+
+
+def _tables_in(file: bytes, headers: re.Pattern[bytes]) -> Iterator[tuple[str, int, int, int]]:
+    """Yield what looks like a table with such a header: its name, and its places as in `Editable`."""
     name, comments, start, end, place = "", 0, 0, 0, 0
     for line in (*file.splitlines(keepends=True), b"["):
         if line.lstrip().startswith(b"["):
             if name:
                 yield name, comments, start, end
-            header = _HEADER.match(line)
+            header = headers.match(line)
             name, comments, start = header[1].decode() if header else "", end, place
         place += len(line)
         if line.strip() and not line.lstrip().startswith(b"#"):
@@ -130,8 +185,8 @@ def _offer(
 
 def _takes(written: Tables, kind: str, *, checks_passwords: bool = False) -> bool:
     """Whether the other tables are valid with such an application. It may need a web address, or a directory's base."""
-    sample = Application(kind, ("https://example.org" if kind in WEB_KINDS else "192.0.2.1",), checks_passwords)
-    options = options_of(_SAMPLE, sample, WebOptions(sample.peers) if kind in WEB_KINDS else None)
+    sample = Application(kind, (_SAMPLE_PEERS.get(kind, "192.0.2.1"),), checks_passwords)
+    options = options_of(_SAMPLE, sample, Details(sample.peers if kind == "saml" else ()))
     try:
         services.validated(dumped(written | {"applications": {_SAMPLE: options}}).encode())
     except SiteError:

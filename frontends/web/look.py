@@ -7,7 +7,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from connectors.look import BLACK, DEFAULT_ACCENT, WHITE, Look, mixed, readable
+from connectors.look import DEFAULT_ACCENT, Look
+from watchword.colors import BLACK, WHITE, mixed, readable
 
 LOGO: Final = "/look/logo"
 STYLE: Final = "/look/accent.css"
@@ -21,13 +22,14 @@ HEADERS: Final = {
 }
 
 
-def style_of(accent: str) -> str:
+def style_of(accent: str, selector: str = ":root") -> str:
     """Derive the shades of the accent color, each readable on all backgrounds of its color scheme."""
     light, dark = readable(accent, LIGHT_GROUND), readable(accent, DARK_GROUND, 7)
     return (
-        f":root {{ --act: {light}; --act-over: {mixed(light, BLACK, 20)}; --tint: {mixed(light, WHITE, 95)}; }}\n"
+        f"{selector} {{ --act: {light}; --act-over: {mixed(light, BLACK, 20)}; --tint: {mixed(light, WHITE, 95)}; }}\n"
         "@media (prefers-color-scheme: dark) {\n"
-        f"  :root {{ --act: {dark}; --act-over: {mixed(dark, WHITE, 30)}; --on-act: #0f141d; --tint: #232b3a; }}\n"
+        f"  {selector} {{ --act: {dark}; --act-over: {mixed(dark, WHITE, 30)};"
+        " --on-act: #0f141d; --tint: #232b3a; }\n"
         "}\n"
     )
 
@@ -37,6 +39,7 @@ def template_values(look: Look) -> dict[str, Any]:
     return {
         "organisation": look.name,
         "contact": look.contact,
+        "logo_has_name": look.logo_has_name,
         "help_url": look.help_url,
         "accent_style": "" if look.accent == DEFAULT_ACCENT else f"{STYLE}?{look.accent[1:]}",
         "logo": f"{LOGO}?{sha256(look.logo.data).hexdigest()[:12]}" if look.logo else "",

@@ -34,6 +34,7 @@ class WebOptions(Struct, frozen=True, forbid_unknown_fields=True):
     organisation: Text = ""
     contact: Text = ""
     logo: str = ""
+    logo_has_name: bool = False
     accent_color: Accent = ""
     help_url: HelpUrl = ""
     pins: bool = False

@@ -4,7 +4,7 @@ from cluster.services.core.gate import Gate
 from cluster.services.site import site as site_service
 from cluster.state.challenges import challenges
 from cluster.state.rules import revisions
-from cluster.state.site import applications, peers
+from cluster.state.site import applications, peers, writing
 from cluster.state.staff import console
 from frontends.site import editable
 from tests.mutants.credentials import editing
@@ -68,7 +68,7 @@ CONSOLE = (
     _row(
         "edit_other_options",
         LIMITED,
-        _always(editable.application_of, "options_of(name, found, web_options_of(options)) == options"),
+        _always(editable.application_of, "options_of(name, found, details) == options"),
         _FIXED,
         "it was removed",
     ),
@@ -76,7 +76,7 @@ CONSOLE = (
     _row(
         "take_an_address",
         LIMITED,
-        _always(applications._check_peers, 'wanted.kind != "radius"'),
+        _always(applications._check_peers, 'wanted.kind not in {"radius", "ldap"}'),
         _FIXED,
         "its address was taken",
     ),
@@ -104,7 +104,7 @@ CONSOLE = (
     _row(
         "write_without_escapes",
         LIMITED,
-        editing(applications._toml, "{escaped}", "{value}"),
+        editing(writing._toml, "{escaped}", "{value}"),
         _VALUE,
         "a value was changed",
     ),
@@ -150,7 +150,7 @@ CONSOLE = (
     _row(
         "overwrite_a_change",
         LIMITED,
-        _never(applications.change_application, "command.replaces != revisions.head_of(transaction).revision"),
+        _never(writing.present_file, "replaces != revisions.head_of(reads).revision"),
         "the_second_of_two_operators_is_told",
         "a change was overwritten",
     ),

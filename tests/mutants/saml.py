@@ -1,7 +1,7 @@
 """Mutants of the SAML identity provider, its keys, and what the console may write for it."""
 
 from cluster.state.site import applications
-from cluster.state.site.applications import change_web_application as change
+from cluster.state.site.applications import change_detailed_application as change
 from cluster.state.site.revisions import set_secret
 from cluster.state.site.saml_keys import change_saml_key
 from frontends.saml import contexts, reading, writing
@@ -56,11 +56,11 @@ _ROWS = {
         ("console_replaces_key", change, "command.new_secret", "False"),
     ],
     ("keys", "an_older_console_cannot_drop_the_first_factor", "no longer checked"): [
-        ("drop_first_factor", applications._needs_web_options, "_FIRST_FACTOR.search(former)", "None"),
+        ("drop_first_factor", applications._needs_details, "command.name in index.extended.details", "None"),
     ],
     ("keys", "the_console_writes_nothing_that_an_agent_would_refuse", "agents would refuse"): [
         ("ignore_old_machines", change, "upgrades.takes_new_options(transaction)", "True"),
-        ("any_entity_id", change, "are_plain_entity_ids(command.web.entity_ids)", "True"),
+        ("any_entity_id", change, "wrong_details(wanted.kind, details)", "()"),
     ],
 }
 

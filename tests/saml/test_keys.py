@@ -3,11 +3,13 @@
 import pytest
 
 from cluster.services.site import saml_certificates
+from cluster.state.core.records import Role
 from cluster.state.site import upgrades
-from cluster.state.site.records import NEEDS, Application, WebOptions, saml_key_of
+from cluster.state.site.records import NEEDS, Application, Details, saml_key_of
 from frontends.site.reading import parsed
 from tests.console.test_administration import SITE, desk, text_of
 from tests.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS
+from tests.state.accounts import CLIENTS
 from tests.state.test_applications import FILE, INVALID, WIKI, Desk
 from tools.site import changes
 from watchword.errors import FailedPrecondition
@@ -16,7 +18,7 @@ from watchword.v1.site_pb2 import EditableApplication
 
 __all__ = ["desk"]
 
-VPN, WEB = Application("saml", (ACS,), checks_passwords=True), WebOptions((ENTITY,))
+VPN, WEB = Application("saml", (ACS,), checks_passwords=True), Details((ENTITY,))
 CHANGED = "the key has changed"
 
 
@@ -72,28 +74,34 @@ async def test_the_console_writes_the_first_factor_and_keeps_the_subject(desk):
         await desk.send(await desk.get(f"/application/confirm?name={name}"), "/application/confirm", do="secret")
         assert await written(name) == [first_factor, subject]
         form = await desk.get(f"/application/edit?name={name}")
-        await desk.send(form, "/application/edit", peers=ACS, first_factor="application")
+        await desk.send(
+            form,
+            "/application/edit",
+            peers=(await desk.applications())[name]["redirect_uris"][0],
+            first_factor="application",
+        )
         assert await written(name) == ["application", subject]
 
 
 def test_each_application_has_a_key_that_only_the_saml_service_gets():
     site, names = Desk().sign_in(), ("vpn", "a" * 63, "a" * 64)
-    assert {site.change(each, VPN, web=WEB) for each in names} == {site.change("wiki", WIKI)} == {"ok"}
+    assert {site.change(each, VPN, details=WEB) for each in names} == {site.change("wiki", WIKI)} == {"ok"}
     site.check()
     keys = {saml_key_of(each): site.secret(saml_key_of(each)) for each in names}
     assert len({*keys.values()}) == len(names)
     assert [each for each in site.state.keys(NEEDS) if keys.keys() & site.state.read(NEEDS, each).secrets] == [b"saml"]
-    assert site.change("vpn", VPN, web=WEB, new_secret=True) == "application_fixed", CHANGED
-    assert site.change("vpn", VPN, web=WebOptions(('"],passwordless=true#',))) == "ok"
+    assert site.change("vpn", VPN, details=WEB, new_secret=True) == "application_fixed", CHANGED
+    assert site.change("vpn", VPN, details=Details(('"],passwordless=true#',))) == "ok"
     assert parsed(site.file)["applications"]["vpn"]["entity_ids"] == ['"],passwordless=true#']
     assert site.secret(saml_key_of("vpn")) == keys[saml_key_of("vpn")], CHANGED
-    assert (site.change("vpn", None), site.secret(saml_key_of("vpn"))) == ("ok", None)
+    assert site.change("vpn", None) == "certificate_needed", CHANGED
+    assert (site.change("vpn", None, by=CLIENTS[Role.OPERATOR]), site.secret(saml_key_of("vpn"))) == ("ok", None)
     site.check()
 
 
 def test_an_older_console_cannot_drop_the_first_factor():
     site = Desk().sign_in()
-    assert site.change("wiki", Application("oidc", WIKI.peers, checks_passwords=True), web=WebOptions()) == "ok"
+    assert site.change("wiki", Application("oidc", WIKI.peers, checks_passwords=True), details=Details()) == "ok"
     site.check()
     assert site.change("wiki", WIKI) == "application_fixed", "the password is no longer checked"
 
@@ -101,12 +109,12 @@ def test_an_older_console_cannot_drop_the_first_factor():
 def test_the_console_writes_nothing_that_an_agent_would_refuse(monkeypatch):
     site = Desk().sign_in()
     for application, web in (
-        *((VPN, None), (VPN, WebOptions()), (VPN, WebOptions(("a b",))), (Application("saml", (ACS,)), WEB)),
+        *((VPN, None), (VPN, Details()), (VPN, Details(("a b",))), (Application("saml", (ACS,)), WEB)),
         *((Application("oidc", WIKI.peers, checks_passwords=True), None), (Application("radius", ("::1",)), WEB)),
     ):
-        site.change("vpn", application, web=web)
+        site.change("vpn", application, details=web)
         assert site.file == FILE, INVALID
     monkeypatch.setattr(upgrades, "outdated", lambda _: ["vpn-2"])
-    assert site.change("vpn", VPN, web=WEB) == "machine_outdated", INVALID
+    assert site.change("vpn", VPN, details=WEB) == "machine_outdated", INVALID
     assert site.change("vpn", Application("radius", ("::1",))) == "ok"
     assert b"method_in_password" not in site.file, INVALID

@@ -45,6 +45,7 @@ PLAIN_TEXTS = (
     "directory.base",
     "directory.name_attribute",
     "applications.ldap.service_accounts",
+    "applications.ldap.checked_service_accounts",
     "directory.items.base",
     "directory.items.groups",
     "applications.*.groups",

@@ -108,7 +108,8 @@ def off_limits(name, kind, role, is_scoped):
     return set()
 
 
-def test_every_command_as_each_role_against_staff_protected_users_and_users_outside_the_scope():
+def test_every_command_as_each_role_against_staff_protected_users_and_users_outside_the_scope(monkeypatch):
+    monkeypatch.setattr("cluster.state.staff.console.has_recent_passkey", lambda *_: True)
     company, reached = Company(), []
     callers = list(company.callers())
 
@@ -118,8 +119,8 @@ def test_every_command_as_each_role_against_staff_protected_users_and_users_outs
     def passes(command, client):
         reached.clear()
         result = company.state.trial(company.packed(command, client=client))
-        assert reached or result.code is Code.PERMISSION_DENIED or result.field == "passkey_needed", type(command)
-        return bool(reached) or result.field == "passkey_needed"
+        assert reached or result.code is Code.PERMISSION_DENIED, type(command)
+        return bool(reached)
 
     company.state.vocabulary = CURRENT.watched(watch)
     for command, _ in CURRENT.rows.values():

@@ -7,15 +7,17 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from cluster.services.site.file_facts import facts_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
+from cluster.state.core.store import SINGLE
 from cluster.state.invariants import violations
 from cluster.state.rules.commands import PutRulesPart
 from cluster.state.rules.revisions import CONSOLE_UPLOADS_MAX
 from cluster.state.site import applications, peers, revisions
-from cluster.state.site.commands import ActivateSite, ChangeApplication, ChangeWebApplication, PutPart, SetSecret
+from cluster.state.site.commands import ActivateSite, ChangeApplication, ChangeDetailedApplication, PutPart, SetSecret
 from cluster.state.site.contents import content_of
-from cluster.state.site.records import NEEDS, SECRETS, Application, options_of, saml_key_of
+from cluster.state.site.records import APPLICATION_GROUPS, NEEDS, SECRETS, Application, options_of, saml_key_of
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.staff.records import PROOF_MS
 from frontends.addresses import may_be_redirect
@@ -85,13 +87,13 @@ class Desk(Accounts, Site):
         assert self.in_console(self.passkeys[name])
         return self
 
-    def change(self, name, application, *, by=person("olga"), new_secret=False, replaces=None, web=None):  # noqa: B008
+    def change(self, name, application, *, by=person("olga"), new_secret=False, replaces=None, details=None):  # noqa: B008
         """Returns "ok", or why the change was refused."""
         replaces = revisions.head_of(self.state).revision if replaces is None else replaces
         values = {each: self.draw(16) for each in (name, saml_key_of(name), *applications.index_of(self.state).uses)}
         command = ChangeApplication(replaces, name, application, new_secret)
-        if web is not None:
-            command = ChangeWebApplication(replaces, name, application, new_secret, web)
+        if details is not None:
+            command = ChangeDetailedApplication(replaces, name, application, new_secret, details)
         result = self.run(command, client=by, generated=msgspec.msgpack.encode(values))
         return "ok" if result.code is Code.OK else result.field or result.code.name
 
@@ -116,7 +118,11 @@ class Desk(Accounts, Site):
             name: (each.application, each.start, each.end)
             for name, each in applications.index_of(self.state).editable.items()
         }
-        fresh = editable.index_of(self.file, tables).editable
+        index, extension = editable.index_of(self.file, tables), applications.index_of(self.state).extended
+        assert (extension.details, extension.organization) == (index.extended.details, index.extended.organization)
+        assert applications.index_of(self.state).offers == index.offers
+        assert (self.state.read(APPLICATION_GROUPS, SINGLE) or ()) == facts_of(b"", self.file).groups
+        fresh = index.editable
         assert places == {name: (each.application, each.start, each.end) for name, each in fresh.items()}
         assert list(violations(reloaded(self.state))) == []
 

@@ -26,7 +26,7 @@ from watchword.v1 import people_pb2 as people
 from watchword.v1.self_service_pb2 import SECOND_PROOF_EMAIL, SECOND_PROOF_PASSKEY, SECOND_PROOF_PIN
 from watchword.verification import Verification
 
-SHARED = {"layout", "base", "form-page", "ways", "icons", "exits"}  # parts of other pages
+SHARED = {"layout", "base", "brand", "form-page", "ways", "icons", "exits"}  # parts of other pages
 PHONES = [people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE]
 LDAP = '[portal.ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
 

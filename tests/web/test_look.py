@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Route
 
-from connectors.look import LOGO_BYTES_MAX, WHITE, contrast, readable
+from connectors.look import LOGO_BYTES_MAX
 from frontends.errors import ConfigurationError
 from frontends.web.look import style_of
 from frontends.web_server.application import STATIC
@@ -18,6 +18,7 @@ from tests.chromium import chromium
 from tests.site.documents import changed, delivery, loaded, plans, refusal
 from tests.web.browsing import run
 from tests.web.in_process import BASE, web
+from watchword.colors import WHITE, contrast, readable
 
 SCRIPTED = (
     b'<?xml version="1.0"?>\n<svg xmlns="http://www.w3.org/2000/svg" width="8" height="8"><rect width="8" height="8"/>'

@@ -12,7 +12,7 @@ import msgspec
 from cluster.services.problems.applications import without_password
 from cluster.services.site.secret_values import generated_value
 from cluster.state.site import directories, upgrades
-from cluster.state.site.records import GENERATED, ApplicationIndex
+from cluster.state.site.records import APPLICATION_INDEX, GENERATED, ApplicationIndex
 from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
 from frontends.site.new_options import new_options
@@ -90,7 +90,8 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
         except FailedPrecondition as error:
             if error.reason != "SECRET_CHANGED":  # another operator has generated it
                 raise
-    needs = {**services.needs_of(tables), "applications": await index_for(client, text, tables)}
+    index = APPLICATION_INDEX.encode(await index_for(client, text, tables))  # this omits what older nodes would refuse
+    needs = {**services.needs_of(tables), "applications": msgspec.msgpack.decode(index)}
     if (await client.get_status()).command_version >= directories.SINCE:
         connectors = services.all_options_of("directory", tables)
         needs["directories"] = [each["lease"] for each in connectors]
@@ -102,7 +103,7 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
 async def index_for(client: Client, text: str, tables: Tables) -> ApplicationIndex:
     """What the console may do with this site file. That is more once the nodes are upgraded."""
     version = (await client.get_status()).command_version
-    return editable.index_of(text.encode(), tables, first_factors=version >= upgrades.SINCE)
+    return editable.index_of(text.encode(), tables, extended=version >= upgrades.SINCE)
 
 
 async def store_secret(client: Client, name: str, value: bytes) -> None:

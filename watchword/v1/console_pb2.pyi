@@ -342,6 +342,7 @@ class _RemedyEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Remedy.ValueTy
     """Administration.ReportLost."""
     REMEDY_VERIFY_CALLER: _Remedy.ValueType  # 31
     """Phones.VerifyCaller."""
+    REMEDY_DELETE_USER: _Remedy.ValueType  # 40
 
 class Remedy(_Remedy, metaclass=_RemedyEnumTypeWrapper):
     """The actions that the helpdesk and operators can take for a user."""
@@ -388,6 +389,7 @@ REMEDY_REPORT_LOST: Remedy.ValueType  # 30
 """Administration.ReportLost."""
 REMEDY_VERIFY_CALLER: Remedy.ValueType  # 31
 """Phones.VerifyCaller."""
+REMEDY_DELETE_USER: Remedy.ValueType  # 40
 Global___Remedy: _TypeAlias = Remedy  # noqa: Y015
 
 class _ReportKind:

@@ -808,6 +808,7 @@ class Connector(_message.Message):
     UPDATED_MS_FIELD_NUMBER: _builtins.int
     APPROVED_FIELD_NUMBER: _builtins.int
     APPROVED_BY_FIELD_NUMBER: _builtins.int
+    REQUESTED_MS_FIELD_NUMBER: _builtins.int
     name: _builtins.str
     """The name of the connector's lease."""
     memory: _builtins.bytes
@@ -817,6 +818,8 @@ class Connector(_message.Message):
     approved: _builtins.str
     """The last run that an operator approved, and the operator who did."""
     approved_by: _builtins.str
+    requested_ms: _builtins.int
+    """The time of the last RequestSync; 0 if there was none."""
     def __init__(
         self,
         *,
@@ -825,10 +828,11 @@ class Connector(_message.Message):
         updated_ms: _builtins.int = ...,
         approved: _builtins.str = ...,
         approved_by: _builtins.str = ...,
+        requested_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approved", b"approved", "approved_by", b"approved_by", "memory", b"memory", "name", b"name", "updated_ms", b"updated_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approved", b"approved", "approved_by", b"approved_by", "memory", b"memory", "name", b"name", "requested_ms", b"requested_ms", "updated_ms", b"updated_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -956,3 +960,41 @@ class ApproveConnectorResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ApproveConnectorResponse: _TypeAlias = ApproveConnectorResponse  # noqa: Y015
+
+@_typing.final
+class RequestSyncRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    name: _builtins.str
+    """The name of the connector's lease."""
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        name: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RequestSyncRequest: _TypeAlias = RequestSyncRequest  # noqa: Y015
+
+@_typing.final
+class RequestSyncResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RequestSyncResponse: _TypeAlias = RequestSyncResponse  # noqa: Y015

@@ -79,6 +79,11 @@ class PeopleStub:
                 request_serializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorResponse.FromString,
                 _registered_method=True)
+        self.RequestSync = channel.unary_unary(
+                '/watchword.v1.People/RequestSync',
+                request_serializer=watchword_dot_v1_dot_people__pb2.RequestSyncRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_people__pb2.RequestSyncResponse.FromString,
+                _registered_method=True)
 
 
 class PeopleServicer:
@@ -147,6 +152,13 @@ class PeopleServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RequestSync(self, request, context):
+        """Asks a directory connector to compare all users now. Role: operator.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_PeopleServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -194,6 +206,11 @@ def add_PeopleServicer_to_server(servicer, server):
                     servicer.ApproveConnector,
                     request_deserializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorResponse.SerializeToString,
+            ),
+            'RequestSync': grpc.unary_unary_rpc_method_handler(
+                    servicer.RequestSync,
+                    request_deserializer=watchword_dot_v1_dot_people__pb2.RequestSyncRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_people__pb2.RequestSyncResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -439,6 +456,33 @@ class People:
             '/watchword.v1.People/ApproveConnector',
             watchword_dot_v1_dot_people__pb2.ApproveConnectorRequest.SerializeToString,
             watchword_dot_v1_dot_people__pb2.ApproveConnectorResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RequestSync(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.People/RequestSync',
+            watchword_dot_v1_dot_people__pb2.RequestSyncRequest.SerializeToString,
+            watchword_dot_v1_dot_people__pb2.RequestSyncResponse.FromString,
             options,
             channel_credentials,
             insecure,

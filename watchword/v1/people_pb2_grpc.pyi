@@ -53,6 +53,8 @@ class PeopleStub:
     PutConnector: _grpc.UnaryUnaryMultiCallable[_people_pb2.PutConnectorRequest, _people_pb2.PutConnectorResponse]
     ApproveConnector: _grpc.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]
     """Lets a connector continue a run that it paused until an operator approves it."""
+    RequestSync: _grpc.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]
+    """Asks a directory connector to compare all users now. Role: operator."""
 
 @_typing.type_check_only
 class PeopleAsyncStub(PeopleStub):
@@ -76,6 +78,8 @@ class PeopleAsyncStub(PeopleStub):
     PutConnector: _aio.UnaryUnaryMultiCallable[_people_pb2.PutConnectorRequest, _people_pb2.PutConnectorResponse]  # type: ignore[assignment]
     ApproveConnector: _aio.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]  # type: ignore[assignment]
     """Lets a connector continue a run that it paused until an operator approves it."""
+    RequestSync: _aio.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]  # type: ignore[assignment]
+    """Asks a directory connector to compare all users now. Role: operator."""
 
 class PeopleServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -150,5 +154,13 @@ class PeopleServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_people_pb2.ApproveConnectorResponse, _abc.Awaitable[_people_pb2.ApproveConnectorResponse]]:
         """Lets a connector continue a run that it paused until an operator approves it."""
+
+    @_abc_1.abstractmethod
+    def RequestSync(
+        self,
+        request: _people_pb2.RequestSyncRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_people_pb2.RequestSyncResponse, _abc.Awaitable[_people_pb2.RequestSyncResponse]]:
+        """Asks a directory connector to compare all users now. Role: operator."""
 
 def add_PeopleServicer_to_server(servicer: PeopleServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

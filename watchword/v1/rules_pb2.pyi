@@ -536,6 +536,9 @@ class GetWantedGroupsResponse(_message.Message):
 
     NAMES_FIELD_NUMBER: _builtins.int
     REPORTED_FIELD_NUMBER: _builtins.int
+    REQUESTED_MS_FIELD_NUMBER: _builtins.int
+    requested_ms: _builtins.int
+    """As Connector.requested_ms."""
     @_builtins.property
     def names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """With ASCII letters in lowercase, in order."""
@@ -547,10 +550,11 @@ class GetWantedGroupsResponse(_message.Message):
         *,
         names: _abc.Iterable[_builtins.str] | None = ...,
         reported: _abc.Iterable[Global___RuleGroup] | None = ...,
+        requested_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["names", b"names", "reported", b"reported"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["names", b"names", "reported", b"reported", "requested_ms", b"requested_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

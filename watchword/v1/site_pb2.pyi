@@ -178,11 +178,14 @@ class GetSiteResponse(_message.Message):
     HAS_DIRECTORY_FIELD_NUMBER: _builtins.int
     KEPT_FIELD_NUMBER: _builtins.int
     SAML_CERTIFICATES_FIELD_NUMBER: _builtins.int
+    BRANDING_EDITABLE_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """0 if there is no site file yet."""
     file: _builtins.bytes
     has_directory: _builtins.bool
     """Whether it can let the site's directory check the passwords of a RADIUS client."""
+    branding_editable: _builtins.bool
+    """Whether ChangeBranding can change the present revision."""
     @_builtins.property
     def history(self) -> _containers.RepeatedCompositeFieldContainer[Global___SiteRevision]:
         """The last 20 revisions and the last one that a certificate wrote, oldest first."""
@@ -212,14 +215,188 @@ class GetSiteResponse(_message.Message):
         has_directory: _builtins.bool = ...,
         kept: Global___KeptWithRevision | None = ...,
         saml_certificates: _abc.Iterable[Global___SamlCertificate] | None = ...,
+        branding_editable: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["kept", b"kept"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["addable", b"addable", "branding_editable", b"branding_editable", "editable", b"editable", "file", b"file", "has_directory", b"has_directory", "history", b"history", "kept", b"kept", "revision", b"revision", "saml_certificates", b"saml_certificates"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___GetSiteResponse: _TypeAlias = GetSiteResponse  # noqa: Y015
+
+@_typing.final
+class ChangeBrandingRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    REPLACES_FIELD_NUMBER: _builtins.int
+    NAME_FIELD_NUMBER: _builtins.int
+    CONTACT_FIELD_NUMBER: _builtins.int
+    ACCENT_COLOR_FIELD_NUMBER: _builtins.int
+    LOGO_HAS_NAME_FIELD_NUMBER: _builtins.int
+    ISSUER_FIELD_NUMBER: _builtins.int
+    LOGO_FIELD_NUMBER: _builtins.int
+    REMOVE_LOGO_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    replaces: _builtins.int
+    """The present revision."""
+    name: _builtins.str
+    """The options of [organization]. An empty one is removed, and `help_url` stays as it is."""
+    contact: _builtins.str
+    accent_color: _builtins.str
+    logo_has_name: _builtins.bool
+    issuer: _builtins.str
+    remove_logo: _builtins.bool
+    """Without this or `logo`, the present logo stays."""
+    @_builtins.property
+    def logo(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
+        """The SHA-256 of each part of a PNG or JPEG image of up to 256 KiB, which Rules.PutRulesPart has stored."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        replaces: _builtins.int = ...,
+        name: _builtins.str = ...,
+        contact: _builtins.str = ...,
+        accent_color: _builtins.str = ...,
+        logo_has_name: _builtins.bool = ...,
+        issuer: _builtins.str = ...,
+        logo: _abc.Iterable[_builtins.bytes] | None = ...,
+        remove_logo: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accent_color", b"accent_color", "contact", b"contact", "issuer", b"issuer", "logo", b"logo", "logo_has_name", b"logo_has_name", "name", b"name", "remove_logo", b"remove_logo", "replaces", b"replaces", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ChangeBrandingRequest: _TypeAlias = ChangeBrandingRequest  # noqa: Y015
+
+@_typing.final
+class ChangeBrandingResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REVISION_FIELD_NUMBER: _builtins.int
+    revision: _builtins.int
+    def __init__(
+        self,
+        *,
+        revision: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["revision", b"revision"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ChangeBrandingResponse: _TypeAlias = ChangeBrandingResponse  # noqa: Y015
+
+@_typing.final
+class ListApplicationsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListApplicationsRequest: _TypeAlias = ListApplicationsRequest  # noqa: Y015
+
+@_typing.final
+class ListApplicationsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    @_typing.final
+    class DisplayNamesEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        value: _builtins.str
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: _builtins.str = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    DISPLAY_NAMES_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def display_names(self) -> _containers.ScalarMap[_builtins.str, _builtins.str]:
+        """The name that users and the audit trail see, by the name in the site file and in rules."""
+
+    def __init__(
+        self,
+        *,
+        display_names: _abc.Mapping[_builtins.str, _builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["display_names", b"display_names"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListApplicationsResponse: _TypeAlias = ListApplicationsResponse  # noqa: Y015
+
+@_typing.final
+class CheckServiceAccountRequest(_message.Message):
+    """The fields are those of AssessRequest."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    OTHER_NAMES_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    directory_id: _builtins.str
+    @_builtins.property
+    def other_names(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        other_names: _abc.Iterable[_builtins.str] | None = ...,
+        directory_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["directory_id", b"directory_id", "other_names", b"other_names", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CheckServiceAccountRequest: _TypeAlias = CheckServiceAccountRequest  # noqa: Y015
+
+@_typing.final
+class CheckServiceAccountResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    IS_NO_USER_FIELD_NUMBER: _builtins.int
+    is_no_user: _builtins.bool
+    """No present or deleted user has this account or a similar name."""
+    def __init__(
+        self,
+        *,
+        is_no_user: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_no_user", b"is_no_user"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___CheckServiceAccountResponse: _TypeAlias = CheckServiceAccountResponse  # noqa: Y015
 
 @_typing.final
 class SamlCertificate(_message.Message):
@@ -328,18 +505,18 @@ class EditableApplication(_message.Message):
     KIND_FIELD_NUMBER: _builtins.int
     PEERS_FIELD_NUMBER: _builtins.int
     CHECKS_PASSWORDS_FIELD_NUMBER: _builtins.int
-    WEB_FIELD_NUMBER: _builtins.int
+    DETAILS_FIELD_NUMBER: _builtins.int
     kind: _builtins.str
-    """"radius", "oidc", "saml" or "plugin"."""
+    """"radius", "oidc", "saml", "plugin", "entra" or "ldap"."""
     checks_passwords: _builtins.bool
-    """The site's directory checks passwords. Only for RADIUS, or with `web`."""
+    """The site's directory checks passwords. Only for RADIUS, or for SAML and OpenID Connect with `details`."""
     @_builtins.property
     def peers(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """By kind: the IP addresses or networks of RADIUS clients, redirect URIs, ACS URLs, or a plug-in's networks."""
+        """By kind: IP addresses or networks, redirect URIs, ACS URLs, or one tenant ID."""
 
     @_builtins.property
-    def web(self) -> Global___WebApplication:
-        """Required for SAML, and for an OpenID Connect application with `first_factor`. It needs command version 8."""
+    def details(self) -> Global___ApplicationDetails:
+        """Required for SAML, Entra ID and LDAP, and for an application that has any. It needs command version 8."""
 
     def __init__(
         self,
@@ -347,43 +524,63 @@ class EditableApplication(_message.Message):
         kind: _builtins.str = ...,
         peers: _abc.Iterable[_builtins.str] | None = ...,
         checks_passwords: _builtins.bool = ...,
-        web: Global___WebApplication | None = ...,
+        details: Global___ApplicationDetails | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["web", b"web"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["details", b"details"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["checks_passwords", b"checks_passwords", "kind", b"kind", "peers", b"peers", "web", b"web"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["checks_passwords", b"checks_passwords", "details", b"details", "kind", b"kind", "peers", b"peers"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___EditableApplication: _TypeAlias = EditableApplication  # noqa: Y015
 
 @_typing.final
-class WebApplication(_message.Message):
-    """The further options of an application whose `first_factor` is written."""
+class ApplicationDetails(_message.Message):
+    """The further options of an application. With these, SAML and OpenID Connect get a `first_factor`."""
 
     DESCRIPTOR: _descriptor.Descriptor
 
     ENTITY_IDS_FIELD_NUMBER: _builtins.int
     PERMANENT_SUBJECT_FIELD_NUMBER: _builtins.int
+    DISPLAY_NAME_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
+    APPLICATION_ID_FIELD_NUMBER: _builtins.int
+    SERVICE_ACCOUNTS_FIELD_NUMBER: _builtins.int
     permanent_subject: _builtins.bool
     """For OpenID Connect: `subject = "permanent_id"`."""
+    display_name: _builtins.str
+    """The name that users and the audit trail see: up to 100 bytes."""
+    application_id: _builtins.str
+    """For Entra ID."""
     @_builtins.property
     def entity_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For SAML."""
+
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For SAML and OpenID Connect: the groups that it may see, as SOURCE:NAME."""
+
+    @_builtins.property
+    def service_accounts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """For LDAP: its `checked_service_accounts`."""
 
     def __init__(
         self,
         *,
         entity_ids: _abc.Iterable[_builtins.str] | None = ...,
         permanent_subject: _builtins.bool = ...,
+        display_name: _builtins.str = ...,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
+        application_id: _builtins.str = ...,
+        service_accounts: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["entity_ids", b"entity_ids", "permanent_subject", b"permanent_subject"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application_id", b"application_id", "display_name", b"display_name", "entity_ids", b"entity_ids", "groups", b"groups", "permanent_subject", b"permanent_subject", "service_accounts", b"service_accounts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
-Global___WebApplication: _TypeAlias = WebApplication  # noqa: Y015
+Global___ApplicationDetails: _TypeAlias = ApplicationDetails  # noqa: Y015
 
 @_typing.final
 class ChangeApplicationRequest(_message.Message):

@@ -59,6 +59,21 @@ class SiteStub:
                 request_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
                 _registered_method=True)
+        self.ChangeBranding = channel.unary_unary(
+                '/watchword.v1.Site/ChangeBranding',
+                request_serializer=watchword_dot_v1_dot_site__pb2.ChangeBrandingRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.ChangeBrandingResponse.FromString,
+                _registered_method=True)
+        self.ListApplications = channel.unary_unary(
+                '/watchword.v1.Site/ListApplications',
+                request_serializer=watchword_dot_v1_dot_site__pb2.ListApplicationsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.ListApplicationsResponse.FromString,
+                _registered_method=True)
+        self.CheckServiceAccount = channel.unary_unary(
+                '/watchword.v1.Site/CheckServiceAccount',
+                request_serializer=watchword_dot_v1_dot_site__pb2.CheckServiceAccountRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_site__pb2.CheckServiceAccountResponse.FromString,
+                _registered_method=True)
         self.ChangeSamlKey = channel.unary_unary(
                 '/watchword.v1.Site/ChangeSamlKey',
                 request_serializer=watchword_dot_v1_dot_site__pb2.ChangeSamlKeyRequest.SerializeToString,
@@ -193,7 +208,30 @@ class SiteServicer:
     def ChangeApplication(self, request, context):
         """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
         10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
-        APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+        APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
+        return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ChangeBranding(self, request, context):
+        """Writes the table [organization] and the setting `issuer`, as a new revision. Role: as for ChangeApplication.
+        FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, BRANDING_FIXED.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListApplications(self, request, context):
+        """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def CheckServiceAccount(self, request, context):
+        """Says whether a directory account may be a user's, and so is no service account. Only for the site's LDAP proxy.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -364,6 +402,21 @@ def add_SiteServicer_to_server(servicer, server):
                     servicer.ChangeApplication,
                     request_deserializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.SerializeToString,
+            ),
+            'ChangeBranding': grpc.unary_unary_rpc_method_handler(
+                    servicer.ChangeBranding,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.ChangeBrandingRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.ChangeBrandingResponse.SerializeToString,
+            ),
+            'ListApplications': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListApplications,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.ListApplicationsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.ListApplicationsResponse.SerializeToString,
+            ),
+            'CheckServiceAccount': grpc.unary_unary_rpc_method_handler(
+                    servicer.CheckServiceAccount,
+                    request_deserializer=watchword_dot_v1_dot_site__pb2.CheckServiceAccountRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_site__pb2.CheckServiceAccountResponse.SerializeToString,
             ),
             'ChangeSamlKey': grpc.unary_unary_rpc_method_handler(
                     servicer.ChangeSamlKey,
@@ -578,6 +631,87 @@ class Site:
             '/watchword.v1.Site/ChangeApplication',
             watchword_dot_v1_dot_site__pb2.ChangeApplicationRequest.SerializeToString,
             watchword_dot_v1_dot_site__pb2.ChangeApplicationResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ChangeBranding(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ChangeBranding',
+            watchword_dot_v1_dot_site__pb2.ChangeBrandingRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.ChangeBrandingResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListApplications(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/ListApplications',
+            watchword_dot_v1_dot_site__pb2.ListApplicationsRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.ListApplicationsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def CheckServiceAccount(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Site/CheckServiceAccount',
+            watchword_dot_v1_dot_site__pb2.CheckServiceAccountRequest.SerializeToString,
+            watchword_dot_v1_dot_site__pb2.CheckServiceAccountResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -49,8 +49,17 @@ class SiteStub:
     ChangeApplication: _grpc.UnaryUnaryMultiCallable[_site_pb2.ChangeApplicationRequest, _site_pb2.ChangeApplicationResponse]
     """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
     10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
-    APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+    APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
+    return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
     """
+    ChangeBranding: _grpc.UnaryUnaryMultiCallable[_site_pb2.ChangeBrandingRequest, _site_pb2.ChangeBrandingResponse]
+    """Writes the table [organization] and the setting `issuer`, as a new revision. Role: as for ChangeApplication.
+    FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, BRANDING_FIXED.
+    """
+    ListApplications: _grpc.UnaryUnaryMultiCallable[_site_pb2.ListApplicationsRequest, _site_pb2.ListApplicationsResponse]
+    """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
+    CheckServiceAccount: _grpc.UnaryUnaryMultiCallable[_site_pb2.CheckServiceAccountRequest, _site_pb2.CheckServiceAccountResponse]
+    """Says whether a directory account may be a user's, and so is no service account. Only for the site's LDAP proxy."""
     ChangeSamlKey: _grpc.UnaryUnaryMultiCallable[_site_pb2.ChangeSamlKeyRequest, _site_pb2.ChangeSamlKeyResponse]
     """Prepares the next signing key of a SAML application, or activates it. Role: operator.
     FAILED_PRECONDITION: NO_SAML_APPLICATION, NO_NEXT_KEY.
@@ -118,8 +127,17 @@ class SiteAsyncStub(SiteStub):
     ChangeApplication: _aio.UnaryUnaryMultiCallable[_site_pb2.ChangeApplicationRequest, _site_pb2.ChangeApplicationResponse]  # type: ignore[assignment]
     """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
     10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
-    APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+    APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
+    return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
     """
+    ChangeBranding: _aio.UnaryUnaryMultiCallable[_site_pb2.ChangeBrandingRequest, _site_pb2.ChangeBrandingResponse]  # type: ignore[assignment]
+    """Writes the table [organization] and the setting `issuer`, as a new revision. Role: as for ChangeApplication.
+    FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, BRANDING_FIXED.
+    """
+    ListApplications: _aio.UnaryUnaryMultiCallable[_site_pb2.ListApplicationsRequest, _site_pb2.ListApplicationsResponse]  # type: ignore[assignment]
+    """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
+    CheckServiceAccount: _aio.UnaryUnaryMultiCallable[_site_pb2.CheckServiceAccountRequest, _site_pb2.CheckServiceAccountResponse]  # type: ignore[assignment]
+    """Says whether a directory account may be a user's, and so is no service account. Only for the site's LDAP proxy."""
     ChangeSamlKey: _aio.UnaryUnaryMultiCallable[_site_pb2.ChangeSamlKeyRequest, _site_pb2.ChangeSamlKeyResponse]  # type: ignore[assignment]
     """Prepares the next signing key of a SAML application, or activates it. Role: operator.
     FAILED_PRECONDITION: NO_SAML_APPLICATION, NO_NEXT_KEY.
@@ -208,8 +226,35 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_site_pb2.ChangeApplicationResponse, _abc.Awaitable[_site_pb2.ChangeApplicationResponse]]:
         """Adds, changes or removes one editable application, as a new revision. Role: operator; in the console, only within
         10 minutes of a sign-in with a passkey. FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, APPLICATION_FIXED,
-        APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE.
+        APPLICATION_CONFLICT, SECRET_MISSING, SECRET_HAS_OTHER_USE, SERVICE_ACCOUNT_IS_USER. Only a certificate changes
+        return URLs or a tenant, or removes a SAML or Entra ID application (PERMISSION_DENIED: CERTIFICATE_NEEDED).
         """
+
+    @_abc_1.abstractmethod
+    def ChangeBranding(
+        self,
+        request: _site_pb2.ChangeBrandingRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.ChangeBrandingResponse, _abc.Awaitable[_site_pb2.ChangeBrandingResponse]]:
+        """Writes the table [organization] and the setting `issuer`, as a new revision. Role: as for ChangeApplication.
+        FAILED_PRECONDITION: PASSKEY_NEEDED, SITE_CHANGED, BRANDING_FIXED.
+        """
+
+    @_abc_1.abstractmethod
+    def ListApplications(
+        self,
+        request: _site_pb2.ListApplicationsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.ListApplicationsResponse, _abc.Awaitable[_site_pb2.ListApplicationsResponse]]:
+        """Answers from this node's own state, also without a quorum. Roles: operator, helpdesk, auditor."""
+
+    @_abc_1.abstractmethod
+    def CheckServiceAccount(
+        self,
+        request: _site_pb2.CheckServiceAccountRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_site_pb2.CheckServiceAccountResponse, _abc.Awaitable[_site_pb2.CheckServiceAccountResponse]]:
+        """Says whether a directory account may be a user's, and so is no service account. Only for the site's LDAP proxy."""
 
     @_abc_1.abstractmethod
     def ChangeSamlKey(

@@ -19,6 +19,7 @@ from cluster.services.rules.assessing import requirement_message
 from cluster.services.rules.current_file import with_names
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.apply import State
+from cluster.state.clients.records import CONNECTORS, Connector
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
 from cluster.state.rules import enforcement, memberships, named_users, requirements, revisions
@@ -185,6 +186,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         limiting = (*scopes.protected_groups(state), *scopes.scope_groups(state, state.position.stamp_ms))
         sourced = (each.name for each in (*limiting, *claims.application_groups(state)) if each.source == lease)
         return messages.GetWantedGroupsResponse(
+            requested_ms=(state.read(CONNECTORS, lease.encode()) or Connector()).requested_ms,
             names=sorted({*state.access_rules.groups.named, *waiting.groups.named, *sourced}),
             reported=[_group(each, lease) for each in (report.groups if report else ())],
         )

@@ -6,12 +6,13 @@ reads them itself, so the audit trail does not depend on what a client says abou
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import Any, Final
 
 from cluster.state.core.names import SOURCED_GROUP
 from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.site.declarations import DESTINATIONS
-from cluster.state.site.records import FileFacts
+from cluster.state.site.declarations import DESTINATIONS, ENTRA_NAME
+from cluster.state.site.records import FileFacts, display_option
 from watchword.text_files import UnusableFile
 from watchword.toml_files import bounded_toml_of
 
@@ -31,6 +32,16 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
 
 def applications_in(file: bytes) -> dict[str, dict[str, Any]]:
     return _applications(_tables(file))
+
+
+@lru_cache(maxsize=1)
+def display_names_in(file: bytes) -> dict[str, str]:
+    """The name under which each application's sign-ins are recorded. Callers must not change the result."""
+    return {
+        name: str(each.get(display_option(kind)) or (ENTRA_NAME if kind == "entra" else name))
+        for name, each in applications_in(file).items()
+        for kind in [each.get("kind", "")]
+    }
 
 
 def _applications(tables: dict[str, Any]) -> dict[str, dict[str, Any]]:

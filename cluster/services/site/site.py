@@ -9,29 +9,34 @@ import msgspec
 from grpc import aio
 from msgspec.structs import asdict
 
+from cluster.services import limits
 from cluster.services.core import fields
+from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import refusal
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules.current_file import with_names
 from cluster.services.site.agents import AgentCalls, report_message, services_in
-from cluster.services.site.file_facts import facts_of
+from cluster.services.site.console_changes import branding_in, details_in
+from cluster.services.site.file_facts import display_names_in, facts_of
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
-from cluster.state.core.names import LOCATION, LOCATION_FORM
+from cluster.state.core.names import LOCATION, LOCATION_FORM, SERVICE, client_prefix
 from cluster.state.core.results import Refused
 from cluster.state.core.store import SINGLE
 from cluster.state.members import locations
 from cluster.state.members.commands import SetLocation
 from cluster.state.rules import named_users
 from cluster.state.rules.records import RULE_LISTS
+from cluster.state.rules.requirements import OTHER_NAMES_MAX
 from cluster.state.site import applications, console_origin, kept, machines, revisions
 from cluster.state.site.commands import (
     ActivateSite,
     ChangeApplication,
+    ChangeBranding,
+    ChangeDetailedApplication,
     ChangeSamlKey,
-    ChangeWebApplication,
     PutPart,
     RecordDrill,
     RecordKit,
@@ -45,6 +50,7 @@ from cluster.state.site.commands import (
 )
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
+    APPLICATION_GROUPS_BYTES_MAX,
     GUARDED_SINCE,
     KEPT_SECRETS,
     KIT,
@@ -62,10 +68,11 @@ from cluster.state.site.records import (
     Kit,
     MachineReport,
     Parts,
-    WebOptions,
     saml_key_of,
     secret_of,
 )
+from cluster.state.users import resolver
+from watchword.names import normalised_name
 from watchword.text_files import UnusableFile
 from watchword.toml_files import check_repaired
 from watchword.v1 import site_pb2 as messages
@@ -76,7 +83,6 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 _DIGEST_BYTES: Final = 32
 _KIT_BYTES_MAX: Final = 768
 _FACTS_BYTES_MAX: Final = 32 * 1024
-_GROUPS_BYTES_MAX: Final = 8_000  # a connector reports on these and on the rules' groups in one request
 _STEP_BYTES_MAX: Final = 32
 _VERSION_MAX: Final = 1 << 53
 
@@ -115,6 +121,7 @@ class SiteService(AgentCalls):
             addable=sorted(index.offers),
             has_directory="radius" in index.offers and index.offers["radius"].directory is not None,
             saml_certificates=certificates_of(state, request.certificates_of),
+            branding_editable=index.extended.organization is not None,
             kept=await _kept_with(state, number),
         )
 
@@ -127,17 +134,51 @@ class SiteService(AgentCalls):
         command = ChangeApplication(
             replaces, name, wanted if request.HasField("application") else None, request.new_secret
         )
-        if given.HasField("web"):
-            web = WebOptions(tuple(given.web.entity_ids), given.web.permanent_subject)
-            command = ChangeWebApplication(replaces, name, wanted, request.new_secret, web)
         state = await self._gateway.fresh(context)
-        offer = applications.index_of(state).offers.get(given.kind)
+        if replaces > revisions.head_of(state).revision:  # its groups are not known yet
+            raise CallError(ErrorKind.SITE_CHANGED)
+        index = applications.index_of(state)
+        if given.HasField("details"):
+            details = details_in(given.details, index.extended.groups.get(name, ()))
+            command = ChangeDetailedApplication(replaces, name, wanted, request.new_secret, details)
+        offer = index.offers.get(given.kind)
         keys = [each for each in (offer.need.secrets if offer else ()) if state.packed(SECRETS, each.encode()) is None]
-        values = {each: await self._generated(each) for each in (secret_of(name, given.kind), *keys)}
+        values = {each: await self._generated(each) for each in (secret_of(name, given.kind), *keys) if each}
         result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(values))
         revision, version = command.ANSWER.of(result)
         secret = _secret_set_with(self._gateway.state, name, revision, version)
         return messages.ChangeApplicationResponse(revision=revision, secret=secret)
+
+    async def ChangeBranding(
+        self, request: messages.ChangeBrandingRequest, context: Context
+    ) -> messages.ChangeBrandingResponse:
+        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+        logo = _parts("logo", request.logo) if request.logo or request.remove_logo else None
+        command = ChangeBranding(replaces, branding_in(request), request.issuer, logo)
+        result = await self._gateway.change(command, request.request_id, context)
+        return messages.ChangeBrandingResponse(revision=command.ANSWER.of(result))
+
+    async def ListApplications(
+        self, request: messages.ListApplicationsRequest, context: Context
+    ) -> messages.ListApplicationsResponse:
+        state = self._gateway.state
+        present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
+        file = content_of(state, present.parts if present else ())
+        return messages.ListApplicationsResponse(display_names=await asyncio.to_thread(display_names_in, file))
+
+    async def CheckServiceAccount(
+        self, request: messages.CheckServiceAccountRequest, context: Context
+    ) -> messages.CheckServiceAccountResponse:
+        """Other front ends must not learn which users exist."""
+        if current_caller().identity != f"{client_prefix(self._gateway.state.identity.cluster_id)}{SERVICE}ldap":
+            raise CallError(ErrorKind.NOT_THE_PROXY)
+        if len(request.other_names) > OTHER_NAMES_MAX:
+            raise invalid("other_names", f"must be at most {OTHER_NAMES_MAX} names")
+        others = [fields.bounded("other_names", each, limits.USER_ID_BYTES_MAX) for each in request.other_names]
+        directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+        user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
+        is_user = resolver.may_be_user(state, user_id, directory_id, [*map(normalised_name, others)])
+        return messages.CheckServiceAccountResponse(is_no_user=not is_user)
 
     async def ChangeSamlKey(
         self, request: messages.ChangeSamlKeyRequest, context: Context
@@ -274,8 +315,8 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
     facts = await asyncio.to_thread(facts_of, before, after)
     if facts.console_url or facts.groups:
         refuse_newer(state, GUARDED_SINCE)
-    if len("".join(facts.groups).encode()) > _GROUPS_BYTES_MAX:
-        raise invalid("file", f"must list groups of at most {_GROUPS_BYTES_MAX:,} bytes in all applications together")
+    if len("".join(facts.groups).encode()) > (most := APPLICATION_GROUPS_BYTES_MAX):
+        raise invalid("file", f"must list groups of at most {most:,} bytes in all applications together")
     if len(packed := msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
         raise invalid("file", "must change fewer servers and backup recipients at once")
     return packed

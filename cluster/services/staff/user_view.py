@@ -31,7 +31,15 @@ from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken
 from cluster.state.tokens.reads import TokenView
 from cluster.state.tokens.records import TokenStatus
 from cluster.state.users import reads as user_reads
-from cluster.state.users.commands import BlockUser, DisableUser, EnableUser, PutUser, UnblockUser, UnlockUser
+from cluster.state.users.commands import (
+    BlockUser,
+    DeleteUser,
+    DisableUser,
+    EnableUser,
+    PutUser,
+    UnblockUser,
+    UnlockUser,
+)
 from cluster.state.users.reads import UserView, get_details
 from cluster.state.users.records import Method
 from watchword.v1 import authentication_pb2 as authentication
@@ -123,6 +131,7 @@ def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView])
         Remedy.DISABLE if user.enabled else Remedy.ENABLE: may(
             DisableUser(user_id) if user.enabled else EnableUser(user_id)
         ),
+        Remedy.DELETE_USER: may(DeleteUser(user_id)),
         Remedy.UNBLOCK: may(UnblockUser(user_id)),
         Remedy.BLOCK: may(BlockUser(user_id, 0, TRIAL)),
         Remedy.BYPASS: may(IssueBypass(user_id, 600, TRIAL), bytes(BYPASS_GENERATED_BYTES)),

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final, TypeAlias
 
 from grpc import aio
+from msgspec.structs import asdict
 
 from cluster.services import limits
 from cluster.services.core import fields
@@ -17,10 +18,11 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.tokens.enrollment import put_token_command
 from cluster.services.views import token_message
+from cluster.state.core.names import STAFF_USER, client_prefix
 from cluster.state.core.results import Result
 from cluster.state.tokens import deleted_tokens
 from cluster.state.tokens import reads as token_reads
-from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, AssignToken, PutToken, UnassignToken
+from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, AssignToken, ImportToken, PutToken, UnassignToken
 from cluster.state.users.records import USERS
 from watchword.v1 import administration_pb2 as messages
 from watchword.v1 import administration_pb2_grpc
@@ -51,7 +53,7 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
         self, token: messages.AddTokenRequest, request_id: str, client: str, timeout_s: float
     ) -> messages.TokenResult:
         try:
-            command = put_token_command(token)
+            command = self._token_command(token)
             generated = self._random_bytes(TOKEN_ID_RANDOM_BYTES)
             result = await self._gateway.answer(command, request_id, client, timeout_s, generated)
         except CallError as error:
@@ -70,7 +72,7 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
 
     def _check(self, token: messages.AddTokenRequest) -> messages.TokenResult:
         try:
-            command = put_token_command(token)
+            command = self._token_command(token)
             result = self._gateway.trial(command, self._random_bytes(TOKEN_ID_RANDOM_BYTES))
         except CallError as error:
             return messages.TokenResult(error=status_of_one(error))
@@ -80,6 +82,10 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
             answer.stored.CopyFrom(stored)
         answer.was_deleted = not stored and deleted_tokens.was_deleted(self._gateway.state, command.secret)
         return answer
+
+    def _token_command(self, token: messages.AddTokenRequest) -> PutToken:
+        command, staff = put_token_command(token), client_prefix(self._gateway.state.identity.cluster_id) + STAFF_USER
+        return ImportToken(**asdict(command)) if current_caller().identity.startswith(staff) else command
 
     def _result(self, command: PutToken, result: Result, token_id: str) -> messages.TokenResult:
         refused = refusal(result, command.serial)

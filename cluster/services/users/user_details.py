@@ -26,7 +26,7 @@ from cluster.state.apply import State
 from cluster.state.challenges.commands import BeginFacts, TellFormerPhone
 from cluster.state.challenges.records import LEASE_OF, RANDOM_BYTES
 from cluster.state.clients import reads as client_reads
-from cluster.state.clients.commands import ApproveConnector, PutConnector
+from cluster.state.clients.commands import ApproveConnector, PutConnector, RequestSync
 from cluster.state.core import expiring
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
@@ -209,6 +209,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
                 updated_ms=found.updated_ms,
                 approved=found.approved,
                 approved_by=found.approved_by,
+                requested_ms=found.requested_ms,
             )
         )
 
@@ -237,6 +238,10 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         command = ApproveConnector(fields.lease_name(request.name), run)
         await self._gateway.change(command, request.request_id, context)
         return messages.ApproveConnectorResponse()
+
+    async def RequestSync(self, request: messages.RequestSyncRequest, context: Context) -> messages.RequestSyncResponse:
+        await self._gateway.change(RequestSync(fields.lease_name(request.name)), request.request_id, context)
+        return messages.RequestSyncResponse()
 
 
 def _check_count(request: messages.PutPeopleRequest) -> None:

@@ -105,6 +105,15 @@ class ApproveConnector(Command, frozen=True):
     run: str
 
 
+class RequestSync(Command, frozen=True):
+    """Asks the directory connector with this lease to compare all users now."""
+
+    KIND = 782
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+    name: str
+
+
 class StepAuthority(Command, frozen=True):
     """Begins a step of the replacement with the new `root`. Only the last step has the issuing certificate and key."""
 

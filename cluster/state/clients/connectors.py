@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from cluster.state.clients.commands import ApproveConnector, PutConnector
+from cluster.state.clients.commands import ApproveConnector, PutConnector, RequestSync
 from cluster.state.clients.leases import check_lease
 from cluster.state.clients.records import CONNECTOR_MEMORY_BYTES_MAX, CONNECTORS, RUN_CHARACTERS_MAX, Connector
 from cluster.state.core.context import Context
@@ -34,3 +34,14 @@ def approve_connector(transaction: Transaction, command: ApproveConnector, conte
         raise Refused(Code.NOT_FOUND, "connector")
     transaction.write(CONNECTORS, key, replace(before, approved=command.run, approved_by=context.client_short))
     return context.changed("connector_approved", command.name)
+
+
+@handles(RequestSync)
+def request_sync(transaction: Transaction, command: RequestSync, context: Context) -> Result:
+    """The connector stores the time that it has dealt with, so no clocks are compared."""
+    key = command.name.encode()
+    before = transaction.read(CONNECTORS, key)
+    if before is None:
+        raise Refused(Code.NOT_FOUND, "connector")
+    transaction.write(CONNECTORS, key, replace(before, requested_ms=max(context.now_ms, before.requested_ms + 1)))
+    return context.changed("sync_requested", command.name)

@@ -118,9 +118,10 @@ class Connector(Record, frozen=True):
     updated_ms: int = 0
     approved: str = ""  # the run that an operator has approved
     approved_by: str = ""  # an identity, stored as in Attempt
+    requested_ms: int = 0  # when an operator last asked for a run
 
 
-CONNECTORS: Final = Table("connectors", Connector)  # by the name of the connector's lease
+CONNECTORS: Final = Table("connectors", Connector, later_fields=1)  # by the name of the connector's lease
 ROLES: Final = Table("roles", Roles, unpacked=True, later_fields=1)  # the clients, by identity
 LEASES: Final = Table("leases", Lease)  # by the lease's name
 REPLACEMENT: Final = Table("authority_replacement", Replacement)  # at most one, under SINGLE

@@ -113,6 +113,7 @@ class Remedy(IntEnum):
     RELEASE_PHONES = 22
     REPORT_LOST = 30
     VERIFY_CALLER = 31
+    DELETE_USER = 40
 
 
 _REMEDIES_BEGUN: Final = frozenset({Kind.LINK_UNUSED, Kind.MAIL_WAITS, Kind.BYPASS_OVER})

@@ -1,4 +1,4 @@
-"""Lets the console add, change and remove applications, and nothing else of the site file.
+"""Lets the console add, change and remove applications.
 
 A console sends a typed `Application`, never text. The cluster writes that application's table into the file, so agents
 and commands see one site with one history. Where the editable tables are, and which roles and secrets their services
@@ -8,7 +8,6 @@ Agents refuse an invalid site as a whole, and a new machine has no earlier one t
 than those of the site file, and nothing that passes them makes a valid site invalid.
 """
 
-import re
 from collections.abc import Mapping
 from ipaddress import ip_network
 from typing import Final
@@ -20,18 +19,24 @@ from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.site import contents, kept, revisions, upgrades
-from cluster.state.site.commands import ChangeApplication, ChangeWebApplication
-from cluster.state.site.peers import are_plain_entity_ids, has_plain_peers
+from cluster.state.rules.deciding import folded
+from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.site import contents, kept, revisions, upgrades, writing
+from cluster.state.site.commands import ChangeApplication, ChangeDetailedApplication
+from cluster.state.site.peers import has_plain_peers, wrong_details
 from cluster.state.site.records import (
+    APPLICATION_GROUPS_BYTES_MAX,
     APPLICATION_INDEX,
     APPLICATIONS_MAX,
     CONTENT_BYTES_MAX,
     EDITABLE_KINDS,
     GENERATED,
+    KINDS_WITH_FIXED_PEERS,
+    KINDS_WITH_SECRET,
+    KINDS_WITHOUT_REMOVAL,
+    LOGO,
     METHOD_LINE,
     NEEDS,
-    REVISIONS,
     SECRET_NAME,
     SECRETS,
     SECRETS_MAX,
@@ -39,19 +44,17 @@ from cluster.state.site.records import (
     WEB_KINDS,
     Application,
     ApplicationIndex,
+    Details,
     Editable,
     Need,
     Secret,
-    WebOptions,
     options_of,
     secret_of,
 )
+from cluster.state.users import resolver
 
 FILE_BYTES_MAX: Final = CONTENT_BYTES_MAX // 4  # a program's options are longer than its tables, and have that limit
 _OWN_PAGES: Final = frozenset({"portal", "console", "helpdesk"})  # rules and events use these names
-# Other characters are escaped, so that neither TOML nor the repair of pasted text can take them for anything else.
-_ESCAPED: Final = re.compile(r"[^A-Za-z0-9:/._~%=+,;@*-]")
-_FIRST_FACTOR: Final = re.compile(rb"""^[ \t]*["']?first_factor""", re.MULTILINE)
 _values: Final = msgspec.msgpack.Decoder(dict[str, bytes])
 
 
@@ -59,18 +62,28 @@ def index_of(reads: Reads) -> ApplicationIndex:
     return reads.read(APPLICATION_INDEX, SINGLE) or ApplicationIndex()
 
 
-@handles(ChangeWebApplication)
-def change_web_application(transaction: Transaction, command: ChangeWebApplication, context: Context) -> Result:
-    """As `change_application`. FAILED_PRECONDITION: also `machine_outdated`."""
-    wanted = command.application
-    if wanted is None or wanted.kind not in WEB_KINDS:
+@handles(ChangeDetailedApplication)
+def change_detailed_application(
+    transaction: Transaction, command: ChangeDetailedApplication, context: Context
+) -> Result:
+    """As `change_application`. FAILED_PRECONDITION: also `machine_outdated`, `service_account_is_user`."""
+    wanted, details, index = command.application, command.details, index_of(transaction)
+    if wanted is None:
         raise Refused(Code.INVALID_ARGUMENT, "kind")
     if not upgrades.takes_new_options(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
-    if wanted.kind == "saml" and (command.new_secret or not wanted.checks_passwords):
+    if command.new_secret and wanted.kind not in KINDS_WITH_SECRET:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    if wanted.kind == "saml" and not are_plain_entity_ids(command.web.entity_ids):
-        raise Refused(Code.INVALID_ARGUMENT, "entity_ids")
+    if wanted.kind == "saml" and not wanted.checks_passwords:
+        raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
+    for field in wrong_details(wanted.kind, details):
+        raise Refused(Code.INVALID_ARGUMENT, field)
+    former = index.extended.details.get(command.name, Details())
+    if details.display_name != former.display_name and folded(details.display_name) in _names(index, command.name):
+        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+    # Only the directory knows whose name a DN is, so the proxy asks the cluster again at each bind.
+    if any(resolver.may_be_user(transaction, folded(each)) for each in details.service_accounts):
+        raise Refused(Code.FAILED_PRECONDITION, "service_account_is_user")
     return change_application(transaction, command, context)
 
 
@@ -79,32 +92,32 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     """Returns the new revision, and after a space the version of a new secret.
 
     FAILED_PRECONDITION: `site_changed`, `application_fixed`, `application_conflict`, and as `revisions.bind_secrets`.
+    PERMISSION_DENIED: `certificate_needed`.
     """
-    present = transaction.read(REVISIONS, revisions.key_of(command.replaces))
-    if present is None or command.replaces != revisions.head_of(transaction).revision:
-        raise Refused(Code.FAILED_PRECONDITION, "site_changed")
-    index, name = index_of(transaction), command.name
+    file, index, name = writing.present_file(transaction, command.replaces), index_of(transaction), command.name
     before = index.editable.get(name)
     wanted = command.application or (before.application if before else None)
     if wanted is None or not _is_offered(wanted, before, index):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    file, secret, version = contents.content_of(transaction, present.parts), secret_of(name, wanted.kind), 0
+    secret, version = secret_of(name, wanted.kind), 0
     former = file[before.start : before.end] if before else None
-    web = command.web if isinstance(command, ChangeWebApplication) else None
-    if web is None and _needs_web_options(command, wanted, former or b"", context):
+    details = command.details if isinstance(command, ChangeDetailedApplication) else None
+    if details is None and _needs_details(command, index):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    if command.application is None or command.new_secret:
+    if context.command_version >= upgrades.SINCE:
+        index = _with_details(transaction, _check_console(command, index, context), name, details)
+    if secret and (command.application is None or command.new_secret):
         kept.before_secret_changes(transaction, secret, context)
-    if command.application is None:
-        transaction.delete(SECRETS, secret.encode())
-    else:
+    if command.application is not None:
         if before is None:
             _check_name(transaction, name, secret, index, context)
         _check_peers(name, wanted, index)
-        if before is None or command.new_secret:
+        if secret and (before is None or command.new_secret):
             use = f"applications.{name}.secret" if secret == name else secret
             version = _generate(transaction, secret, (use,), context)
-    table = _table(name, wanted, web) + _method_line(transaction, wanted, former) if command.application else b""
+    elif secret:
+        transaction.delete(SECRETS, secret.encode())
+    table = _table(name, wanted, details) + _method_line(transaction, wanted, former) if command.application else b""
     file, index = _edited(file, index, name, command.application, table)
     if command.application is not None and len(file) > FILE_BYTES_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
@@ -121,16 +134,63 @@ def _is_offered(wanted: Application, before: Editable | None, index: Application
     offer = index.offers.get(wanted.kind)
     if offer is None or wanted.kind not in EDITABLE_KINDS or (before and before.application.kind != wanted.kind):
         return False
+    if wanted.kind == "entra" and before is None and (offer.is_needed or _of_kind(index, "entra")):
+        return False  # a site has one at most
     return not wanted.checks_passwords or offer.directory is not None
 
 
-def _needs_web_options(command: ChangeApplication, wanted: Application, former: bytes, context: Context) -> bool:
-    """Without them, as from a console of the previous release, a change would drop the check of the password."""
-    if context.command_version < upgrades.SINCE:
-        return wanted.kind == "saml"
-    if command.application is None or wanted.kind not in WEB_KINDS:
+def _of_kind(index: ApplicationIndex, kind: str) -> dict[str, Application]:
+    return {name: each.application for name, each in index.editable.items() if each.application.kind == kind}
+
+
+def _needs_details(command: ChangeApplication, index: ApplicationIndex) -> bool:
+    """Without them, as from a console of the previous release, a change could drop the check of the password."""
+    if (wanted := command.application) is None:
         return False
-    return wanted.kind == "saml" or wanted.checks_passwords or _FIRST_FACTOR.search(former) is not None
+    has_first_factor = wanted.kind in WEB_KINDS and wanted.checks_passwords
+    return wanted.kind not in KINDS_WITH_SECRET or has_first_factor or command.name in index.extended.details
+
+
+def _check_console(command: ChangeApplication, index: ApplicationIndex, context: Context) -> ApplicationIndex:
+    """Keep a console from redirecting an application's sign-ins, also by removing it and adding it again.
+
+    Returns the index, which remembers such a removal until a certificate writes a revision.
+    """
+    before, wanted, removed = index.editable.get(command.name), command.application, index.extended.removed
+    if before is None and command.name in {LOGO, *removed, *_names(index, command.name)}:
+        raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
+    if before is None or before.application.kind not in KINDS_WITH_FIXED_PEERS or context.is_operator_certificate:
+        return index
+    if wanted is not None:
+        if wanted.peers != before.application.peers:
+            raise Refused(Code.PERMISSION_DENIED, "certificate_needed")
+        return index
+    if before.application.kind in KINDS_WITHOUT_REMOVAL or len(removed) >= APPLICATIONS_MAX:
+        raise Refused(Code.PERMISSION_DENIED, "certificate_needed")
+    return replace(index, extension=replace(index.extended, removed=(*removed, command.name)))
+
+
+def _names(index: ApplicationIndex, own: str) -> set[str]:
+    """The names under which other applications appear in rules, prompts and the audit trail."""
+    shown = (folded(each.display_name) for name, each in index.extended.details.items() if name != own)
+    return {*_OWN_PAGES, *index.names, *index.editable} - {own} | {*filter(None, shown)}
+
+
+def _with_details(
+    transaction: Transaction, index: ApplicationIndex, name: str, details: Details | None
+) -> ApplicationIndex:
+    """Return the index with this application's details, and store the groups that all applications then list."""
+    extension = index.extended
+    every = {key: each for key, each in sorted((extension.details | {name: details}).items()) if each is not None}
+    if every == extension.details:
+        return index
+    certified = extension.groups if details else {key: each for key, each in extension.groups.items() if key != name}
+    listed = certified | {key: each.groups for key, each in every.items()}
+    groups = tuple(sorted({str(SourcedGroup.of(text)) for texts in listed.values() for text in texts}))
+    if len("".join(groups).encode()) > APPLICATION_GROUPS_BYTES_MAX:
+        raise Refused(Code.INVALID_ARGUMENT, "groups")
+    revisions.write_groups(transaction, groups)
+    return replace(index, extension=replace(extension, details=every, groups=certified))
 
 
 def _check_name(reads: Reads, name: str, secret: str, index: ApplicationIndex, context: Context) -> None:
@@ -146,18 +206,16 @@ def _check_name(reads: Reads, name: str, secret: str, index: ApplicationIndex, c
 
 
 def _check_peers(name: str, wanted: Application, index: ApplicationIndex) -> None:
-    """The most specific network decides which RADIUS client a packet is from, so a new one could take over another."""
+    """The most specific network decides which application a request is from, so a new one could take over another."""
     if not has_plain_peers(wanted):
         raise Refused(Code.INVALID_ARGUMENT, "peers")
-    if wanted.kind != "radius":
+    if wanted.kind not in {"radius", "ldap"}:
         return
-    gateways = {
-        key: each.application.peers for key, each in index.editable.items() if each.application.kind == "radius"
-    }
+    gateways = {key: each.peers for key, each in _of_kind(index, wanted.kind).items()}
     networks = {*map(ip_network, wanted.peers)} - {*map(ip_network, gateways.pop(name, ()))}
     if any(ip_network(each) in networks for peers in gateways.values() for each in peers):
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
-    for other in map(ip_network, index.addresses):
+    for other in map(ip_network, index.addresses if wanted.kind == "radius" else index.extended.ldap_addresses):
         if any(each.overlaps(other) and each.prefixlen >= other.prefixlen for each in networks):
             raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
 
@@ -170,6 +228,11 @@ def _generate(transaction: Transaction, name: str, uses: tuple[str, ...], contex
         value = None
     if not value:
         raise Refused(Code.STALE, "secret")
+    return store_secret(transaction, name, value, uses, context)
+
+
+def store_secret(transaction: Transaction, name: str, value: bytes, uses: tuple[str, ...], context: Context) -> int:
+    """Store a secret for these uses, and return its version."""
     before = transaction.read(SECRETS, name.encode())
     version, parts = before.version + 1 if before else 1, contents.store(transaction, value)
     secret = Secret(parts, version, context.now_ms, context.client_short, uses=uses, is_fresh=False)
@@ -179,17 +242,10 @@ def _generate(transaction: Transaction, name: str, uses: tuple[str, ...], contex
     return version
 
 
-def _table(name: str, application: Application, web: WebOptions | None) -> bytes:
-    lines = [f'[applications."{name}"]' if "." in name else f"[applications.{name}]"]
-    lines += [f"{option} = {_toml(value)}" for option, value in options_of(name, application, web).items()]
-    return "".join(f"{line}\n" for line in lines).encode()
-
-
-def _toml(value: str | list[str]) -> str:
-    if isinstance(value, list):
-        return f"[{', '.join(map(_toml, value))}]"
-    escaped = _ESCAPED.sub(lambda found: f"\\u{ord(found[0]):04x}", value)
-    return f'"{escaped}"'
+def _table(name: str, application: Application, details: Details | None) -> bytes:
+    header = f'applications."{name}"' if "." in name else f"applications.{name}"
+    checked = (EDITABLE_KINDS[application.kind][1], "secret")
+    return writing.table_of(header, options_of(name, application, details), checked)
 
 
 def _method_line(reads: Reads, application: Application, former: bytes | None) -> bytes:
@@ -204,26 +260,23 @@ def _edited(
     file: bytes, index: ApplicationIndex, name: str, application: Application | None, table: bytes
 ) -> tuple[bytes, ApplicationIndex]:
     """Return the file with this application's table replaced, added or removed, and the index that describes it."""
-    editable = dict(index.editable)
-    before = editable.pop(name, None)
+    before = index.editable.get(name)
     if before is None:
-        file += b"\n" if file.endswith(b"\n") else b"\n\n"
+        file = writing.with_blank_line(file)
         comments, start, end = len(file) - 1, len(file), len(file)
     else:
         comments, start, end = before.comments, before.start if table else before.comments, before.end
-    shift = len(table) - (end - start)
-    for other, each in editable.items():
-        if each.start >= end:
-            editable[other] = Editable(each.application, each.comments + shift, each.start + shift, each.end + shift)
+    file, index = writing.spliced(file, index, start, end, table)
+    editable = {other: each for other, each in index.editable.items() if other != name}
     if application is not None:
         editable[name] = Editable(application, comments, start, start + len(table))
-    return file[:start] + table + file[end:], replace(index, editable=dict(sorted(editable.items())))
+    return file, replace(index, editable=dict(sorted(editable.items())))
 
 
 def _write_need(transaction: Transaction, kind: str, changed: str, index: ApplicationIndex, context: Context) -> None:
     """Give the kind's service the secrets of its applications, and what the operator's offer has for them."""
     offer, service = index.offers[kind], EDITABLE_KINDS[kind][0]
-    own = {name: each.application for name, each in index.editable.items() if each.application.kind == kind}
+    own = _of_kind(index, kind)
     if not own and not offer.is_needed:
         transaction.delete(NEEDS, service.encode())
         return
@@ -234,7 +287,7 @@ def _write_need(transaction: Transaction, kind: str, changed: str, index: Applic
     roles = tuple(sorted(SERVICE_ROLES[service].intersection(offer.need.roles)))
     before = transaction.read(NEEDS, service.encode())
     keys = set(before.applications if before else ()) - {changed} | own.keys()
-    secrets = shared | {secret_of(name, kind) for name in own}
+    secrets = shared | {secret_of(name, kind) for name in own} - {""}
     transaction.write(NEEDS, service.encode(), Need(roles, tuple(sorted(secrets)), tuple(sorted(keys))))
 
 

@@ -3,7 +3,7 @@
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
-from cluster.state.site.records import Application, Kit, MachineReport, Parts, WebOptions
+from cluster.state.site.records import Application, Branding, Details, Kit, MachineReport, Parts
 
 
 class PutPart(Command, frozen=True):
@@ -57,13 +57,30 @@ class ChangeApplication(Command, frozen=True):
     new_secret: bool = False
 
 
-class ChangeWebApplication(ChangeApplication, frozen=True):
-    """Adds or changes a SAML or OpenID Connect application, and writes its `first_factor`."""
+class ChangeDetailedApplication(ChangeApplication, frozen=True):
+    """Adds or changes an application that has Details."""
 
     KIND = 681
     SINCE = 8
     ACCESS = ChangeApplication.ACCESS
-    web: WebOptions = WebOptions()
+    details: Details = Details()
+
+
+class ChangeBranding(Command, frozen=True):
+    """Writes `[organization]` of revision `replaces`, and the setting `issuer`.
+
+    `logo` has the parts of a new image. None keeps the present logo, and no parts remove it.
+    """
+
+    KIND = 780
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.NONE)
+    ANSWER = answers.NUMBER  # the revision
+    COST = 200
+    replaces: int
+    branding: Branding
+    issuer: str
+    logo: Parts | None
 
 
 class ChangeSamlKey(Command, frozen=True):

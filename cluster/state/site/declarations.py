@@ -31,7 +31,8 @@ def _web(role: str, path: str | None, application_kind: str = "", manual: str = 
 
 _OF_GATEWAYS: Final = ("listen", "state_key", "clients", "ldap")
 # The options of `[organization]`, besides its name, which the web programs and the email connector all get.
-LOOK: Final = ("contact", "logo", "accent_color", "help_url")
+LOOK: Final = ("contact", "logo", "logo_has_name", "accent_color", "help_url")
+ENTRA_NAME: Final = "Microsoft"  # the default of the option `application`, which for other kinds is the table's name
 # The options that name outside servers, in the table of any service.
 DESTINATIONS: Final = ("servers", "server", "host", "url")
 
@@ -84,6 +85,7 @@ SERVICES: Final[Mapping[str, Service]] = {
 
 BY_COMMAND: Final = {each.command: each for each in SERVICES.values() if each.command}
 CONNECTORS: Final = {name: each for name, each in SERVICES.items() if each.command.startswith("connector ")}
+WITH_LOOK: Final = tuple(name for name, each in SERVICES.items() if each.command == "web" or "logo" in each.supplied)
 ROUTES: Final = {name: each.path for name, each in SERVICES.items() if each.path is not None}
 SERVICE_OF: Final = {each.application_kind: name for name, each in SERVICES.items() if each.application_kind}
 

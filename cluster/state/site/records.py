@@ -26,12 +26,15 @@ REVISIONS_KEPT: Final = 20
 GUARDED_SINCE: Final = 8  # the command version of FileFacts, and of what the module `kept` stores
 SECRETS_MAX: Final = 2_000
 APPLICATIONS_MAX: Final = 1_000
+APPLICATION_GROUPS_BYTES_MAX: Final = 8_000  # a connector reports on these and on the rules' groups in one request
 MACHINES_MAX: Final = 64
 PROBLEM_BYTES_MAX: Final = 512
 SECRET_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,63}")
 GENERATED: Final = "watchword."  # begins the names of keys that no administrator needs to know
 SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oidc-key"}
 SAML_KEY: Final = f"{GENERATED}saml-key."  # begins the name of a SAML application's key
+LOGO: Final = "organization-logo"  # the secret with the logo that a console has uploaded
+LOGO_USES: Final = ("organization.logo",)
 TURN: Final = "watchword/site"  # the lease that a machine holds while it restarts services
 RENEWAL: Final = "watchword/acme"  # the lease that a machine holds while it orders certificates for browsers
 # By the table with the host name: the secret that an agent may replace by a certificate, and that of the ACME account.
@@ -52,9 +55,15 @@ EDITABLE_KINDS: Final = {
     "oidc": ("oidc", "redirect_uris"),
     "saml": ("saml", "acs_urls"),
     "plugin": ("plugins", "networks"),
+    "entra": ("entra", "tenant_id"),
+    "ldap": ("ldap", "addresses"),
 }
+KINDS_WITH_SECRET: Final = ("radius", "oidc", "plugin")  # only these can be written without Details
+KINDS_WITH_FIXED_PEERS: Final = ("oidc", "saml", "entra")  # their peers receive signed proofs of sign-ins
+KINDS_WITHOUT_REMOVAL: Final = ("saml", "entra")  # a console would destroy the key, or make room for another tenant
 WEB_KINDS: Final = ("oidc", "saml")  # they have a `first_factor`
 
+Options = dict[str, str | bool | list[str]]  # a table that the cluster writes, in order
 Parts = tuple[bytes, ...]  # the SHA-256 digests of a content's parts, in order
 
 
@@ -131,30 +140,50 @@ class Application(Record, frozen=True):
 
     kind: str
     peers: tuple[str, ...]
-    checks_passwords: bool = False  # the site's directory does; only for RADIUS, or with WebOptions
+    checks_passwords: bool = False  # the site's directory does; only for RADIUS, or in WEB_KINDS with Details
 
 
-class WebOptions(Record, frozen=True):
-    """What the console may also write of an application in WEB_KINDS. With these, it writes `first_factor`."""
+class Details(Record, frozen=True):
+    """What the console may also write of an application. With these, it writes `first_factor` for WEB_KINDS."""
 
     entity_ids: tuple[str, ...] = ()  # SAML only
     permanent_subject: bool = False  # OpenID Connect only
+    display_name: str = ""
+    groups: tuple[str, ...] = ()  # WEB_KINDS only
+    application_id: str = ""  # Entra ID only
+    service_accounts: tuple[str, ...] = ()  # LDAP only
 
 
-def options_of(name: str, application: Application, web: WebOptions | None = None) -> dict[str, str | list[str]]:
-    """The table that the cluster writes for an application, in order."""
-    kind = application.kind
-    options: dict[str, str | list[str]] = {"kind": kind, EDITABLE_KINDS[kind][1]: [*application.peers]}
-    options |= {"entity_ids": [*web.entity_ids]} if web and kind == "saml" else {"secret": f"secret:{name}"}
-    if web is None:
-        return options | {"password": "ldap"} if application.checks_passwords else options
-    options["first_factor"] = "directory" if application.checks_passwords else "application"
-    return options | {"subject": "permanent_id"} if web.permanent_subject and kind == "oidc" else options
+def display_option(kind: str) -> str:
+    """The option with the name that users and the audit trail see."""
+    return "name" if kind in WEB_KINDS else "application"
+
+
+def options_of(name: str, application: Application, details: Details | None = None) -> Options:
+    """The table that the cluster writes for an application."""
+    kind, given = application.kind, details or Details()
+    first_factor = "directory" if application.checks_passwords else "application"
+    options: Options = {
+        "kind": kind,
+        display_option(kind): given.display_name,
+        EDITABLE_KINDS[kind][1]: "".join(application.peers) if kind == "entra" else [*application.peers],
+        "entity_ids": [*given.entity_ids],
+        "secret": kind in KINDS_WITH_SECRET and f"secret:{name}",
+        "password": kind not in WEB_KINDS and application.checks_passwords and "ldap",
+        "first_factor": kind in WEB_KINDS and details is not None and first_factor,
+        "subject": kind == "oidc" and given.permanent_subject and "permanent_id",
+        "groups": [*given.groups],
+        "client_id": kind == "entra" and name,
+        "application_id": given.application_id,
+        "checked_service_accounts": [*given.service_accounts],  # the proxy exempts no user who is listed here
+    }
+    options = {option: value for option, value in options.items() if value}
+    return options | {"referrals": False} if kind == "ldap" else options  # a referral would bypass the proxy
 
 
 def secret_of(name: str, kind: str) -> str:
-    """The name of the secret that is generated and deleted with an editable application."""
-    return saml_key_of(name) if kind == "saml" else name
+    """The name of the secret that is generated and deleted with an editable application; empty if it has none."""
+    return saml_key_of(name) if kind == "saml" else name if kind in KINDS_WITH_SECRET else ""
 
 
 class Editable(Record, frozen=True):
@@ -177,6 +206,37 @@ class Offer(Record, frozen=True):
     directory: tuple[str, ...] | None  # the further secrets with which it checks passwords; None if it can't
 
 
+class Branding(Record, frozen=True):
+    """What the console may write of `[organization]`, besides the logo. The fields are named like the options."""
+
+    name: str = ""
+    contact: str = ""
+    accent_color: str = ""
+    logo_has_name: bool = False
+
+
+class Organization(Record, frozen=True):
+    """Where `[organization]` is in the site file, as in `Editable`. Both numbers are 0 if the file doesn't have it."""
+
+    start: int = 0
+    end: int = 0
+    logo: str = ""  # the name of its secret
+    help_url: str = ""
+
+
+class IndexExtension(Record, frozen=True):
+    """The part of an ApplicationIndex that came with command version 8.
+
+    `details` are those of editable applications. `groups` are what the certificate has listed, for any application.
+    """
+
+    details: dict[str, Details] = {}  # noqa: RUF012 - msgspec copies it
+    groups: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    ldap_addresses: tuple[str, ...] = ()  # of applications that are not editable
+    removed: tuple[str, ...] = ()  # by a console, which can't give these names other return URLs
+    organization: Organization | None = None  # None if the console can't write it
+
+
 class ApplicationIndex(Record, frozen=True):
     """What the console may do with the applications of the present revision. It comes from an operator's certificate.
 
@@ -188,6 +248,12 @@ class ApplicationIndex(Record, frozen=True):
     uses: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
     names: tuple[str, ...] = ()
     addresses: tuple[str, ...] = ()  # of RADIUS clients
+    extension: IndexExtension | None = None
+
+    @property
+    def extended(self) -> IndexExtension:
+        """The extension. An index from before it has no applications with details, and offers no branding."""
+        return self.extension or IndexExtension()
 
 
 class Drill(Record, frozen=True):
@@ -281,7 +347,7 @@ SECRETS: Final = Table("site_secrets", Secret)
 KEPT_SECRETS: Final = Table("site_kept_secrets", Secret)  # see the module `kept`
 CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the key SINGLE
 APPLICATION_GROUPS: Final = Table("application_groups", tuple[str, ...])  # at most one record, under the key SINGLE
-APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex)  # at most one record, under the key SINGLE
+APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex, later_fields=1)  # at most one, under SINGLE
 LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
 LAST_OFFSITE_DRILL: Final = Table("last_offsite_drill", OffsiteDrill)  # at most one record, under the key SINGLE
 MACHINES: Final = Table("machines", Machine, unpacked=True)

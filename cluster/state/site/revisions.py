@@ -116,6 +116,8 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
         wanted = _wanted.decode(contents.content_of(transaction, command.needs))
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
+    if wanted.applications.extension is not None and context.command_version < GUARDED_SINCE:
+        raise Refused(Code.INVALID_ARGUMENT, "needs")  # as older nodes do, which don't know the field
     was_shared = console_origin.is_shared(transaction)
     _write_needs(transaction, wanted, context)
     events = _take_facts(transaction, context)
@@ -142,12 +144,17 @@ def _take_facts(transaction: Transaction, context: Context) -> list[Event]:
         transaction.write(CONSOLE_URL, SINGLE, facts.console_url)
     else:
         transaction.delete(CONSOLE_URL, SINGLE)
-    if facts.groups:
-        transaction.write(APPLICATION_GROUPS, SINGLE, facts.groups)
-    else:
-        transaction.delete(APPLICATION_GROUPS, SINGLE)
+    write_groups(transaction, facts.groups)
     removed = [context.change("destination_removed", each) for each in facts.removed]
     return removed + [context.change("destination_added", each) for each in facts.added]
+
+
+def write_groups(transaction: Transaction, groups: tuple[str, ...]) -> None:
+    """Store the groups that applications list, so that the directory connectors read their members."""
+    if groups:
+        transaction.write(APPLICATION_GROUPS, SINGLE, groups)
+    else:
+        transaction.delete(APPLICATION_GROUPS, SINGLE)
 
 
 def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex, context: Context) -> int:

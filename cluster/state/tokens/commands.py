@@ -97,6 +97,14 @@ class PutToken(AddUsedToken, frozen=True):
     serial: str = ""
 
 
+class ImportToken(PutToken, frozen=True):
+    """PutToken for the console. Its sender knows the token's secret, which outlasts the session."""
+
+    KIND = 781
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.FACTORS)
+
+
 class AssignToken(Command, frozen=True):
     """Gives an unassigned token to a user."""
 

@@ -84,6 +84,12 @@ def was_deleted(reads: Reads, name: str, other_names: Sequence[str]) -> bool:
     return any(reads.packed(FORMER_USERS, each) is not None for each in keys)
 
 
+def may_be_user(reads: Reads, name: str, directory_id: str = "", other_names: Sequence[str] = ()) -> bool:
+    """Whether a directory account may be that of a present or deleted user."""
+    match = resolve(reads, name, directory_id, other_names).match
+    return match is not Match.NOBODY or was_deleted(reads, name, other_names)
+
+
 def check_new_name(reads: Reads, name: str, context: Context, directory_id: str = "", former: str = "") -> None:
     """Refuse to give a user another spelling of an existing user's name. `former` is the name before a rename.
 
