@@ -21,18 +21,19 @@ from watchword.version import __version__
 
 HELP = """Watchword: multi-factor authentication on your own servers.
 
-For help on a command, add -h or run `watchword help COMMAND`.
+\b
+First steps:
+  watchword up                 try it: start a demo on this machine
+  watchword user add alice     add a user, in a second terminal
+  watchword token add alice    scan the QR code with a phone
+  watchword verify alice       type the code that the phone shows
+  watchword setup              install it for production, as root
 
-Exit codes: 0 success, or accepted; 1 rejected, or refused by the cluster; 2 usage error, or permission denied;
-3 no response from the cluster; 4 unexpected error.
+For help on a command, add -h or run `watchword help COMMAND`.
 """
 
-FIRST_STEPS = """\b
-First steps:
-  watchword up                            start a cluster on this machine
-  watchword user add alice                in a second terminal
-  watchword token add alice               scan the QR code with a phone
-  watchword verify alice                  type the code that the phone shows"""
+EXIT_CODES = """Exit codes: 0 success, or accepted; 1 rejected, or refused by the cluster; 2 usage error, or permission
+denied; 3 no response from the cluster; 4 unexpected error."""
 
 # The garbage collector's threshold. With Python's default, collections during imports took a tenth of the run time of a
 # short command.
@@ -44,7 +45,8 @@ OTHER_WORDS: Final = {
     **dict.fromkeys(("remove", "rm", "del"), ("delete", "revoke", "remove")),
     **dict.fromkeys(("new", "create"), ("add", "create", "new")),
     **dict.fromkeys(("edit", "change", "modify", "update"), ("set",)),
-    **dict.fromkeys(("find", "ls"), ("list", "search")),
+    **dict.fromkeys(("find", "ls", "search"), ("list", "search")),
+    **dict.fromkeys(("log", "logs", "audit"), ("events",)),
     "lock": ("block",),
 }
 OWN: Final = {"help", "version"}
@@ -101,13 +103,14 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 
 # In the order in which help lists the commands.
 SECTIONS: Final = {
-    "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export", "report", "mail", "phones", "directory"),
-    "Cluster": ("status", "acknowledge", "events", "settings", "client", "api-key", "key", "authority", "lease"),
-    "Site": ("site", "application", "rules", "secret", "alerts", "machine", "agent"),
-    "Machines": ("setup", "join", "restart", "leave"),
-    "Nodes": ("up", "init", "node", "serve", "container", "config", "diagnose"),
+    "Install": ("up", "setup", "join", "machine", "restart", "leave"),
+    "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export"),
+    "Configure": ("application", "rules", "settings", "site", "secret", "directory", "mail", "phones"),
+    "Monitor": ("status", "acknowledge", "alerts", "events", "report"),
     "Backup and restore": ("backup", "archive", "restore", "drill", "kit", "failover", "rejoin"),
-    "Services": ("connector", "radius", "ldap", "web"),
+    "Keys and certificates": ("api-key", "client", "key", "authority"),
+    "Advanced: single nodes (`setup` and `join` manage them for you)": ("init", "node", "config", "diagnose", "lease"),
+    "Advanced: programs that run as services": ("serve", "agent", "container", "connector", "radius", "ldap", "web"),
     "Help": ("help", "version", "support-bundle"),
 }
 
@@ -130,7 +133,7 @@ def application(words: Collection[str] = ()) -> typer.Typer:
     app = typer.Typer(
         name="watchword",
         help=HELP,
-        epilog=FIRST_STEPS,
+        epilog=EXIT_CODES,
         cls=Commands,
         rich_markup_mode=None,
         context_settings={"help_option_names": HELP_OPTIONS},
@@ -208,11 +211,12 @@ def wrong_use(error: TyperException) -> tuple[str, str]:
 
 
 def commands_like(message: str, context: Any) -> list[str]:
-    """Suggest commands for an unknown one: synonyms first, then similar spellings."""
+    """Suggest commands for an unknown one: synonyms first, then those that it abbreviates, then similar spellings."""
     found = re.match(r"No such command '([a-z-]+)'", message)
     known = getattr(context and context.command, "commands", ())
     same = [each for each in OTHER_WORDS.get(found[1] if found else "", ()) if each in known]
-    return same or re.findall(r"Did you mean '([a-z-]+)'", message)
+    longer = sorted(each for each in known if found and each.startswith(found[1].removesuffix("s") or found[1]))
+    return same or longer or re.findall(r"Did you mean '([a-z-]+)'", message)
 
 
 def too_many_arguments(context: Any) -> str:

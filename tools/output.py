@@ -178,6 +178,14 @@ def wrapped(line: str, stream: TextIO | None) -> str:
     return "\n".join([*lines, f"  {command}"] if command else lines)
 
 
+def indented(text: str) -> list[str]:
+    """Indent a sentence, and word-wrap it on a terminal. `wrapped` would take it for a command."""
+    if not is_terminal():
+        return [f"  {text}"]
+    width = terminal_width(sys.stdout)
+    return textwrap.wrap(f"  {text}", width, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False)
+
+
 def terminal_width(stream: TextIO) -> int:
     """In columns: $COLUMNS, otherwise what the terminal reports, otherwise 80."""
     if (given := os.environ.get("COLUMNS", "")).isdecimal() and int(given) > 0:

@@ -1,14 +1,20 @@
 """Everyday checks take their options and secrets from the site file, through this machine's agent."""
 
 import asyncio
+import io
 import json
 from contextlib import closing
+from functools import partial
 
 import pytest
 
+from agent import plans
+from agent.directory import profile_path
 from agent.enrollment import enroll
 from cluster.state.rules import revisions
-from frontends.entra import checks
+from frontends.entra import checks, graph
+from frontends.entra.service import DISCOVERY
+from frontends.site.machine_options import MachineOptions
 from tests.connectors.directory import openldap
 from tests.connectors.directory.servers import ldif
 from tests.connectors.directory.test_directories import GROUPS, PEOPLE, entry
@@ -17,9 +23,13 @@ from tests.services.certificates import Authority
 from tests.setup.hosts import FolderHost
 from tests.setup.test_mistakes import relay  # noqa: F401 - a fixture
 from tests.web.entra import CLIENT, TENANT
+from tests.web.graph import SECRET, Graph
 from tools import host as hosts
 from tools.main import run
 from tools.site import changes
+from tools.web import entra_bindings
+from watchword.client import Client
+from watchword.profile import load_profile
 
 ENTRIES = [
     *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
@@ -117,6 +127,37 @@ server = {{host = "127.0.0.1", port = {relay[0].partition(":")[2]}, tls = "none"
     foreign.with_suffix(".ca").write_bytes(Authority().certificate_pem)
     code = await asyncio.to_thread(run, ["mail", "preview", "--profile", str(foreign)])
     assert code == 2, "the agent of another cluster was used"
+
+
+async def test_entra_accounts_are_bound_in_the_sites_secret(org, capsys, monkeypatch):
+    async def bind(user):
+        await org.operator.add_user(user)
+        microsoft = Graph(f"https://mfa.example.org{DISCOVERY}", accounts={user: ""})
+        monkeypatch.setattr(graph, "connected", partial(graph.connected, transport=microsoft.transport()))
+        monkeypatch.setattr("sys.stdin", io.StringIO(f"{SECRET}\n"))
+        return await org.command("web", "entra", "people", "--application", "an id", "--bind")
+
+    async def taken(*_):  # no agent runs
+        pass
+
+    monkeypatch.setattr(changes, "taken", taken)
+    site = f"""
+web.address = "https://mfa.example.org"
+[applications.entra]
+kind = "entra"
+tenant_id = "{TENANT}"
+client_id = "{CLIENT}"
+"""
+    option = f'people_file = "secret:{entra_bindings.NEW_SECRET}"'
+    await changes.activate(org.operator, site, 0)
+    assert await bind("ida@example.org") == 0
+    assert option in capsys.readouterr().err
+    assert await bind("jan@example.org") == 1, "a secret with unknown contents was replaced"
+    await changes.activate(org.operator, site + option, 1)
+    assert await bind("kim@example.org") == 0
+    async with Client(load_profile(profile_path(hosts.this_host().agent))) as agent:
+        delivered = str(plans.plans_of(await agent.deliver_site(), MachineOptions(), hosts.this_host().agent)[0].files)
+    assert [name for name in ("ida", "jan", "kim") if f"{TENANT},id-{name}@" in delivered] == ["ida", "kim"]
 
 
 async def test_new_rules_do_not_wait_for_a_removed_directory(org, slapd):

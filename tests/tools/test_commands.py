@@ -505,3 +505,11 @@ def test_a_new_token_is_time_based_by_default(watchword: Run, node: FakeNode) ->
     node.answers["AddToken"] = [administration.AddTokenResponse(token_id="t1", uri="otpauth://totp/alice?secret=AA")]
     assert watchword("token", "add", "alice", "--json")[0] == 0
     assert node.asked("AddToken")[0].type == administration.TOKEN_TYPE_TOTP
+
+
+def test_deleting_an_unknown_user_asks_nothing(watchword: Run, node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    node.answers["GetUser"] = [CallError(ErrorKind.NO_SUCH_USER)]
+    for module in ("tools.prompt", "tools.users.users"):
+        monkeypatch.setattr(f"{module}.is_interactive", lambda: True)
+    code, _, err = watchword("user", "delete", "zoe", stdin="n\n")
+    assert (code, "there is no user zoe" in err, "[y/N]" in err) == (1, True, False)

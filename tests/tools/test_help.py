@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from tests.tools.test_process import watchword
+from tools.main import run
 from watchword.version import __version__
 
 
@@ -33,6 +34,17 @@ def test_it_helps(arguments: tuple[str, ...], words: tuple[str, ...]) -> None:
     assert (done.returncode, done.stderr) == (0, "")
     for each in words:
         assert each in done.stdout
+
+
+def test_the_help_begins_with_the_first_steps(capsys: pytest.CaptureFixture[str]) -> None:
+    run(["--help"])
+    assert "  First steps:" in capsys.readouterr().out.splitlines()[:5]
+
+
+@pytest.mark.parametrize(("typed", "meant"), [("app", "application"), ("logs", "events"), ("user search", "list")])
+def test_a_command_is_suggested(typed: str, meant: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(typed.split()) == 2
+    assert f"did you mean {meant}?" in capsys.readouterr().err
 
 
 def test_a_program_without_a_command_gets_an_error_and_no_help() -> None:

@@ -22,8 +22,9 @@ LINES = 20
 LIMIT = 100
 LIMIT_MAX = 10_000
 COLUMNS = ("TIME", "INDEX", "KIND", "DECISION", "REASON", "USER", "SUBJECT", "TOKEN", "BY", "APPLICATION", "ADDRESS")
-SHORT = ("TIME", "EVENT", "USER", "DETAILS", "BY")
+SHORT = ("TIME", "EVENT", "USER", "DETAILS", "SOURCE")
 LONG_ID = re.compile(r"\b([0-9a-f]{8})[0-9a-f]{16,}\b")
+SEVERAL_SERVICES = re.compile(r"\bservice/(\w+\+)[\w+]+")
 CHAIN = re.compile(r"[0-9a-fA-F]{64}")
 WIDE = 160  # the terminal width at which all columns usually fit
 
@@ -290,10 +291,14 @@ def event_row(document: dict[str, Any]) -> tuple[str, ...]:
 
 
 def short_row(document: dict[str, Any]) -> tuple[str, ...]:
-    """Format an event for 80 columns: kind and reason are merged, the IP address replaces the subject, IDs are cut."""
-    time, _, kind, _, reason, whom, subject, _, client, _, address = event_row(document)
+    """Format an event for 80 columns: kind and reason are merged, the IP address replaces the subject, IDs are cut.
+
+    The source of a sign-in is its application, and that of a change is its client.
+    """
+    time, _, kind, decision, reason, whom, subject, _, client, application, address = event_row(document)
     details = address or subject
-    return time, f"{kind} {reason}".rstrip(), whom, *(LONG_ID.sub(r"\1…", each) for each in (details, client))
+    source = application if decision and application else SEVERAL_SERVICES.sub(r"\1…", client)
+    return time, f"{kind} {reason}".rstrip(), whom, *(LONG_ID.sub(r"\1…", each) for each in (details, source))
 
 
 def line_of(document: dict[str, Any]) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from tools.generate_reference.commands import SHARED, command_contexts
-from tools.main import HELP
+from tools.main import EXIT_CODES, HELP
 from watchword.version import __version__
 
 
@@ -17,6 +17,7 @@ def manual_page() -> str:
         ".SH SYNOPSIS\n.B watchword\n.I COMMAND\n.RI [ OPTIONS ]",
         ".SH DESCRIPTION",
         *_paragraphs(HELP),
+        *_paragraphs(EXIT_CODES),
         ".SH OPTIONS\nAll commands take these options.",
         *_parameters(contexts[0].find_root(), shared=True),
         ".SH COMMANDS",

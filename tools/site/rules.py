@@ -232,7 +232,7 @@ async def explain(
 ) -> ExitCode:
     """Show which rule decides a user's sign-in.
 
-    It assumes a correct password, and also shows why the other rules don't decide, and which facts are unknown.
+    Each rule is listed with the reason why it does or doesn't apply. The result assumes that the password is correct.
 
     With --json: {"action", "rule", "revision", "outcome", "methods", "remember_ms", "locked_until_ms", "groups",
     "rules": [{"name", "hit", "missed", "unknown", "schedule", "report_only"}]}; "rule" is null if none matches

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from connectors.directory.run_state import Memory
 from connectors.directory.users import Problem, UserDetails
-from tools.output import ExitCode
+from tools.output import ExitCode, indented
 from tools.session import Session
 from tools.times import moment
 
@@ -61,7 +61,7 @@ def problem_lines(problems: list[dict[str, str]], count: int) -> list[str]:
         return []
     lines = [f"problems ({count}):"]
     for each in problems[:SHOWN_MAX]:  # a connector of a later release may know more troubles
-        lines.append(f"  {each['who']}: {TROUBLES.get(each['trouble'], each['trouble'])} {each['where']}".rstrip())
+        lines += indented(f"{each['who']}: {TROUBLES.get(each['trouble'], each['trouble'])} {each['where']}".rstrip())
     return [*lines, *(["  …"] if count > SHOWN_MAX else [])]
 
 
@@ -215,10 +215,11 @@ def print_explanation(session: Session, explained: "Explanation") -> ExitCode:
     lines = [] if accounts else ["The directory has no user with this name, or Watchword's account can't read it."]
     for each in accounts:
         lines += [f"{each['user_id']} ({each['entry']})", f"  in the directory: {_IN_DIRECTORY[each['enabled']]}"]
-        lines += [f"  item {item['name']}: {_RESULTS[item['result']]}" for item in each["items"]]
+        for item in each["items"]:
+            lines += indented(f"item {item['name']}: {_RESULTS[item['result']]}")
         lines.append(f"  in Watchword: {each['in_cluster'].replace('missing', 'not synchronized')}")
         if each["overrides"]:
-            lines.append(f"  set by an operator, and not synchronized: {', '.join(each['overrides'])}")
+            lines += indented(f"set by an operator, and not synchronized: {', '.join(each['overrides'])}")
         lines.append(f"  next run: {each['next'] or 'no change'}")
         lines += problem_lines(each["problems"], len(each["problems"]))
     if explained.needs_approval:

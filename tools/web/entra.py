@@ -1,7 +1,5 @@
 """`watchword web entra`: the values to configure in Microsoft Entra ID, and the registration of users there."""
 
-import csv
-import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -23,6 +21,7 @@ from tools.session import (
     paragraphs,
 )
 from tools.site.local import options_file
+from tools.web import entra_bindings
 from watchword.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
@@ -131,9 +130,7 @@ async def people(
     ],
     config: InsteadOfSiteOption = None,
     register: Annotated[bool, typer.Option("--register", help="Register users who are not yet registered.")] = False,
-    bind: Annotated[
-        bool, typer.Option("--bind", help="Write the accounts that were found into `people_file`.")
-    ] = False,
+    bind: Annotated[bool, typer.Option("--bind", help="Add the accounts that were found to `people_file`.")] = False,
 ) -> ExitCode:
     """List and register users in Microsoft Entra ID.
 
@@ -150,9 +147,7 @@ async def people(
     from frontends.entra.service import DISCOVERY
 
     web, options, access = await loaded(session, config)
-    if bind and config is None:
-        raise InvalidArgument("--bind writes a file beside the configuration", advice="add --config FILE")
-    if bind and not options.people_file:
+    if bind and config and not options.people_file:
         raise InvalidArgument("the table [entra] has no people_file", advice='add people_file = "people.csv"')
     secret = read_secret("client secret")
     async with session.client() as client:
@@ -177,7 +172,9 @@ async def people(
                     REGISTERED if status < 300 else UNKNOWN if status in BUSY or status >= 500 else REFUSED
                 )
     if bind and config:
-        write_users(config.absolute().parent / options.people_file, options.tenant_id, found)
+        entra_bindings.write_file(config.absolute().parent / options.people_file, options.tenant_id, found)
+    elif bind:
+        await entra_bindings.store_in_site(session, options.tenant_id, found)
     print_users(session.output, found, states, method)
     return ExitCode.REJECTED if {REFUSED, UNKNOWN}.intersection(states.values()) else ExitCode.OK
 
@@ -210,19 +207,3 @@ def print_users(
     output.table(COLUMNS, rows, empty="the cluster has no users")
     if not method.is_enabled:
         output.note(f"the method {method.name} is not enabled at Microsoft yet")
-
-
-def write_users(path: Path, tenant: str, found: "Mapping[str, Account | None]") -> None:
-    """Write bindings for the accounts that were found. Existing rows, such as those for guests, are kept."""
-    from frontends.entra.users import HEADER, read_bindings
-
-    new = {(tenant.lower(), account.id.lower()): user for user, account in found.items() if account is not None}
-    kept = read_bindings(path) if path.exists() else {}
-    making = path.with_name(f"{path.name}.making")
-    with making.open("w", encoding="utf-8", newline="") as file:
-        writer = csv.writer(file, lineterminator="\n")
-        writer.writerow(HEADER)
-        writer.writerows((*account, user) for account, user in sorted({**new, **kept}.items()))
-        file.flush()
-        os.fsync(file.fileno())
-    making.replace(path)
