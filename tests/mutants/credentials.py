@@ -303,4 +303,11 @@ CREDENTIALS = (
         "portal_limits.py::test_guessing_across_users_ends_with_the_budget",
         "failure_budget_exhausted",
     ),
+    Mutant(
+        "send_one_notice_for_any_session",
+        "only an enrollment adds methods without a notice for each",
+        editing(own_rights.announces, "session.proof is Proof.LINK", "True"),
+        Test("tests/services/test_self_service.py::test_an_enrollment_sends_one_notice_and_hides_no_other_change"),
+        "a change was not reported",
+    ),
 )

@@ -15,6 +15,7 @@ from cluster.services.tokens.passkeys import approval_challenge
 from cluster.state.core.results import Event, Reason
 from cluster.state.settings.records import Settings
 from tests.app_phone import APPROVE, DECLINE, NOT_ME, Phone
+from tests.services import test_self_service
 from tests.services.direct_node import DirectNode, first_state
 from tests.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import (
@@ -416,6 +417,19 @@ async def test_an_approval_opens_the_portal_where_users_activate_further_phones(
     own = await people.ask(portal.GetSelf, self_service_pb2.GetSelfRequest, session=opened.session)
     assert [(each.name, each.HasField("app")) for each in own.devices] == [("", True), ("second", True)]
     assert own.may.app
+
+
+async def test_apps_of_one_enrollment_get_one_notice(people: People, server: RunningServer, node: DirectNode) -> None:
+    own = test_self_service.People(server, node)
+    own.requests = 1_000  # so that the two use different request IDs
+    await own.add("ida", mail="ida@example.org")
+    session = await own.press((await own.mails())[-1].link_secret, bytes(16))
+    for expected in (["app"], []):
+        issued = await own.ask(
+            own.portal.IssueOwnActivation, self_service_pb2.IssueOwnActivationRequest, session=session
+        )
+        await Phone(ORIGIN).activate(people, issued.activation.code, "")
+        assert [each.device_kind for each in await own.mails()] == expected
 
 
 def test_the_signed_challenge_is_the_one_that_pages_compute() -> None:

@@ -175,7 +175,26 @@ async def test_from_the_mail_to_a_working_app(people: People) -> None:
         ("My phone", portal.DEVICE_TYPE_APP, True)
     ]
     assert (own.recovery_codes, len(codes.codes)) == (10, 10)
-    assert [each.changed[0] for each in await people.mails()] == ["device", "recovery_codes"]
+    assert [each.changed[0] for each in await people.mails()] == ["device"]
+
+
+async def test_an_enrollment_sends_one_notice_and_hides_no_other_change(people: People) -> None:
+    async def notices() -> list[str]:
+        return sorted(each.device_change or each.changed[0] for each in await people.mails())
+
+    session, otp = await enrolled(people)
+    assert await notices() == ["added"], "the first notice must not wait"
+    await people.add_app(session, "Tablet")
+    assert await notices() == []
+    tablet = next(each.token_id for each in (await people.own(session)).devices if each.name == "Tablet")
+    await people.ask(people.portal.RemoveDevice, portal.RemoveDeviceRequest, session=session, token_id=tablet)
+    assert await notices() == ["removed"]
+    people.pass_time(30)
+    other = (await people.open(user_id="anna", passcode=people.code(otp))).session
+    await people.add_app(other)
+    await people.add_app(other)
+    await people.ask(people.portal.IssueOwnRecoveryCodes, portal.IssueOwnRecoveryCodesRequest, session=other)
+    assert await notices() == ["added", "added", "recovery_codes"], "a change was not reported"
 
 
 async def test_a_session_ends_after_fifteen_minutes_or_at_once(people: People) -> None:
@@ -322,6 +341,7 @@ async def test_a_new_number_counts_after_its_text_was_read(people: People, serve
         "…4711",
         [people_pb2.METHOD_OATH_TOKEN, people_pb2.METHOD_TEXT_MESSAGE],
     )
+    assert [each.changed[0] for each in await people.mails()] == ["device"], "one enrollment sends one notice"
     set_own = {"session": session, "method": people_pb2.METHOD_TEXT_MESSAGE, "language": "fr"}
     await people.ask(people.portal.SetOwnPerson, portal.SetOwnPersonRequest, **set_own)
     own = await people.own(session)

@@ -106,11 +106,17 @@ def issue_activation(transaction: Transaction, command: IssueActivation, context
 def issue_own_activation(transaction: Transaction, command: IssueOwnActivation, context: Context) -> Result:
     session = own_rights.check(transaction, command.session, "devices", context)
     added_with = provenance.of_session(transaction, session)
-    return _issued(transaction, session.user_id, device_trust.added_by(context, session), context, added_with)
+    key = command.session if context.command_version >= own_rights.ONE_NOTICE_SINCE else b""
+    return _issued(transaction, session.user_id, device_trust.added_by(context, session), context, added_with, key)
 
 
 def _issued(
-    transaction: Transaction, user_id: str, added_by: AddedBy, context: Context, added_with: Proofs = ()
+    transaction: Transaction,
+    user_id: str,
+    added_by: AddedBy,
+    context: Context,
+    added_with: Proofs = (),
+    session: bytes = b"",
 ) -> Result:
     if len(context.generated) != expiring.DIGEST_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
@@ -124,7 +130,9 @@ def _issued(
         raise Refused(Code.FAILED_PRECONDITION, "activations_max")
     until_ms = context.now_ms + ACTIVATION_MS
     key = expiring.minute_after(until_ms) + context.generated
-    transaction.write(ACTIVATIONS, key, Activation(user_id, until_ms, added_by=added_by, added_with=added_with))
+    transaction.write(
+        ACTIVATIONS, key, Activation(user_id, until_ms, added_by=added_by, added_with=added_with, session=session)
+    )
     own = sessions.access_of(transaction, user_id)
     kept = (*own.activations, key)
     for each in kept[:-ACTIVATIONS_OF_A_USER_MAX]:
@@ -183,7 +191,7 @@ def activate(transaction: Transaction, command: Activate, context: Context) -> R
     )
     transaction.write(APP_DEVICES, token_id.encode(), device)
     transaction.write(ACTIVATIONS, key, replace(activation, device=token_id))
-    return own_rights.added(transaction, activation.user_id, token_id, "token_added", context)
+    return own_rights.added(transaction, activation.user_id, token_id, "token_added", context, activation.session)
 
 
 # Visits

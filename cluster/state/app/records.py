@@ -41,6 +41,7 @@ class Activation(Record, frozen=True):
     device: str = ""  # the token id of the device that used the code
     added_by: AddedBy = AddedBy.UNKNOWN  # this and the next field are what the device will record
     added_with: Proofs = ()
+    session: bytes = b""  # since command version 8: the key of the portal session that asked for the code
 
 
 class Answer(IntEnum):
@@ -73,5 +74,5 @@ def is_listed(address: str, services: str) -> bool:
 APP_DEVICES: Final = Table("app_devices", AppDevice)  # by token id
 STORE_APP_KEY: Final = Table("store_app_key", bytes)  # at most one, under SINGLE: see `store_app`
 ACTIVATIONS: Final = Table(
-    "activations", Activation, later_fields=2, in_order=True
+    "activations", Activation, later_fields=3, in_order=True
 )  # by expiry minute and `app_devices.digest_of`

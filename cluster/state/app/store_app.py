@@ -72,7 +72,7 @@ def enroll(transaction: Transaction, command: EnrollStoreApp, context: Context) 
     give(transaction, activation.user_id, token_id, token, context, activation.added_by)
     transaction.write(APP_DEVICES, token_id.encode(), AppDevice(_NO_VISIT, b"", context.now_ms))
     transaction.write(ACTIVATIONS, key, replace(activation, device=token_id))
-    return own_rights.added(transaction, activation.user_id, token_id, "token_added", context)
+    return own_rights.added(transaction, activation.user_id, token_id, "token_added", context, activation.session)
 
 
 @handles(AnswerByKey)

@@ -69,7 +69,8 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
     if facts.recent:
         raise Refused(Code.FAILED_PRECONDITION, "new_pin")
     pins.write(transaction, session.user_id, facts.hash, context, must_change=False)
-    told = own_rights.tell(transaction, session.user_id, "pin", context)
+    is_known = is_first and session.announced
+    told = () if is_known else own_rights.tell(transaction, session.user_id, "pin", context)
     return Result(Code.OK, Reason.ACCEPTED, events=(context.event("pin_changed", session.user_id), *told))
 
 
@@ -141,7 +142,9 @@ def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, contex
     is_only_method = not details.method and not working_factors.has_device(transaction, session.user_id.encode())
     if is_only_method and context.is_strict:
         values["method"] = challenge.method  # otherwise sign-ins would ask for a code that the user can't have
-    changed = user_details.change_own(transaction, session.user_id, values, context)
+    is_addition = not getattr(details, own.tested_field) and challenge.phone.number not in details.phones
+    is_known = is_addition and not own_rights.announces(transaction, command.session, context)
+    changed = user_details.change_own(transaction, session.user_id, values, context, is_known=is_known)
     key, number = session.user_id.encode(), challenge.phone.number
     if number not in details.phones_at(context.now_ms) or number in provenance.listed(transaction, key):
         provenance.record(transaction, key, number, provenance.of_session(transaction, session))

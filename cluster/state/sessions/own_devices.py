@@ -62,7 +62,7 @@ def confirm_own_app(transaction: Transaction, command: ConfirmOwnApp, context: C
     used = code_search.used(token, outcome.position, context.now_ms)
     confirmed = replace(used, status=TokenStatus.ACTIVE, name=name, added_by=device_trust.added_by(context, session))
     transaction.write(TOKENS, command.token_id.encode(), confirmed)
-    return own_rights.added(transaction, session.user_id, command.token_id, "token_confirmed", context)
+    return own_rights.added(transaction, session.user_id, command.token_id, "token_confirmed", context, command.session)
 
 
 @handles(RenameDevice)
@@ -103,6 +103,8 @@ def issue_own_recovery_codes(transaction: Transaction, command: IssueOwnRecovery
         raise Refused(Code.FAILED_PRECONDITION, "no_factor")
     issued = issue_recovery_codes(transaction, IssueRecoveryCodes(session.user_id), context)
     provenance.record(transaction, session.user_id.encode(), RECOVERY_CODE, provenance.of_session(transaction, session))
+    if own_rights.is_announced(transaction, command.session):
+        return issued
     return replace(
         issued, events=(*issued.events, *own_rights.tell(transaction, session.user_id, "recovery_codes", context))
     )

@@ -2,13 +2,15 @@
 
 from typing import Final, Literal
 
+from msgspec.structs import replace
+
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.mail import outbox
 from cluster.state.sessions import links, sessions
-from cluster.state.sessions.records import DEVICE_NAME_BYTES_MAX, Proof, Session
+from cluster.state.sessions.records import DEVICE_NAME_BYTES_MAX, SESSIONS, Proof, Session
 from cluster.state.settings.records import OwnRules
 from cluster.state.sign_in import working_factors
 from cluster.state.tokens.records import TOKENS, TokenType
@@ -17,6 +19,7 @@ from cluster.state.users.records import NOBODY, USER_DETAILS
 Right = Literal["devices", "recovery_codes", "pin", "phones", "method"]
 # A user who enrolls with a link needs these rights, regardless of the self-service settings.
 _OF_ENROLLMENT: Final = frozenset({"devices", "recovery_codes", "pin"})
+ONE_NOTICE_SINCE: Final = 8  # the command version
 
 
 def needs_second_proof(session: Session, rules: OwnRules) -> bool:
@@ -56,12 +59,33 @@ def device_name(name: str) -> str:
     return name
 
 
-def added(transaction: Transaction, user_id: str, token_id: str, kind: str, context: Context) -> Result:
+def added(transaction: Transaction, user_id: str, token_id: str, kind: str, context: Context, session: bytes) -> Result:
     """Finish adding a working device: invalidate the emailed link, notify the user, and return the result."""
     links.end(transaction, user_id)
-    told = tell(transaction, user_id, "device", context, ("added", *described(transaction, token_id)))
+    device = ("added", *described(transaction, token_id))
+    told = tell(transaction, user_id, "device", context, device) if announces(transaction, session, context) else ()
     events = (context.event(kind, user_id, token_id), *told)
     return Result(Code.OK, Reason.ACCEPTED, token_id, events=events)
+
+
+def announces(transaction: Transaction, key: bytes, context: Context) -> bool:
+    """Whether a method that this session adds now gets a notice. Of the methods of an enrollment, only the first does.
+
+    That notice is not delayed. Removals, and whatever another session adds, always get their own.
+    """
+    if is_announced(transaction, key):
+        return False
+    session = transaction.read(SESSIONS, key)
+    if session is not None and session.proof is Proof.LINK and context.command_version >= ONE_NOTICE_SINCE:
+        is_sent = bool(context.rules.own.notices) and not outbox.is_full(transaction, session.user_id)
+        transaction.write(SESSIONS, key, replace(session, announced=is_sent))
+    return True
+
+
+def is_announced(reads: Reads, key: bytes) -> bool:
+    """Whether the session is an enrollment of which the user has been notified."""
+    session = reads.read(SESSIONS, key)
+    return session is not None and session.announced
 
 
 def described(reads: Reads, token_id: str) -> tuple[str, str]:

@@ -60,6 +60,7 @@ class Session(Record, frozen=True):
     by_unvouched_passkey: bool = False  # it was opened with a passkey that rules for passkeys refuse
     self_enrolled: bool = False  # its user is in SELF_ENROLLED
     added_with: Proofs = ()  # of the device that opened it: see `tokens.provenance`
+    announced: bool = False  # of a link: the user was notified of its first method, which covers the whole enrollment
 
 
 class Link(Record, frozen=True):
@@ -88,7 +89,7 @@ class OwnAccess(Record, frozen=True):
 
 
 SESSIONS: Final = Table(
-    "sessions", Session, later_fields=5, in_order=True
+    "sessions", Session, later_fields=6, in_order=True
 )  # in portals and the console, by `expiring.key_of`
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`

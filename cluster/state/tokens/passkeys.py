@@ -165,7 +165,7 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     assert user is not None, "the passkey was given to this user"
     handle = handle_of(transaction, session.user_id, user)
     transaction.write(USERS, session.user_id.encode(), replace(user, handle=handle))
-    return own_rights.added(transaction, session.user_id, token_id, "token_added", context)
+    return own_rights.added(transaction, session.user_id, token_id, "token_added", context, command.session)
 
 
 class Made(NamedTuple):

@@ -186,8 +186,9 @@ def _changed(
     before: UserDetails,
     *,
     own: bool = False,
+    is_known: bool = False,
 ) -> Result:
-    """Change an existing user. `own` means that the user makes the change in the portal."""
+    """Change an existing user. `own`: the user makes the change in the portal. `is_known`: it needs no notice."""
     key = command.user_id.encode()
     before = _taken_over(user, before, command)
     overrides = () if command.follow_source else before.overrides
@@ -218,7 +219,7 @@ def _changed(
         after = _with_delayed_phones(before, after, command, context)
     if after != before:
         always = (own and context.rules.own.notices) or _is_always_told(transaction, before, after, command, context)
-        but_at = after.mail if kind else ""
+        but_at = after.mail if kind or is_known else ""
         events.extend(_store(transaction, command.user_id, before, after, context, but_at=but_at, always=always))
     if kind:
         outbox.put(transaction, kind, command.user_id, after.mail, after.language, context, pin=pin)
@@ -265,13 +266,15 @@ def change_approved(
     return Result(Code.OK, events=_store(transaction, user_id, before, after, context, always=True))
 
 
-def change_own(transaction: Transaction, user_id: str, values: dict[str, Any], context: Context) -> Result:
+def change_own(
+    transaction: Transaction, user_id: str, values: dict[str, Any], context: Context, *, is_known: bool = False
+) -> Result:
     """Apply a user's own change from the portal. It overrides a connector as an operator's change does."""
     key = user_id.encode()
     user, before = transaction.read(USERS, key), transaction.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "a session belongs to a user"
     command = PutUser(user_id, Presence.EXISTING)
-    return _changed(transaction, command, context, values, user, before, own=True)
+    return _changed(transaction, command, context, values, user, before, own=True, is_known=is_known)
 
 
 def _with_delayed_phones(before: UserDetails, after: UserDetails, command: PutUser, context: Context) -> UserDetails:
