@@ -12,7 +12,7 @@ from watchword.profile import load_profile
 from watchword.reloading import on_reload, warn_before_expiry
 
 
-def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, kind: type[Client] = Client) -> Client:
+def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, prefer_leader: bool = False) -> Client:
     """Create a server's client of the cluster. Raises ProfileError or CredentialsError."""
 
     def read() -> Credentials:
@@ -24,7 +24,9 @@ def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, kind: ty
         warn_before_expiry(client, "profile", expiry_of(credentials.certificate), advice)
 
     credentials = read()
-    client = kind(load_profile(profile_file), timeout_s=timeout_s, credentials=credentials)
+    client = Client(
+        load_profile(profile_file), timeout_s=timeout_s, credentials=credentials, prefer_leader=prefer_leader
+    )
     use(client, credentials)
     on_reload(client, "profile", read, use)
     return client

@@ -63,6 +63,7 @@ from watchword.site_calls import SiteCalls
 from watchword.token_calls import TokenCalls
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import cluster_pb2 as cluster
+from watchword.v1.challenges_pb2 import BeginRequest
 from watchword.verification import Verification, name_of, text, verification_of, verify_request
 
 __all__ = ["AccessContext", "Challenge", "Client", "Requirement", "Verification", "name_of", "text", "verification_of"]
@@ -108,7 +109,7 @@ class Client(
     """A client of one cluster, for one event loop. Close it, or use it as a context manager.
 
     `timeout_s` limits a call including all its attempts, and is at most 30 s. All methods raise the errors of
-    `watchword.errors`.
+    `watchword.errors`. With `prefer_leader`, calls go to the leader if it is near and no PIN must be hashed.
 
     Methods that change something take a `request_id`, and generate a random one by default. To repeat a call after
     `Unavailable`, pass the same `request_id` both times.
@@ -121,6 +122,7 @@ class Client(
         timeout_s: float = TIMEOUT_S,
         credentials: Credentials | None = None,
         policy: FailoverPolicy | None = None,
+        prefer_leader: bool = False,
         monotonic: Callable[[], float] = time.monotonic,
         random: Callable[[], float] = _RANDOM.random,
         new_request_id: Callable[[], str] = lambda: secrets.token_hex(16),
@@ -149,7 +151,7 @@ class Client(
         # The endpoint that the next call tries first: random at the start, to spread clients over the nodes, then the
         # one that answered last, unless a nearer one serves.
         self._first = min(int(random() * len(self._endpoints)), len(self._endpoints) - 1)
-        self._nearness = Nearness(len(self._endpoints), self._status_at, self._first)
+        self._nearness = Nearness(len(self._endpoints), self._status_at, self._first, prefer_leader=prefer_leader)
 
     async def __aenter__(self) -> Self:
         return self
@@ -380,7 +382,9 @@ class Client(
             raise errors.InvalidArgument(f"the request is larger than {REQUEST_BYTES_MAX} bytes", advice="shorten it")
         deadline = self._monotonic() + min(self._timeout_s, timeout_s or self._timeout_s)
         policy = replace(self._policy, attempt_s_max=attempt_s_max) if attempt_s_max else self._policy
-        failover = Failover(policy, len(self._endpoints), self._nearness.choose(self._first), deadline, self._random)
+        usual = self._nearness.choose(self._first)
+        leader = None if isinstance(request, BeginRequest) and request.pin else self._nearness.leader
+        failover = Failover(policy, len(self._endpoints), usual if leader is None else leader, deadline, self._random)
         failed: list[errors.Unavailable] = []
         while (attempt := failover.next(self._monotonic())) is not None:
             if attempt.delay_s > 0:
@@ -409,7 +413,8 @@ class Client(
                     break
                 failover.failed(overloaded=overloaded, retry_after_s=details_of(rpc_error).retry_after_s)
             else:
-                self._first = attempt.endpoint
+                if attempt.endpoint != leader:  # so that clients spread over the nodes again if PINs are turned on
+                    self._first = attempt.endpoint
                 self._budget.answered()
                 return response
             self._nearness.failed(attempt.endpoint)

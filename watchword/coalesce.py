@@ -222,9 +222,10 @@ class CoalescingVerifier:
         self._stream_to(endpoint).send(pending)
 
     def _choose(self, now: float) -> _Endpoint:
-        """Choose a near node or the last one used, else the next one not in backoff, else the one to retry soonest."""
+        """Choose the preferred or last used node, else the next one not in backoff, else the one to retry soonest."""
         count, self._first = len(self._endpoints), self._nearness.choose(self._first)
-        ring = [self._endpoints[(self._first + step) % count] for step in range(count)]
+        first = self._first if self._nearness.leader is None else self._nearness.leader
+        ring = [self._endpoints[(first + step) % count] for step in range(count)]
         return next((each for each in ring if each.retry_at <= now), min(ring, key=lambda each: each.retry_at))
 
     def _try_again(self, pending: Pending, error: errors.Unavailable, wait_s: float = 0.0) -> None:

@@ -2,6 +2,9 @@
 
 While a client is in use, it asks each node for its status every few seconds, and measures the round trip. In a cluster
 without locations it only asks one node now and then whether there are any, and prefers none.
+
+Front ends also look for the leader, which answers a sign-in one round trip sooner than a follower. They don't prefer it
+if it is at a distant location, or if PINs are required, because it would then have to hash all of them.
 """
 
 import asyncio
@@ -10,7 +13,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
-from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.cluster_pb2 import NODE_ROLE_LEADER, GetStatusResponse
 
 FIRST_S: Final = 2.0  # a program that ends sooner measures nothing
 AGAIN_S: Final = 5.0
@@ -27,6 +30,10 @@ def nearest(serving: Mapping[int, tuple[str, float]]) -> list[int]:
     return [endpoint for endpoint, (location, _) in serving.items() if location in locations]
 
 
+def _leads(status: GetStatusResponse) -> bool:
+    return status.node.serving and status.node.role == NODE_ROLE_LEADER
+
+
 async def _silent(_endpoint: int) -> None:
     return None
 
@@ -38,8 +45,15 @@ class Nearness:
     """
 
     def __init__(
-        self, endpoints: int = 0, ask: Callable[[int], Awaitable[GetStatusResponse | None]] = _silent, first: int = 0
+        self,
+        endpoints: int = 0,
+        ask: Callable[[int], Awaitable[GetStatusResponse | None]] = _silent,
+        first: int = 0,
+        *,
+        prefer_leader: bool = False,
     ) -> None:
+        self.leader: int | None = None  # if it is set, calls try it before the endpoint that `choose` returns
+        self._prefer_leader = prefer_leader
         self._ask = ask
         self._round_trips = [deque[float](maxlen=SAMPLES) for _ in range(endpoints)]
         self._near: list[int] = []
@@ -60,6 +74,8 @@ class Nearness:
         """Don't prefer this endpoint until it has reported again that it serves."""
         if endpoint in self._near:
             self._near.remove(endpoint)
+        if endpoint == self.leader:
+            self.leader = None
 
     async def close(self) -> None:
         self._may_watch = False
@@ -70,11 +86,22 @@ class Nearness:
         await asyncio.sleep(FIRST_S)
         has_locations = False
         while time.monotonic() - self._used_at < IDLE_S:
-            # If that node is silent, only the others can tell.
-            if has_locations or (status := await self._ask(self._used)) is None or status.locations:
+            if has_locations or await self._must_ask_all():
                 has_locations = await self._measure(had_locations=has_locations)
-            await asyncio.sleep(AGAIN_S if has_locations else WITHOUT_LOCATIONS_S)
-        self._near = []
+            await asyncio.sleep(AGAIN_S if has_locations or self._prefer_leader else WITHOUT_LOCATIONS_S)
+        self._near, self.leader = [], None
+
+    async def _must_ask_all(self) -> bool:
+        """Ask the node in use whether another choice may be better. If it is silent, only the others can tell."""
+        status = await self._ask(self._used if self.leader is None else self.leader)
+        if status is None or status.locations:
+            return True
+        wanted = self._wants_leader(status)
+        return wanted if self.leader is None else not (wanted and _leads(status))
+
+    def _wants_leader(self, status: GetStatusResponse) -> bool:
+        """Nodes before release 0.4.0 don't say whether PINs are required."""
+        return self._prefer_leader and status.HasField("pins_required") and not status.pins_required
 
     async def _measure(self, *, had_locations: bool) -> bool:
         """Ask all nodes, and return whether the cluster has locations."""
@@ -87,6 +114,8 @@ class Nearness:
             if each.node.serving
         }
         self._near = nearest(serving) if has_locations else []
+        leaders = [endpoint for endpoint, each in statuses.items() if self._wants_leader(each) and _leads(each)]
+        self.leader = next((each for each in leaders if each in self._near or not has_locations), None)
         return has_locations
 
     async def _timed(self, endpoint: int) -> GetStatusResponse | None:

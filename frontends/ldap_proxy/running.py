@@ -35,7 +35,11 @@ async def run(
     configuration: Configuration, log: FilteringBoundLogger, stop: asyncio.Event, ready: Callable[[], object]
 ) -> None:
     """Serve until `stop` is set. Raises ConfigurationError or watchword.errors.ProfileError."""
-    async with cluster_client(configuration.profile) as client, reporting(client), serving(configuration, client, log):
+    async with (
+        cluster_client(configuration.profile, prefer_leader=True) as client,
+        reporting(client),
+        serving(configuration, client, log),
+    ):
         log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.applications))
         ready()
         await stop.wait()

@@ -153,7 +153,7 @@ class Cluster(Protocol):
 
 
 class WatchwordCluster:
-    """The real cluster. Verifications share one stream; the other calls are rare, and are sent individually."""
+    """The real cluster. Passcodes have a stream of their own, which nodes of earlier releases offer too."""
 
     def __init__(self, client: Client, verifier: CoalescingVerifier) -> None:
         self.assess = client.assess

@@ -33,7 +33,10 @@ async def run(
         ConfigurationError: the server can't listen on an address.
         watchword.errors.ProfileError: the profile can't be used.
     """
-    async with cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX) as client, reporting(client):
+    async with (
+        cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX, prefer_leader=True) as client,
+        reporting(client),
+    ):
         verifier = client.stream()
         sign_in = sign_in_of(configuration, WatchwordCluster(client, verifier), log)
         server = Server(configuration, sign_in, log)

@@ -23,7 +23,6 @@ from frontends.web.site import Site
 from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import Configuration
 from frontends.web_server.connections import Connection
-from frontends.web_server.streaming import StreamingClient
 from frontends.web_server.tls import server_tls
 from watchword.client import Client
 from watchword.errors import WatchwordError
@@ -44,7 +43,7 @@ async def run(
         ConfigurationError: a service's options are wrong, or the server can't listen on an address.
         watchword.errors.ProfileError: the profile can't be used.
     """
-    async with cluster_client(configuration.profile, kind=StreamingClient) as client, reporting(client):
+    async with cluster_client(configuration.profile, prefer_leader=True) as client, reporting(client):
         site = site_of(configuration, client, log)
         services = services_of(configuration, site)
         app = application(configuration, site, services, Health(client).serves)

@@ -10,6 +10,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.end_to_end.running import Cluster, code, enrol
+from watchword.client import Client
 from watchword.coalesce import CoalescingVerifier
 
 Start = Callable[..., Cluster]
@@ -22,7 +23,7 @@ SIGN_INS = 15
 class Load:
     """Each user signs in repeatedly with the next code, and must be accepted."""
 
-    def __init__(self, verifier: CoalescingVerifier) -> None:
+    def __init__(self, verifier: CoalescingVerifier | Client) -> None:
         self._verifier = verifier
         self.accepted = 0
 
@@ -71,3 +72,23 @@ async def test_a_node_killed_and_one_stopped_under_a_stream_fail_no_call(start: 
         for user in USERS:
             assert not (await verifier.verify(user, code(2 * SIGN_INS - 1))).accepted, "a code is used once"
     cluster.up.says(f"node-{at} ended with exit code 0")
+
+
+@pytest.mark.long
+async def test_a_front_end_loses_no_call_when_its_leader_freezes_dies_or_stops(start: Start) -> None:
+    cluster = start()
+    async with Client(cluster.profile, timeout_s=30.0, prefer_leader=True) as client:
+        await asyncio.gather(*(enrol(client, user) for user in USERS))
+        for turn, fault in enumerate((signal.SIGSTOP, signal.SIGKILL, signal.SIGTERM)):
+            await cluster.until_serving(1, 2, 3)
+            while (leader := await cluster.leader()) - 1 != client._nearness.leader:  # noqa: ASYNC110 - no event
+                await asyncio.sleep(0.2)
+            pid, load = int((cluster.node(leader) / "pid").read_text()), Load(client)
+            running = asyncio.create_task(load.run(turn * SIGN_INS))
+            await load.half_done()
+            os.kill(pid, fault)
+            await running
+            if fault is signal.SIGSTOP:
+                os.kill(pid, signal.SIGCONT)
+            elif fault is signal.SIGKILL:
+                cluster.restart(leader)

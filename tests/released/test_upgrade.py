@@ -75,12 +75,14 @@ def release(tmp_path: Path, version: str) -> list[str]:
 
 
 @contextmanager
-def signing_in(stored: StoredCluster, release: list[str], *, old: Sequence[int]) -> Iterator[ReleasedClient]:
-    """Start the cluster, with the release on the nodes `old`, and the release's client. No sign-in may fail."""
+def signing_in(
+    stored: StoredCluster, release: list[str], *, old: Sequence[int], library: Sequence[str] = ()
+) -> Iterator[ReleasedClient]:
+    """Start the cluster, with the release on the nodes `old`, and its client or `library`. No sign-in may fail."""
     for number in (1, 2, 3):
         stored.serve(number, release if number in old else COMMAND)
     stored.until_serving()
-    with closing(ReleasedClient(release, stored)) as client:
+    with closing(ReleasedClient(library or release, stored)) as client:
         client.more()
         yield client
         client.more()
@@ -128,3 +130,15 @@ def test_nodes_are_upgraded_while_the_released_client_signs_users_in(
     trail = stored.directory / "cluster" / "node-1" / "events"
     assert stored.answer("events", "verify", str(trail))["findings"] == []
     assert not any(b'"why"' in path.read_bytes() for path in trail.iterdir()), "a program found the trail damaged"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", EARLIER[-1:], scope="module")
+def test_the_current_client_signs_users_in_at_released_nodes_and_during_their_upgrade(
+    stored: StoredCluster, release: list[str], version: str
+) -> None:
+    """Each node stops once, so the client moves between nodes that offer Calls.Stream and nodes that don't."""
+    current = old_program(version, Path(__file__).parents[2])  # a folder that exists is used as it is
+    with signing_in(stored, release, old=[1, 2, 3], library=current) as client:
+        for number in (1, 2, 3):
+            reinstall(stored, client, number)
