@@ -1,6 +1,6 @@
 """What a front end tells the cluster about a sign-in, and what the access rules then require of the user."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from watchword.methods import ALL
@@ -40,6 +40,7 @@ class Requirement:
     - `user_id`: the name to use for the rest of the sign-in, if `directory_id` belongs to a user with another name.
     - `ambiguous`: with `only_by_rule`, the name must not be admitted as unknown or unenrolled.
     - `disabled`, `blocked`: after a checked password, why every second factor will be rejected.
+    - `others`: after a checked password, the methods besides codes that work now, as in `Challenge`; None if unknown.
     """
 
     kind: str = "SECOND_FACTOR"
@@ -56,6 +57,7 @@ class Requirement:
     ambiguous: bool = False
     disabled: bool = False
     blocked: bool = False
+    others: tuple[str, ...] | None = field(default=None, compare=False)
 
     @property
     def accepted(self) -> bool:

@@ -1,5 +1,6 @@
 """The state of a sign-in by call, text message or app approval."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -60,7 +61,7 @@ def challenge_of(message: challenges.Challenge) -> Challenge:
         where=message.where,
         number=message.number,
         until_ms=message.until_ms,
-        others=tuple(filter(None, map(_method, message.others))),
+        others=method_names(message.others),
         reason=name_of(authentication.Reason, message.reason, "REASON_"),
         advice=name_of(authentication.Advice, message.advice, "ADVICE_"),
         token_id=message.token_id,
@@ -70,6 +71,11 @@ def challenge_of(message: challenges.Challenge) -> Challenge:
         further_groups=message.further_groups,
         reply=message.reply,
     )
+
+
+def method_names(values: Iterable[int]) -> tuple[str, ...]:
+    """The names of those methods that this client knows."""
+    return tuple(filter(None, map(_method, values)))
 
 
 def _method(value: Any) -> str:

@@ -24,8 +24,11 @@ class FirstFactorCalls(Calls):
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.ReservePasswordTry, request)
 
-    async def release_password_try(self, user_id: str, reserve_request_id: str, *, accepted: bool) -> None:
-        """Give a try back after a correct password. A wrong password or an unanswered bind needs no call."""
+    async def release_password_try(self, user_id: str, reserve_request_id: str, *, accepted: bool) -> str:
+        """Give a try back after a correct password, and return the user's permanent ID.
+
+        A wrong password or an unanswered bind needs no call.
+        """
         request = messages.ReleasePasswordTryRequest(
             request_id=self._request_id(None),
             user_id=text("user_id", user_id),
@@ -33,7 +36,7 @@ class FirstFactorCalls(Calls):
             accepted=accepted,
         )
         with newer_call():
-            await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)
+            return (await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)).permanent_id
 
     async def identify_by_passkey(
         self, sign_in: SignIn, passkey: str, *, request_id: str | None = None

@@ -9,6 +9,7 @@ import grpc.aio
 from watchword import errors
 from watchword.access import AccessContext, Requirement
 from watchword.calls import Calls, newer_call
+from watchword.challenge import method_names
 from watchword.names import is_visible
 from watchword.site_calls import CONTENT_BYTES_MAX, PART_BYTES
 from watchword.v1 import authentication_pb2 as authentication
@@ -187,4 +188,5 @@ def requirement_of(message: challenges.Requirement) -> Requirement:
         ambiguous=message.ambiguous,
         disabled=message.disabled,
         blocked=message.blocked,
+        others=method_names(message.others.methods) if message.HasField("others") else None,
     )

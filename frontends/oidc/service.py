@@ -220,7 +220,7 @@ class OidcPages:
             return expired(self._site)  # the application was changed during the sign-in
         if question.first is not None and self._clients[wanted.client].options.subject == "permanent_id":
             wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
-        if not await self._is_wanted_user(wanted, question.user):
+        if not await self._is_wanted_user(wanted, question):
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
         method, earning = answered.method, await self._acrs.methods(strict=question.first is not None)
         if question.first and answered.remembered_s:  # a cookie is no passkey
@@ -255,14 +255,15 @@ class OidcPages:
         )
         return self._back(wanted, code=await self._codes.issue(contents, once))
 
-    async def _is_wanted_user(self, wanted: Asked, user: str) -> bool:
+    async def _is_wanted_user(self, wanted: Asked, question: Question) -> bool:
         """Whether the permanent ID is the one that the application asked for, and still belongs to this name.
 
         It is compared only after the second factor, so that a stranger can't test which name has an ID.
         """
         if not wanted.permanent_id:
-            return not wanted.subject or normalised_name(wanted.subject) == user
-        now = await self._site.cluster.get_permanent_id(user)
+            return not wanted.subject or normalised_name(wanted.subject) == question.user
+        # After its own first factor, `SignInFlow` has just confirmed the ID.
+        now = question.permanent_id if question.first else await self._site.cluster.get_permanent_id(question.user)
         return now == wanted.permanent_id and wanted.subject in {"", now}
 
     def _refuse(self, request: Asked | Refused, error: str, text: str) -> Response:

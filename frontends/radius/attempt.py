@@ -32,6 +32,7 @@ class Attempt:
     deadline: float
     code: Typed | None = field(default=None)
     method: str = ""
+    others: tuple[str, ...] | None = None  # `Requirement.others`, if the cluster has just listed them
 
     @property
     def is_in_exempt_network(self) -> bool:

@@ -258,6 +258,8 @@ class SecondFactor:
 
     async def _possible(self, attempt: Attempt, until: float) -> tuple[str, ...]:
         """List the user's methods other than codes, the preferred one first. This starts and writes nothing."""
+        if attempt.others is not None:
+            return attempt.others
         return (await self._begin(attempt, steps.Begin(OATH_TOKEN), bytes(SESSION_BYTES), until)).others
 
     async def _begin(self, attempt: Attempt, step: steps.Begin, session: bytes, until: float) -> Challenge:

@@ -276,7 +276,9 @@ class SignIn:
             typed = replace(attempt, typed=attempt.code)
             return await self._second_factor.verify(typed, progress, has_time=has_time)
         try:
-            return await self._second_factor.ask(attempt, progress)
+            return await self._second_factor.ask(
+                replace(attempt, others=required.others if required else None), progress
+            )
         except NoDecision as why:
             if not (has_time and await fails_open(self._cluster, options, why)):
                 raise

@@ -102,6 +102,7 @@ class Answered:
     - `remember_s`: for how long the user may now have the browser remembered.
     - `visit`: random for each visit that needed no answer, since two of those may fall into the same second.
     - `proved_ms`: for a form that was accepted earlier, the time after which a revocation ends the sign-in.
+    - `first_stands`: the cluster has confirmed the first factor during this request.
     """
 
     accepted: bool
@@ -113,6 +114,7 @@ class Answered:
     given_up: bool = False
     visit: bytes = field(default=b"", repr=False)
     proved_ms: int = 0
+    first_stands: bool = False
 
     @property
     def password_checked(self) -> bool:

@@ -5,7 +5,7 @@ frontends/DESIGN.md says which proof each path rests on. Until a proof is given,
 
 import asyncio
 import os
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import uuid4
 
 import msgspec
@@ -59,6 +59,14 @@ class _Page(msgspec.Struct, frozen=True, array_like=True):
 
     def __repr__(self) -> str:
         return "_Page()"  # without names
+
+
+class _Account(NamedTuple):
+    """The user whose password was correct."""
+
+    user: str
+    directory_id: str
+    permanent_id: str
 
 
 class SignInFlow:
@@ -126,16 +134,14 @@ class SignInFlow:
             await asyncio.sleep(refused_s - loop.time())
             problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else WRONG
             return await self._refuse(page, found.because, problem)
-        question = await self._question(page, found.name, FirstProof.PASSWORD, found.directory_id)
+        question = await self._question(page, found.user, FirstProof.PASSWORD, found.directory_id, found.permanent_id)
         question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
         if page.passkey_ms:
             return await self._accept_passkey(page, question, request)
         return await self.prompt.ask(question, request)
 
-    async def _check(
-        self, question: Question, name: str, password: str, address: str
-    ) -> RightPassword | RefusedPassword:
-        """Check a password within the allowance. The name in the result is that of the account's user."""
+    async def _check(self, question: Question, name: str, password: str, address: str) -> _Account | RefusedPassword:
+        """Check a password within the allowance."""
         cluster, user, reserved = self._site.cluster, "", ""
 
         async def reserve(account: RightPassword) -> str:
@@ -158,8 +164,7 @@ class SignInFlow:
         except AmbiguousName:
             found = RefusedPassword("ambiguous_name")
         if isinstance(found, RightPassword):
-            await cluster.release_password_try(user, reserved, accepted=True)
-            return RightPassword(user, directory_id=found.directory_id)
+            return _Account(user, found.directory_id, await cluster.release_password_try(user, reserved, accepted=True))
         if found.is_expired:
             await cluster.release_password_try(user, reserved, accepted=False)
         elif not reserved:
@@ -189,9 +194,11 @@ class SignInFlow:
             return await self._refuse(page, "passkey_not_sufficient", NOT_ALONE if counts else NOT_ALLOWED)
         return await self._show(replace(identified, shown_s=int(now_s)))
 
-    async def _question(self, page: _Page, user: str, proof: FirstProof, directory_id: str) -> Question:
+    async def _question(
+        self, page: _Page, user: str, proof: FirstProof, directory_id: str, permanent_id: str = ""
+    ) -> Question:
         first = replace(page.first, proof=proof, directory_id=directory_id)
-        permanent_id = await self._site.cluster.get_permanent_id(user)
+        permanent_id = permanent_id or await self._site.cluster.get_permanent_id(user)
         return replace(page.question, user=user, permanent_id=permanent_id, first=first)
 
     async def _accept_passkey(self, page: _Page, question: Question, request: Request) -> Response:
@@ -203,7 +210,7 @@ class SignInFlow:
         """Every path ends here. Only now may a user learn that a PIN is not enough."""
         question = answered.question
         if answered.accepted and question.first is not None:
-            stands = await self.prompt.first_factor_stands(question)
+            stands = answered.first_stands or await self.prompt.first_factor_stands(question)
             if answered.pin_checked and not (stands and answered.method in {CODE, *FALLBACKS}):
                 return await self._refuse(self._first_page(question, question.first), "pin_not_sufficient", NOT_BY_PIN)
             if not stands:

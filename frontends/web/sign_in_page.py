@@ -7,9 +7,11 @@ A sealed page proves when the password or the second factor was given, and permi
 asked again in each step that issues a result.
 """
 
+import asyncio
 import os
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 from urllib.parse import urlencode
 
@@ -233,15 +235,19 @@ class SignInPage:
             self._site.log.warning("sign_in_denied", application=application, address=address_of(request))
             if not question.without_password:  # otherwise anyone could report anyone
                 return await self._report(question, request)
-        proved_ms = await self._recheck(question, result.method, result.proved_ms, request) if result.accepted else 0
+        if not result.accepted:
+            return await self._finish(request, result)
+        proved_ms, first_stands = await asyncio.gather(  # calls that leave together share a log entry
+            self._recheck(question, result.method, result.proved_ms, request), self.first_factor_stands(question)
+        )
         if proved_ms is None:
             return expired(self._site)
-        if result.accepted and result.remember_s and result.method in ALL - FALLBACKS:
+        if result.remember_s and result.method in ALL - FALLBACKS:
             secret = os.urandom(cookies.SECRET_BYTES)
             step = _Step(question, result.at_s + VALID_S, secret, result.method, result.at_s, proved_ms)
             return self._show("remember", step, until=shown_time(int(self._site.now_s() + result.remember_s) * 1000))
-        answer = await self._finish(request, result)
-        if result.accepted and question.without_password and result.method in {CODE, PASSKEY}:
+        answer = await self._finish(request, replace(result, first_stands=first_stands))
+        if question.without_password and result.method in {CODE, PASSKEY}:
             put(answer, cookies.METHOD, result.method, cookies.METHOD_S)
         return answer
 

@@ -258,6 +258,7 @@ class Requirement(_message.Message):
     AMBIGUOUS_FIELD_NUMBER: _builtins.int
     DISABLED_FIELD_NUMBER: _builtins.int
     BLOCKED_FIELD_NUMBER: _builtins.int
+    OTHERS_FIELD_NUMBER: _builtins.int
     kind: Global___RequirementKind.ValueType
     remember_ms: _builtins.int
     """For how long a browser may be remembered after the second factor; 0 if not at all."""
@@ -288,6 +289,12 @@ class Requirement(_message.Message):
         offline; `Challenge.others` has those that work now.
         """
 
+    @_builtins.property
+    def others(self) -> _people_pb2.Methods:
+        """With SECOND_FACTOR, after a checked password: `Challenge.others` of a Begin with the method OATH_TOKEN, which saves
+        that call. Nodes before release 0.4.0 leave it out.
+        """
+
     def __init__(
         self,
         *,
@@ -305,10 +312,11 @@ class Requirement(_message.Message):
         ambiguous: _builtins.bool = ...,
         disabled: _builtins.bool = ...,
         blocked: _builtins.bool = ...,
+        others: _people_pb2.Methods | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["others", b"others"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["ambiguous", b"ambiguous", "blocked", b"blocked", "disabled", b"disabled", "further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ambiguous", b"ambiguous", "blocked", b"blocked", "disabled", b"disabled", "further_groups", b"further_groups", "group", b"group", "kind", b"kind", "last_method", b"last_method", "locked_until_ms", b"locked_until_ms", "methods", b"methods", "others", b"others", "remember_ms", b"remember_ms", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

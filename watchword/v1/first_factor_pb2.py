@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fwatchword/v1/first_factor.proto\x12\x0cwatchword.v1\"\x8f\x01\n\x19ReservePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x1c\n\x0fpasskey_user_id\x18\x05 \x01(\tB\x03\x80\x01\x01\"C\n\x1aReservePasswordTryResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"s\n\x19ReleasePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12reserve_request_id\x18\x03 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\x08\"\x1c\n\x1aReleasePasswordTryResponse\"\x80\x01\n\x19IdentifyByPasskeyResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x02 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x03 \x01(\x08\x12\x12\n\nsufficient\x18\x04 \x01(\x08\x12\x11\n\tproved_ms\x18\x05 \x01(\x03\"m\n\x19RecheckFirstFactorRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x0e\n\x06\x62y_pin\x18\x04 \x01(\x08\",\n\x1aRecheckFirstFactorResponse\x12\x0e\n\x06stands\x18\x01 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fwatchword/v1/first_factor.proto\x12\x0cwatchword.v1\"\x8f\x01\n\x19ReservePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x1c\n\x0fpasskey_user_id\x18\x05 \x01(\tB\x03\x80\x01\x01\"C\n\x1aReservePasswordTryResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"s\n\x19ReleasePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12reserve_request_id\x18\x03 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\x08\"2\n\x1aReleasePasswordTryResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"\x80\x01\n\x19IdentifyByPasskeyResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x02 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x03 \x01(\x08\x12\x12\n\nsufficient\x18\x04 \x01(\x08\x12\x11\n\tproved_ms\x18\x05 \x01(\x03\"m\n\x19RecheckFirstFactorRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x0e\n\x06\x62y_pin\x18\x04 \x01(\x08\",\n\x1aRecheckFirstFactorResponse\x12\x0e\n\x06stands\x18\x01 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -50,11 +50,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RELEASEPASSWORDTRYREQUEST']._serialized_start=264
   _globals['_RELEASEPASSWORDTRYREQUEST']._serialized_end=379
   _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_start=381
-  _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_end=409
-  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_start=412
-  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_end=540
-  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_start=542
-  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_end=651
-  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_start=653
-  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_end=697
+  _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_end=431
+  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_start=434
+  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_end=562
+  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_start=564
+  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_end=673
+  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_start=675
+  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_end=719
 # @@protoc_insertion_point(module_scope)

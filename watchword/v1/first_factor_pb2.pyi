@@ -111,12 +111,17 @@ Global___ReleasePasswordTryRequest: _TypeAlias = ReleasePasswordTryRequest  # no
 class ReleasePasswordTryResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    permanent_id: _builtins.str
+    """As GetPermanentId returns it, which would need a log entry of its own."""
     def __init__(
         self,
+        *,
+        permanent_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["permanent_id", b"permanent_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

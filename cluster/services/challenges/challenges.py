@@ -134,7 +134,7 @@ class ChallengesService(BrowserCalls):
         self._wall_ms = wall_ms
 
     async def Assess(self, request: messages.AssessRequest, context: Context) -> messages.Requirement:
-        return await assessed(self._gateway, request, context)
+        return await assessed(self._gateway, request, context, self._others)
 
     async def Begin(self, request: messages.BeginRequest, context: Context) -> messages.Challenge:
         command = begin_command(request)

@@ -1,5 +1,6 @@
 """Answers the question "what must this user do here?", for `Challenges.Assess` and `Rules.ExplainRules`."""
 
+from collections.abc import Callable
 from typing import Any
 
 from grpc import aio
@@ -16,21 +17,25 @@ from cluster.state.apply import State, client_prefix
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
-from cluster.state.rules.records import OWN_APPLICATIONS
+from cluster.state.rules.records import OWN_APPLICATIONS, Rule
 from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import method_used
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users import blocks
 from cluster.state.users.reads import get_details
-from cluster.state.users.records import USERS
+from cluster.state.users.records import USERS, Method
 from watchword.names import normalised_name
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as messages
+from watchword.v1 import people_pb2
 
 
 async def assessed(
-    gateway: StateGateway, request: messages.AssessRequest, context: aio.ServicerContext[Any, Any]
+    gateway: StateGateway,
+    request: messages.AssessRequest,
+    context: aio.ServicerContext[Any, Any],
+    others: Callable[[str, Method, Rule | None], list[people_pb2.Method.ValueType]],
 ) -> messages.Requirement:
     """Answer from this node's state if a second factor is needed. Any other outcome is decided in the log."""
     if len(request.other_names) > requirements.OTHER_NAMES_MAX:
@@ -76,6 +81,7 @@ async def assessed(
     message.ambiguous = access.password and asks.only_by_rule and requirements.is_in_doubt(state, who, now_ms)
     if decided is Outcome.SECOND_FACTOR and access.password and (user := state.read(USERS, who.user_id.encode())):
         message.disabled, message.blocked = not user.enabled, blocks.is_blocked(state, who.user_id.encode(), now_ms)
+        message.others.CopyFrom(people_pb2.Methods(methods=others(who.user_id, Method.OATH_TOKEN, verdict.rule)))
     if decided is Outcome.SECOND_FACTOR and required is not ANY_FACTOR:
         message.last_method = authentication.Proof.ValueType(_last_method(state, command, required.methods))
     return message

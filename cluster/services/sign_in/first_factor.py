@@ -11,6 +11,7 @@ from cluster.state.apply import State
 from cluster.state.core.results import Reason, Result
 from cluster.state.first_factor import deciding
 from cluster.state.first_factor.commands import IdentifyByPasskey, PasskeyWorth, ReleasePasswordTry, ReservePasswordTry
+from cluster.state.users.identities import permanent_id
 from cluster.state.users.resolver import bound_account
 from watchword.v1 import authentication_pb2_grpc
 from watchword.v1 import first_factor_pb2 as messages
@@ -48,7 +49,9 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
             request.accepted,
         )
         await self._gateway.change(command, request.request_id, context)
-        return messages.ReleasePasswordTryResponse()
+        return messages.ReleasePasswordTryResponse(
+            permanent_id=permanent_id(self._gateway.state, command.user_id).hex()
+        )
 
     async def RecheckFirstFactor(
         self, request: messages.RecheckFirstFactorRequest, context: Context
