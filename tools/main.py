@@ -61,6 +61,7 @@ MODULES: Final = {
     "cluster.problems": {"acknowledge"},
     "users.users": {"user", "unlock"},
     "users.enrollment": {"user"},
+    "users.groups": {"group"},
     "users.staff": {"user"},
     "users.identities": {"user"},
     "users.reports": {"report", "user"},
@@ -104,7 +105,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 # In the order in which help lists the commands.
 SECTIONS: Final = {
     "Install": ("up", "setup", "join", "machine", "restart", "leave"),
-    "Users": ("user", "token", "pin", "unlock", "bypass", "verify", "export"),
+    "Users": ("user", "group", "token", "pin", "unlock", "bypass", "verify", "export"),
     "Configure": ("application", "rules", "settings", "site", "secret", "directory", "mail", "phones"),
     "Monitor": ("status", "acknowledge", "alerts", "events", "report"),
     "Backup and restore": ("backup", "archive", "restore", "drill", "kit", "failover", "rejoin"),

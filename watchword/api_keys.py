@@ -19,11 +19,11 @@ METHODS: Final = {
         *("SetPin", "IssueRecoveryCodes", "IssueBypass", "SendEnrolment", "IssueActivation"),
         *("ReportLost", "ReleasePhones"),
     ),
-    "People": ("PutPeople", "CheckPeople"),
+    "People": ("PutPeople", "CheckPeople", "SetMembership"),
     "Phones": ("TestPhone", "BlockUser", "UnblockUser"),
     "Authentication": ("Verify", "ChangePin"),
     "Challenges": ("Begin", "Await", "Cancel"),
-    "Console": ("FindPeople", "ListSignIns", "GetReport"),
+    "Console": ("FindPeople", "ListGroups", "ListSignIns", "GetReport"),
 }
 
 

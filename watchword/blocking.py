@@ -147,6 +147,8 @@ class BlockingClient:
     get_phones = _blocking(Client.get_phones)
     set_countries = _blocking(Client.set_countries)
     set_group_methods = _blocking(Client.set_group_methods)
+    set_membership = _blocking(Client.set_membership)
+    list_groups = _blocking(Client.list_groups)
     test_phone = _blocking(Client.test_phone)
     verify_caller = _blocking(Client.verify_caller)
     report_fraud = _blocking(Client.report_fraud)

@@ -45,6 +45,7 @@ from watchword.errand_calls import ErrandCalls
 from watchword.event_calls import EventCalls
 from watchword.failover import Failover, FailoverPolicy, RetryBudget
 from watchword.first_factor_calls import FirstFactorCalls
+from watchword.group_calls import GroupCalls
 from watchword.grpc_errors import RETRIED, details_of, preferred
 from watchword.identity_calls import IdentityCalls
 from watchword.incarnation import IncarnationMemory, Metadata, checked_error
@@ -93,6 +94,7 @@ class Client(
     EventCalls,
     BackupCalls,
     PeopleCalls,
+    GroupCalls,
     TokenCalls,
     ChallengeCalls,
     ErrandCalls,

@@ -555,6 +555,18 @@ class ErrorKind(Enum):
         "name",
         "LIMIT_REACHED",
     )
+    USER_GROUPS_MAX = _precondition(
+        "the names of the groups that this user was added to would have more than 1,024 bytes together",
+        "remove the user from a group, or use shorter names",
+        "group",
+        "LIMIT_REACHED",
+    )
+    NOT_IN_GROUP = _precondition(
+        "the user is not in this local group", "check its name; change a directory's group in the directory", "group"
+    )
+    GROUP_MANAGED = _precondition(
+        "a directory or an import folder gives the user this group", "remove the user from the group there", "group"
+    )
     SCOPE_GROUPS_MAX = _precondition(
         f"the scopes of all helpdesks together would have more than {staff_records.SCOPE_GROUPS_MAX:,} groups",
         "nest several groups in one directory group",

@@ -145,6 +145,7 @@ from cluster.state.users.commands import (
     ReportFraud,
     ReviewFraudReport,
     SetGroupMethods,
+    SetMembership,
     UnblockUser,
     UnlockUser,
 )
@@ -251,6 +252,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "People": {
         "PutPeople": PutUser.ACCESS,
         "CheckPeople": PutUser.ACCESS,
+        "SetMembership": SetMembership.ACCESS,
         "TakeMail": TakeMail.ACCESS,
         "FinishMail": FinishMail.ACCESS,
         "ListMail": allow(*READERS, Role.CONNECTOR, Role.MAILER, console=True),
@@ -328,6 +330,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ForgetUser": ForgetUser.ACCESS,
         "ReviewFraudReport": ReviewFraudReport.ACCESS,
         "FindPeople": allow(*READERS, console=True),
+        "ListGroups": allow(*READERS, console=True),
         "ExplainPerson": allow(*READERS, console=True),
         "GetOverview": allow(*READERS, console=True),
         "ListSignIns": allow(*READERS, console=True),

@@ -8,15 +8,19 @@ from cluster.state.browsers.forgetting import remembered
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import ClientView
+from cluster.state.rules import memberships
+from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.reads import AttemptView
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.reads import TokenView
 from cluster.state.users.fields import ALLOWED, ENABLED, FIELDS
 from cluster.state.users.group_methods import methods_of
+from cluster.state.users.local_groups import is_name
 from cluster.state.users.reads import UserView, get_details
 from cluster.state.users.records import NOBODY, Method, UserDetails
 from watchword.v1 import accounts_pb2, administration_pb2, app_pb2, authentication_pb2, browsers_pb2, people_pb2
+from watchword.v1.groups_pb2 import GroupName
 
 # The enumerations of the state have the numbers of the contract, which a test checks.
 
@@ -44,7 +48,7 @@ def user_message(user: UserView) -> administration_pb2.User:
 
 
 def with_block(user: administration_pb2.User, state: State, now_ms: int) -> administration_pb2.User:
-    """Add the user's role, block, allowed methods and call pause to the message, and return it."""
+    """Add the user's role, groups, block, allowed methods and call pause to the message, and return it."""
     block = challenge_reads.get_block(state, user.user_id, now_ms)
     if block is not None:
         by = client_reads.full_client(state, block.by)
@@ -59,7 +63,14 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
         methods |= {Method.APP}
     user.methods.extend(map(people_pb2.Method.ValueType, sorted(methods)))
     user.paused_until_ms = challenge_reads.paused_until_ms(state, user.user_id, now_ms)
+    user.groups.extend(group_messages(state, user.user_id))
     return user
+
+
+def group_messages(state: State, user_id: str) -> list[GroupName]:
+    """If the field `group` lists several names, only its parts are returned."""
+    found = memberships.with_sources(state, user_id.encode(), get_details(state, user_id))
+    return [GroupName(source=source, name=name) for source, name in found if source != LOCAL or is_name(name)]
 
 
 def details_message(details: UserDetails) -> people_pb2.Person:

@@ -214,6 +214,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "BeginVisit",
         "BeginActivation",
         "FindPeople",
+        "ListGroups",
         "ExplainPerson",
         "GetOverview",
         "ListSignIns",

@@ -88,6 +88,15 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
         if old.packed(USER_DETAILS, key) != new.packed(USER_DETAILS, key):
             yield from _phones(sides, key, user.token_ids)
+            yield from _groups(sides, key)
+
+
+def _groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
+    """Memberships have no date, so an operator must decide whether one was removed there or added here."""
+    there, here = ((each.read(USER_DETAILS, key) or NOBODY).added_groups for each in (sides.old, sides.new))
+    if only_here := "; ".join(sorted(set(here) - set(there))):
+        name = key.decode()
+        yield Revocation("group_left", name, f"{name} is in {only_here}, but not on the old side")
 
 
 def _phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[Revocation]:

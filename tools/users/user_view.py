@@ -39,6 +39,10 @@ def user_document(user: "administration.User") -> dict[str, Any]:
     }
 
 
+def groups_of(user: "administration.User") -> list[str]:
+    return [f"{each.source}:{each.name}" for each in user.groups]
+
+
 def state_of(user: "administration.User") -> str:
     from watchword.client import name_of
     from watchword.v1.administration_pb2 import UserState
@@ -87,6 +91,8 @@ def detail_lines(user: "administration.User") -> list[str]:
         until = moment(user.paused_until_ms)
         lines.append(f"calls, text messages and app requests are paused until {until}: too many were denied or ignored")
     lines += [f"barred until `watchword user release`: {number}" for number in user.barred_phones]
+    if any(each.name != user.person.group or each.source != "local" for each in user.groups):
+        lines.append(f"member of {'; '.join(groups_of(user))}")
     return [*lines, *contact_lines(user.person, user.source)]
 
 

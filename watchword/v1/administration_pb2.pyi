@@ -16,6 +16,7 @@ from google.rpc import status_pb2 as _status_pb2
 from watchword.v1 import accounts_pb2 as _accounts_pb2
 from watchword.v1 import app_pb2 as _app_pb2
 from watchword.v1 import authentication_pb2 as _authentication_pb2
+from watchword.v1 import groups_pb2 as _groups_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import builtins as _builtins
 import sys
@@ -247,6 +248,7 @@ class User(_message.Message):
     METHODS_FIELD_NUMBER: _builtins.int
     ROLE_FIELD_NUMBER: _builtins.int
     BARRED_PHONES_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     state: Global___UserState.ValueType
@@ -294,6 +296,10 @@ class User(_message.Message):
         """The numbers of lost phones, which get no calls or text messages until ReleasePhones."""
 
     @_builtins.property
+    def groups(self) -> _containers.RepeatedCompositeFieldContainer[_groups_pb2.GroupName]:
+        """All of the user's groups that Console.ListGroups lists. Only from GetUser and ExplainPerson."""
+
+    @_builtins.property
     def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """The groups to which the role ROLE_HELPDESK is limited; empty if it is not limited."""
 
@@ -317,11 +323,12 @@ class User(_message.Message):
         methods: _abc.Iterable[_people_pb2.Method.ValueType] | None = ...,
         role: Global___Role.ValueType = ...,
         barred_phones: _abc.Iterable[_builtins.str] | None = ...,
+        groups: _abc.Iterable[_groups_pb2.GroupName] | None = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "block", b"block", "had_token", b"had_token", "lockout", b"lockout", "person", b"person", "pin", b"pin", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "groups", b"groups", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__had_token: _TypeAlias = _typing.Literal["had_token"]  # noqa: Y015
     _WhichOneofArgType__had_token: _TypeAlias = _typing.Literal["_had_token", b"_had_token"]  # noqa: Y015

@@ -25,6 +25,7 @@ from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import administration_pb2 as _administration_pb2
 from watchword.v1 import authentication_pb2 as _authentication_pb2
 from watchword.v1 import browsers_pb2 as _browsers_pb2
+from watchword.v1 import groups_pb2 as _groups_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import builtins as _builtins
 import sys
@@ -688,6 +689,7 @@ class FindPeopleRequest(_message.Message):
 
     TEXT_FIELD_NUMBER: _builtins.int
     GROUP_FIELD_NUMBER: _builtins.int
+    GROUP_SOURCE_FIELD_NUMBER: _builtins.int
     STATES_FIELD_NUMBER: _builtins.int
     PAGE_SIZE_FIELD_NUMBER: _builtins.int
     PAGE_TOKEN_FIELD_NUMBER: _builtins.int
@@ -699,6 +701,8 @@ class FindPeopleRequest(_message.Message):
     """
     group: _builtins.str
     """Only members of this group."""
+    group_source: _builtins.str
+    """The source of `group`, as ListGroups has returned it. If it is empty, the group is a local one."""
     page_size: _builtins.int
     """1 to 1,000; 0 means 50."""
     page_token: _builtins.str
@@ -712,13 +716,14 @@ class FindPeopleRequest(_message.Message):
         *,
         text: _builtins.str = ...,
         group: _builtins.str = ...,
+        group_source: _builtins.str = ...,
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
         page_size: _builtins.int = ...,
         page_token: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["group", b"group", "page_size", b"page_size", "page_token", b"page_token", "states", b"states", "text", b"text"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["group", b"group", "group_source", b"group_source", "page_size", b"page_size", "page_token", b"page_token", "states", b"states", "text", b"text"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -762,6 +767,7 @@ class FoundPerson(_message.Message):
     MAIL_FIELD_NUMBER: _builtins.int
     PHONE_FIELD_NUMBER: _builtins.int
     GROUP_FIELD_NUMBER: _builtins.int
+    GROUPS_FIELD_NUMBER: _builtins.int
     STATES_FIELD_NUMBER: _builtins.int
     SIGNED_IN_MS_FIELD_NUMBER: _builtins.int
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
@@ -773,6 +779,10 @@ class FoundPerson(_message.Message):
     """The latest acceptance, Unix time in milliseconds; 0 if none is known."""
     display_name: _builtins.str
     @_builtins.property
+    def groups(self) -> _containers.RepeatedCompositeFieldContainer[_groups_pb2.GroupName]:
+        """As in User."""
+
+    @_builtins.property
     def states(self) -> _containers.RepeatedScalarFieldContainer[Global___PersonState.ValueType]: ...
     def __init__(
         self,
@@ -781,13 +791,14 @@ class FoundPerson(_message.Message):
         mail: _builtins.str = ...,
         phone: _builtins.str = ...,
         group: _builtins.str = ...,
+        groups: _abc.Iterable[_groups_pb2.GroupName] | None = ...,
         states: _abc.Iterable[Global___PersonState.ValueType] | None = ...,
         signed_in_ms: _builtins.int = ...,
         display_name: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["display_name", b"display_name", "group", b"group", "mail", b"mail", "phone", b"phone", "signed_in_ms", b"signed_in_ms", "states", b"states", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["display_name", b"display_name", "group", b"group", "groups", b"groups", "mail", b"mail", "phone", b"phone", "signed_in_ms", b"signed_in_ms", "states", b"states", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

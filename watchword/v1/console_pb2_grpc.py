@@ -4,6 +4,7 @@ import grpc
 import warnings
 
 from watchword.v1 import console_pb2 as watchword_dot_v1_dot_console__pb2
+from watchword.v1 import groups_pb2 as watchword_dot_v1_dot_groups__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
 GRPC_VERSION = grpc.__version__
@@ -58,6 +59,11 @@ class ConsoleStub:
                 '/watchword.v1.Console/FindPeople',
                 request_serializer=watchword_dot_v1_dot_console__pb2.FindPeopleRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_console__pb2.FindPeopleResponse.FromString,
+                _registered_method=True)
+        self.ListGroups = channel.unary_unary(
+                '/watchword.v1.Console/ListGroups',
+                request_serializer=watchword_dot_v1_dot_groups__pb2.ListGroupsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_groups__pb2.ListGroupsResponse.FromString,
                 _registered_method=True)
         self.ExplainPerson = channel.unary_unary(
                 '/watchword.v1.Console/ExplainPerson',
@@ -122,6 +128,13 @@ class ConsoleServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ListGroups(self, request, context):
+        """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ExplainPerson(self, request, context):
         """Returns a user's sign-in problems and factors, and the actions that the caller may take.
         """
@@ -177,6 +190,11 @@ def add_ConsoleServicer_to_server(servicer, server):
                     servicer.FindPeople,
                     request_deserializer=watchword_dot_v1_dot_console__pb2.FindPeopleRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_console__pb2.FindPeopleResponse.SerializeToString,
+            ),
+            'ListGroups': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListGroups,
+                    request_deserializer=watchword_dot_v1_dot_groups__pb2.ListGroupsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_groups__pb2.ListGroupsResponse.SerializeToString,
             ),
             'ExplainPerson': grpc.unary_unary_rpc_method_handler(
                     servicer.ExplainPerson,
@@ -334,6 +352,33 @@ class Console:
             '/watchword.v1.Console/FindPeople',
             watchword_dot_v1_dot_console__pb2.FindPeopleRequest.SerializeToString,
             watchword_dot_v1_dot_console__pb2.FindPeopleResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListGroups(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Console/ListGroups',
+            watchword_dot_v1_dot_groups__pb2.ListGroupsRequest.SerializeToString,
+            watchword_dot_v1_dot_groups__pb2.ListGroupsResponse.FromString,
             options,
             channel_credentials,
             insecure,

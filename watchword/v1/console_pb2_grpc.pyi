@@ -20,6 +20,7 @@ Responses reflect the last change that the responding node knows, and are availa
 from collections import abc as _abc
 from grpc import aio as _aio
 from watchword.v1 import console_pb2 as _console_pb2
+from watchword.v1 import groups_pb2 as _groups_pb2
 import abc as _abc_1
 import grpc as _grpc
 import sys
@@ -60,6 +61,8 @@ class ConsoleStub:
     """Removes a user's fraud report from the overview. It also succeeds if there is none."""
     FindPeople: _grpc.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]
     """Finds users by any part of their name, email address or phone number, and by their state."""
+    ListGroups: _grpc.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]
+    """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8."""
     ExplainPerson: _grpc.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]
     """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]
@@ -87,6 +90,8 @@ class ConsoleAsyncStub(ConsoleStub):
     """Removes a user's fraud report from the overview. It also succeeds if there is none."""
     FindPeople: _aio.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]  # type: ignore[assignment]
     """Finds users by any part of their name, email address or phone number, and by their state."""
+    ListGroups: _aio.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]  # type: ignore[assignment]
+    """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8."""
     ExplainPerson: _aio.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]  # type: ignore[assignment]
     """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _aio.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]  # type: ignore[assignment]
@@ -141,6 +146,14 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.FindPeopleResponse, _abc.Awaitable[_console_pb2.FindPeopleResponse]]:
         """Finds users by any part of their name, email address or phone number, and by their state."""
+
+    @_abc_1.abstractmethod
+    def ListGroups(
+        self,
+        request: _groups_pb2.ListGroupsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.ListGroupsResponse, _abc.Awaitable[_groups_pb2.ListGroupsResponse]]:
+        """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8."""
 
     @_abc_1.abstractmethod
     def ExplainPerson(

@@ -3,6 +3,7 @@
 import grpc
 import warnings
 
+from watchword.v1 import groups_pb2 as watchword_dot_v1_dot_groups__pb2
 from watchword.v1 import people_pb2 as watchword_dot_v1_dot_people__pb2
 
 GRPC_GENERATED_VERSION = '1.85.1'
@@ -43,6 +44,11 @@ class PeopleStub:
                 '/watchword.v1.People/CheckPeople',
                 request_serializer=watchword_dot_v1_dot_people__pb2.PutPeopleRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_people__pb2.PutPeopleResponse.FromString,
+                _registered_method=True)
+        self.SetMembership = channel.unary_unary(
+                '/watchword.v1.People/SetMembership',
+                request_serializer=watchword_dot_v1_dot_groups__pb2.SetMembershipRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_groups__pb2.SetMembershipResponse.FromString,
                 _registered_method=True)
         self.TakeMail = channel.unary_unary(
                 '/watchword.v1.People/TakeMail',
@@ -98,6 +104,15 @@ class PeopleServicer:
 
     def CheckPeople(self, request, context):
         """Returns the response that PutPeople would give now, checking each change separately. Changes nothing.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetMembership(self, request, context):
+        """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
+        also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
+        who is no member. It needs command version 8.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -171,6 +186,11 @@ def add_PeopleServicer_to_server(servicer, server):
                     servicer.CheckPeople,
                     request_deserializer=watchword_dot_v1_dot_people__pb2.PutPeopleRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_people__pb2.PutPeopleResponse.SerializeToString,
+            ),
+            'SetMembership': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetMembership,
+                    request_deserializer=watchword_dot_v1_dot_groups__pb2.SetMembershipRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_groups__pb2.SetMembershipResponse.SerializeToString,
             ),
             'TakeMail': grpc.unary_unary_rpc_method_handler(
                     servicer.TakeMail,
@@ -267,6 +287,33 @@ class People:
             '/watchword.v1.People/CheckPeople',
             watchword_dot_v1_dot_people__pb2.PutPeopleRequest.SerializeToString,
             watchword_dot_v1_dot_people__pb2.PutPeopleResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetMembership(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.People/SetMembership',
+            watchword_dot_v1_dot_groups__pb2.SetMembershipRequest.SerializeToString,
+            watchword_dot_v1_dot_groups__pb2.SetMembershipResponse.FromString,
             options,
             channel_credentials,
             insecure,

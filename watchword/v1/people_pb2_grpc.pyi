@@ -8,6 +8,7 @@ Connectors are clients that synchronize users from a directory or send email. Ea
 
 from collections import abc as _abc
 from grpc import aio as _aio
+from watchword.v1 import groups_pb2 as _groups_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import abc as _abc_1
 import grpc as _grpc
@@ -38,6 +39,11 @@ class PeopleStub:
     """Adds and changes up to 100 users. The changes are independent: if one is refused, the others are still made."""
     CheckPeople: _grpc.UnaryUnaryMultiCallable[_people_pb2.PutPeopleRequest, _people_pb2.PutPeopleResponse]
     """Returns the response that PutPeople would give now, checking each change separately. Changes nothing."""
+    SetMembership: _grpc.UnaryUnaryMultiCallable[_groups_pb2.SetMembershipRequest, _groups_pb2.SetMembershipResponse]
+    """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
+    also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
+    who is no member. It needs command version 8.
+    """
     TakeMail: _grpc.UnaryUnaryMultiCallable[_people_pb2.TakeMailRequest, _people_pb2.TakeMailResponse]
     """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
     Those that a user is waiting for come first, then security notices, and then the others, each oldest first.
@@ -63,6 +69,11 @@ class PeopleAsyncStub(PeopleStub):
     """Adds and changes up to 100 users. The changes are independent: if one is refused, the others are still made."""
     CheckPeople: _aio.UnaryUnaryMultiCallable[_people_pb2.PutPeopleRequest, _people_pb2.PutPeopleResponse]  # type: ignore[assignment]
     """Returns the response that PutPeople would give now, checking each change separately. Changes nothing."""
+    SetMembership: _aio.UnaryUnaryMultiCallable[_groups_pb2.SetMembershipRequest, _groups_pb2.SetMembershipResponse]  # type: ignore[assignment]
+    """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
+    also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
+    who is no member. It needs command version 8.
+    """
     TakeMail: _aio.UnaryUnaryMultiCallable[_people_pb2.TakeMailRequest, _people_pb2.TakeMailResponse]  # type: ignore[assignment]
     """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
     Those that a user is waiting for come first, then security notices, and then the others, each oldest first.
@@ -97,6 +108,17 @@ class PeopleServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_people_pb2.PutPeopleResponse, _abc.Awaitable[_people_pb2.PutPeopleResponse]]:
         """Returns the response that PutPeople would give now, checking each change separately. Changes nothing."""
+
+    @_abc_1.abstractmethod
+    def SetMembership(
+        self,
+        request: _groups_pb2.SetMembershipRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_groups_pb2.SetMembershipResponse, _abc.Awaitable[_groups_pb2.SetMembershipResponse]]:
+        """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
+        also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
+        who is no member. It needs command version 8.
+        """
 
     @_abc_1.abstractmethod
     def TakeMail(

@@ -240,7 +240,7 @@ class ChallengesService(BrowserCalls):
             decision=authentication.DECISION_ACCEPT,
             token_id=result.token_id,
             group=details.group,
-            further_groups=details.further_groups,
+            further_groups=details.other_groups,
         )
 
     async def GetEnrollment(
@@ -285,7 +285,7 @@ class ChallengesService(BrowserCalls):
         if standing.decision is Decision.ACCEPT:
             answer.token_id = challenge.token_id
             details = get_details(state, challenge.user_id)
-            answer.group, answer.further_groups = details.group, details.further_groups
+            answer.group, answer.further_groups = details.group, details.other_groups
         if may_know_reasons(state.roles_of(current_caller().identity)):
             answer.reason = authentication.Reason.ValueType(standing.reason)
             answer.tried.extend(tried_messages(challenge))

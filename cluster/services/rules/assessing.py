@@ -107,5 +107,5 @@ def requirement_message(state: State, required: Requirement, verdict: Verdict, u
     )
     if required.outcome in {Outcome.ACCEPT, Outcome.FORWARD}:
         details = get_details(state, user_id)
-        message.group, message.further_groups = details.group, details.further_groups
+        message.group, message.further_groups = details.group, details.other_groups
     return message

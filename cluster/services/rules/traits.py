@@ -38,7 +38,7 @@ def of_user(state: State, key: bytes, user: User, details: UserDetails) -> Trait
     return (
         *(user.enabled, user.had_token, tokens, state.packed(RECOVERY_CODES, key) is not None),
         *(details.method, details.allowed, bool(details.phones), after, before != after and details.phones_changed_ms),
-        *(details.group, details.further_groups, details.source, state.packed(MEMBERSHIPS, key)),
+        *(details.group, details.other_groups, details.source, state.packed(MEMBERSHIPS, key)),
         *(provenance.of(state, key, each) for each in (PHONE_CALL, RECOVERY_CODE)),
     )
 

@@ -185,7 +185,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
                 response.method = messages.Proof.ValueType(proof_of(state, result.token_id))
                 if has_details(state):
                     details = get_details(state, normalised_name(user_id))
-                    response.group, response.further_groups = details.group, details.further_groups
+                    response.group, response.further_groups = details.group, details.other_groups
             return response
 
         return respond

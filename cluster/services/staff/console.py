@@ -6,30 +6,36 @@ from typing import Any, Final, TypeAlias
 from grpc import aio
 from msgspec.structs import asdict
 
+from cluster.services import limits
 from cluster.services.audit.event_source import PagedEvents, Wanted
 from cluster.services.clients.clients import ROLES
 from cluster.services.core import fields
+from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import in_slices
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import invalid
 from cluster.services.problems.listing import Listing
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.sign_ins import SignIns
+from cluster.services.staff import groups
 from cluster.services.staff.console_reads import SIGN_INS, ConsoleReads
 from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import fold, wanted
 from cluster.services.staff.user_view import explained
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core.results import Decision, Reason
+from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetScopedRole, SetUserRole
 from cluster.state.staff.records import STAFF
-from cluster.state.users.commands import ForgetUser, ReviewFraudReport
+from cluster.state.users.commands import ForgetUser, ReviewFraudReport, SetMembership
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import USERS
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as messages
+from watchword.v1.groups_pb2 import ListGroupsRequest, ListGroupsResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -94,6 +100,20 @@ class ConsoleService(ConsoleReads):
         command = ReviewFraudReport(fields.user_id(request.user_id), request.at_ms)
         await self._gateway.change(command, request.request_id, context)
         return messages.ReviewFraudReportResponse()
+
+    async def ListGroups(self, request: ListGroupsRequest, _context: Context) -> ListGroupsResponse:
+        refuse_newer(self._gateway.state, SetMembership.SINCE)  # older nodes would ignore FindPeople's `group_source`
+        for name in ("text", "name", "source"):
+            fields.bounded(name, getattr(request, name), groups.GROUP_NAME_BYTES_MAX)
+        limit = fields.within("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
+        after = SourcedGroup.of(decode_page_token(request.page_token, 2 * groups.GROUP_NAME_BYTES_MAX))
+        await self._refresh()
+        state, now_ms = self._gateway.state, self._wall_ms()
+        counts = await in_slices(self._index.count_groups(state, now_ms))
+        found = await in_slices(groups.page_of(state, counts, request, after, limit + 1, now_ms))
+        page = found[:limit]
+        following = encode_page_token(f"{page[-1].source}:{page[-1].name}") if found[limit:] else ""
+        return ListGroupsResponse(groups=page, next_page_token=following)
 
     async def ExplainPerson(
         self, request: messages.ExplainPersonRequest, _context: Context

@@ -20,7 +20,9 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.problems.listing import Listing
 from cluster.services.rules import traits
 from cluster.services.staff import overview, reports
+from cluster.services.staff.groups import GROUP_NAME_BYTES_MAX
 from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
+from cluster.services.views import group_messages
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.records import Role
@@ -108,8 +110,9 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         if not set(request.states) <= set(STATES):
             raise invalid("states", "must be values defined in watchword.v1")
         text = fields.bounded("text", request.text, limits.USER_ID_BYTES_MAX)
-        group = fields.bounded("group", request.group, limits.USER_TEXT_BYTES_MAX)
-        search = wanted(text, group, request.states)
+        group = fields.bounded("group", request.group, GROUP_NAME_BYTES_MAX)
+        source = fields.bounded("group_source", request.group_source, limits.USER_TEXT_BYTES_MAX)
+        search = wanted(text, group, request.states, source)
         limit = _page_size(request.page_size, 50)
         after = decode_page_token(request.page_token)
         await self._refresh()
@@ -135,6 +138,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
                     mail=details.mail,
                     phone=details.phone,
                     group=details.group,
+                    groups=group_messages(state, user_id),
                     states=map(messages.PersonState.ValueType, self._index.states_of(state, user_id, now_ms)),
                     signed_in_ms=signed_in_ms(state, user_id.encode()),
                 )

@@ -24,7 +24,9 @@ from cluster.state.clients.records import LEASES
 from cluster.state.core.copy_on_write import Frozen
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import Table
-from cluster.state.rules.records import MEMBERSHIPS
+from cluster.state.rules import memberships
+from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS
+from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.sessions.records import LINKS, OWN_ACCESS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import attempts, working_factors
@@ -32,7 +34,7 @@ from cluster.state.sign_in.records import ATTEMPTS, FAILURES, PINS, RECOVERY_COD
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import ADDED_WITH, TOKENS, TokenStatus
 from cluster.state.users import blocks, former_users
-from cluster.state.users.group_methods import groups_of, methods_of
+from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import (
     BLOCKS,
     FORMER_USERS,
@@ -109,6 +111,14 @@ class Wanted(NamedTuple):
     words: tuple[tuple[str, ...], ...] = ()
     group: str = ""
     states: tuple[int, ...] = ()
+    group_source: str = ""
+
+
+class GroupCounts(NamedTuple):
+    """The numbers of users by SOURCE:NAME, with each spelling of a name apart."""
+
+    members: Counter[str]
+    unenrolled: Counter[str]
 
 
 class Found(NamedTuple):
@@ -120,7 +130,7 @@ class Found(NamedTuple):
 
 
 class _User(NamedTuple):
-    """A user's index entry. `text` and `groups` are case-folded, and each group is enclosed in tabs."""
+    """A user's index entry. `text` is case-folded. Each group is written SOURCE:NAME, and is enclosed in tabs."""
 
     text: str
     groups: str
@@ -154,21 +164,25 @@ class _Part(NamedTuple):
         lines = self.texts.split("\n") if search.words else []
         for one, *other in search.words:
             places = [at for at in places if one in lines[at] or (other and other[0] in lines[at])]
-        if search.group:
-            wanted_group, lines = f"\t{search.group}\t", self.groups.split("\n")
+        if search.group_source:  # as in access rules, only ASCII is folded
+            exact = f"\t{search.group_source}:{search.group}\t".encode().lower()
+            rows = self.groups.encode().lower().split(b"\n")
+            places = [at for at in places if exact in rows[at]]
+        elif search.group:
+            wanted_group, lines = fold(f"\t{LOCAL}:{search.group}\t"), fold(self.groups).split("\n")
             places = [at for at in places if wanted_group in lines[at]]
         return tuple(map(self.keys.__getitem__, places))
 
 
-def wanted(text: str, group: str, states: Iterable[int]) -> Wanted:
+def wanted(text: str, group: str, states: Iterable[int], group_source: str = "") -> Wanted:
     """Build a search from the text that was entered."""
     folded = fold(text).strip()
     if _PHONE.fullmatch(folded):
         digits = _BLANKS.sub("", folded)
         # 0049 means +49, and a national number's leading 0 is omitted after the country code.
         forms = (digits, f"+{digits[2:]}") if digits.startswith("00") else (digits.removeprefix("0"),)
-        return Wanted((forms,), fold(group), tuple(states))
-    return Wanted(tuple((word,) for word in folded.split()), fold(group), tuple(states))
+        return Wanted((forms,), group, tuple(states), group_source)
+    return Wanted(tuple((word,) for word in folded.split()), group, tuple(states), group_source)
 
 
 def signed_in_ms(state: State, key: bytes) -> int:
@@ -227,6 +241,7 @@ class UserIndex:
         self._parts: list[_Part] = [_Part()] * PARTS
         self._places = _Places()
         self._seen: dict[Table[Any], Frozen] = {}
+        self._directories: set[bytes] = set()  # they decide whose memberships count
         self._kinds: dict[tuple[object, ...], tuple[int, str]] = {}  # see _kind_of
         self._traits: dict[traits.Traits, int] = {}  # numbered as they appear
         self._names: dict[bytes, bytes] = {}  # ids of present and former users, by pseudonym
@@ -243,8 +258,9 @@ class UserIndex:
                 self._name(state, key)
             yield
         changed: dict[int, set[bytes]] = defaultdict(set)
-        if pieces[GROUP_METHODS] != before.get(GROUP_METHODS):
-            before, self._kinds = {}, {}  # the allowed methods have changed
+        directories = set(state.keys(DIRECTORY_REPORTS))
+        if pieces[GROUP_METHODS] != before.get(GROUP_METHODS) or directories != self._directories:
+            before, self._kinds = {}, {}  # the methods or groups of any user may have changed
             for number, part in enumerate(self._parts):  # some of these users may have been deleted meanwhile
                 changed[number].update(part.keys)
                 yield
@@ -258,7 +274,7 @@ class UserIndex:
                 yield
         for number, keys in changed.items():
             yield from self._read(state, number, keys)
-        self._seen = pieces
+        self._seen, self._directories = pieces, directories
 
     def _note_attempt(self, state: State, key: bytes) -> None:
         """Update a user after a sign-in attempt, the most frequent change. Only the first acceptance changes a flag."""
@@ -301,7 +317,7 @@ class UserIndex:
                 break
         else:
             known |= _BARE
-        allowed, groups = self._kind_of(state, details)
+        allowed, groups = self._kind_of(state, key, details)
         if details.phone or details.backup_phone or details.phones_before:
             known |= allowed
         if signed_in_ms(state, key):
@@ -316,14 +332,15 @@ class UserIndex:
         alike = self._traits.setdefault(traits.of_user(state, key, user, details), len(self._traits))
         return _User("\t".join(texts), groups, known, alike)
 
-    def _kind_of(self, state: State, details: UserDetails) -> tuple[int, str]:
+    def _kind_of(self, state: State, key: bytes, details: UserDetails) -> tuple[int, str]:
         """Return the flags of the allowed phone methods, and the groups as in `_User`. The result is cached."""
-        kind = (details.method, details.allowed, details.group, details.further_groups)
+        stored = state.packed(MEMBERSHIPS, key)
+        kind = (details.method, details.allowed, details.group, details.other_groups, details.source, stored)
         if (known := self._kinds.get(kind)) is None:
             methods = methods_of(state, details)
-            names = groups_of(details)
+            names = [":".join(each) for each in memberships.with_sources(state, key, details)]
             allowed = sum(bit for method, bit in _BY_METHOD.items() if method in methods)
-            known = self._kinds[kind] = allowed, fold("\t".join(("", *names, ""))) if names else ""
+            known = self._kinds[kind] = allowed, "\t".join(("", *names, "")) if names else ""
         return known
 
     def _known_of(self, key: bytes) -> int:
@@ -395,6 +412,16 @@ class UserIndex:
                 counts[which] += part.known.translate(states).count(1)
                 if number % QUICK_PARTS == 0:
                     yield
+        return counts
+
+    def count_groups(self, state: State, now_ms: int) -> Generator[None, None, GroupCounts]:
+        counts = GroupCounts(Counter(), Counter())
+        states = _bytes_in(frozenset({NO_FACTOR}), _set_up(state, now_ms))
+        for part in self._parts:
+            lines = part.groups.split("\n")
+            for counter, chosen in zip(counts, (lines, compress(lines, part.known.translate(states))), strict=True):
+                counter.update(filter(None, "".join(chosen).split("\t")))
+            yield
         return counts
 
     def samples(self, apart: set[bytes]) -> Generator[None, None, traits.Samples]:

@@ -37,14 +37,16 @@ from cluster.state.sessions import links
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import working_factors
+from cluster.state.users import local_groups
 from cluster.state.users import reads as user_reads
-from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser
+from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser, SetMembership
 from cluster.state.users.details import changed_fields
-from cluster.state.users.fields import ALLOWED, FIELDS, PHONES
+from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PHONES
 from cluster.state.users.records import Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
 from watchword.v1 import people_pb2_grpc
+from watchword.v1.groups_pb2 import SetMembershipRequest, SetMembershipResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -85,6 +87,16 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
                 await asyncio.sleep(0)
             results.append(self._check(change, lease))
         return messages.PutPeopleResponse(results=results)
+
+    async def SetMembership(self, request: SetMembershipRequest, context: Context) -> SetMembershipResponse:
+        group = fields.shown_text("group", request.group, GROUP_BYTES_MAX).strip()
+        if not local_groups.is_name(group):
+            raise invalid("group", "must be one name, without a semicolon")
+        if not request.HasField("member"):
+            raise invalid("member", "must be true or false")
+        command = SetMembership(fields.user_id(request.user_id), group, request.member)
+        await self._gateway.change(command, request.request_id, context)
+        return SetMembershipResponse()
 
     def _command(self, change: messages.PersonChange, lease: tuple[str, int]) -> PutUser:
         """Until all nodes are upgraded, a display name is ignored, so that files with such a column still import."""

@@ -193,6 +193,8 @@ EVENT_KINDS: Final = (
     "token_renamed",
     "sign_in_reported",
     "group_methods_set",
+    "group_joined",
+    "group_left",
     "activation_issued",
     "app_refused",
     "console_opened",

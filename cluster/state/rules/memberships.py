@@ -26,6 +26,7 @@ from cluster.state.rules.records import (
     NAME_BYTES_MAX,
     SILENT_MS,
 )
+from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.site.records import NEEDS
 from cluster.state.users import group_methods
 from cluster.state.users.fields import POSSIBLY, POSSIBLY_SINCE
@@ -35,17 +36,22 @@ from cluster.state.users.records import NOBODY, USER_DETAILS, UserDetails
 def groups_of(reads: Reads, key: bytes) -> list[str]:
     """The folded names of a user's groups."""
     details = reads.read(USER_DETAILS, key) or NOBODY
-    found = (
-        [folded(name) for name in group_methods.groups_of(details)] if details.group or details.further_groups else []
-    )
-    return found + [each for each in _stored(reads, key, details) if not each.startswith(POSSIBLY)]
+    found = [folded(name) for name in group_methods.groups_of(details)] if details.group or details.other_groups else []
+    return found + [each for _, each in _stored(reads, key, details) if not each.startswith(POSSIBLY)]
 
 
-def _stored(reads: Reads, key: bytes, details: UserDetails) -> Iterator[str]:
-    """For a user from one directory, the groups of another don't count."""
+def with_sources(reads: Reads, key: bytes, details: UserDetails) -> list[tuple[str, str]]:
+    """The source and the name of each of a user's groups, for display."""
+    local = {folded(name): (LOCAL, name) for name in group_methods.groups_of(details)}
+    stored = ((lease, name) for lease, name in _stored(reads, key, details) if not name.startswith(POSSIBLY))
+    return [*local.values(), *(each for each in stored if each[0] != LOCAL)]
+
+
+def _stored(reads: Reads, key: bytes, details: UserDetails) -> Iterator[tuple[str, str]]:
+    """Yield pairs of a lease and a group. For a user from one directory, the groups of another don't count."""
     for lease, groups in reads.read(MEMBERSHIPS, key) or ():
         if details.source in ("", lease) or reads.packed(DIRECTORY_REPORTS, details.source.encode()) is None:
-            yield from groups
+            yield from ((lease, each) for each in groups)
 
 
 def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
@@ -60,7 +66,7 @@ def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
             return index.for_groups(index.groups.named)
         in_use = [max(reports, key=reports.__getitem__)]  # the site's connector is down, and its last report counts
     details = reads.read(USER_DETAILS, key) or NOBODY
-    possible = (each.removeprefix(POSSIBLY) for each in _stored(reads, key, details) if each.startswith(POSSIBLY))
+    possible = (each.removeprefix(POSSIBLY) for _, each in _stored(reads, key, details) if each.startswith(POSSIBLY))
     found, source = index.for_groups(possible), details.source
     for lease in in_use:
         if source == lease or source not in reports:

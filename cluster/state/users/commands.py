@@ -102,6 +102,17 @@ class SetGroupMethods(Command, frozen=True):
     methods: tuple[Method, ...]
 
 
+class SetMembership(Command, frozen=True):
+    """Adds a user to a local group, or removes the user."""
+
+    KIND = 800
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR, console=True, key=True, effect=Effect.ACCOUNT)
+    user_id: str
+    group: str
+    member: bool
+
+
 class BlockUser(Command, frozen=True):
     """Refuses all sign-ins of a user for `seconds`; 0: as long as after a report of fraud."""
 

@@ -220,7 +220,7 @@ def _changed(
     if after != before:
         always = (own and context.rules.own.notices) or _is_always_told(transaction, before, after, command, context)
         but_at = after.mail if kind or is_known else ""
-        events.extend(_store(transaction, command.user_id, before, after, context, but_at=but_at, always=always))
+        events.extend(store(transaction, command.user_id, before, after, context, but_at=but_at, always=always))
     if kind:
         outbox.put(transaction, kind, command.user_id, after.mail, after.language, context, pin=pin)
     return Result(Code.OK, events=tuple(events))
@@ -234,7 +234,7 @@ def _is_always_told(reads: Reads, before: UserDetails, after: UserDetails, comma
     return after.phones_changed_ms == context.now_ms and bool(before.phones)
 
 
-def _store(
+def store(
     transaction: Transaction,
     user_id: str,
     before: UserDetails,
@@ -263,7 +263,7 @@ def change_approved(
     after = replace(before, **{name: FIELDS[name].parse(text) for name, text in texts})
     if after.phones != before.phones:
         after = replace(after, phones_before=(), phones_changed_ms=0)
-    return Result(Code.OK, events=_store(transaction, user_id, before, after, context, always=True))
+    return Result(Code.OK, events=store(transaction, user_id, before, after, context, always=True))
 
 
 def change_own(

@@ -15,7 +15,7 @@ GROUPS_MAX: Final = 1_000
 
 def groups_of(details: UserDetails) -> list[str]:
     """Return the user's group names. `group` may list several, or be a single name that contains a semicolon."""
-    names = (name.strip() for name in f"{details.group};{details.further_groups}".split(";"))
+    names = (name.strip() for name in f"{details.group};{details.other_groups}".split(";"))
     return [name for name in dict.fromkeys((details.group, *names)) if name]
 
 

@@ -51,6 +51,14 @@ class UserDetails(Record, frozen=True):
     further_groups: str = ""  # names, with "; " between them
     barred: tuple[str, ...] = ()  # the numbers of lost phones, without extensions, until the helpdesk releases them
     display_name: str = ""  # only shown and searched: it never identifies a user
+    added_groups: tuple[str, ...] = ()  # see `local_groups`
+
+    @property
+    def other_groups(self) -> str:
+        """All local groups besides `group`, in the form of `further_groups`."""
+        if not self.added_groups:
+            return self.further_groups
+        return "; ".join(filter(None, (self.further_groups, *self.added_groups)))
 
     @property
     def methods(self) -> frozenset[Method]:

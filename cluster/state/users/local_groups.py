@@ -1,0 +1,66 @@
+"""Adds users to local groups, and removes them.
+
+Such a membership is stored apart from the fields `group` and `further_groups`. So writing these fields leaves it alone,
+and it is no override: a directory still takes away the groups that it has given.
+"""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.state.core.context import Context
+from cluster.state.core.results import RESULT_OK, Code, Refused, Result
+from cluster.state.core.store import Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.rules.deciding import folded
+from cluster.state.users.commands import SetMembership
+from cluster.state.users.details import store
+from cluster.state.users.fields import FIELDS, FURTHER_GROUPS_BYTES_MAX
+from cluster.state.users.records import NOBODY, USER_DETAILS, UserDetails, existing_user
+
+_FIELDS: Final = ("group", "further_groups")
+
+
+def is_name(name: str) -> bool:
+    """Whether the text can name one local group. Front ends get a user's groups with semicolons between them."""
+    return bool(FIELDS["group"].parse(name)) and ";" not in name and name == name.strip()
+
+
+@handles(SetMembership)
+def set_membership(transaction: Transaction, command: SetMembership, context: Context) -> Result:
+    """FAILED_PRECONDITION: `user_groups_max`, `not_in_group`; `group_managed`, if a connector would undo it."""
+    if not is_name(command.group):
+        raise Refused(Code.INVALID_ARGUMENT, "group")
+    existing_user(transaction, command.user_id)
+    key = command.user_id.encode()
+    before = transaction.read(USER_DETAILS, key) or NOBODY
+    after = _added(before, command.group) if command.member else _removed(before, folded(command.group))
+    if after == before and not command.member:  # a misspelled name must not look as if access was taken away
+        raise Refused(Code.FAILED_PRECONDITION, "not_in_group")
+    if after == before:
+        return RESULT_OK
+    # A group may be what allows calls, so this is a change of the user like any other, and may end sessions.
+    changed = store(transaction, command.user_id, before, after, context, always=False)
+    event = context.change("group_joined" if command.member else "group_left", command.group, command.user_id)
+    return Result(Code.OK, events=(event, *changed))
+
+
+def _added(details: UserDetails, name: str) -> UserDetails:
+    if folded(name) in map(folded, details.added_groups):
+        return details
+    groups = (*details.added_groups, name)
+    if len("; ".join(groups).encode()) > FURTHER_GROUPS_BYTES_MAX:
+        raise Refused(Code.FAILED_PRECONDITION, "user_groups_max")
+    return replace(details, added_groups=groups)
+
+
+def _removed(details: UserDetails, name: str) -> UserDetails:
+    for field in _FIELDS:
+        names = getattr(details, field).split(";")
+        others = [each for each in names if folded(each.strip()) != name]
+        if others == names:
+            continue
+        if details.source and field not in details.overrides:
+            raise Refused(Code.FAILED_PRECONDITION, "group_managed")
+        details = replace(details, **{field: ";".join(others).strip()})
+    return replace(details, added_groups=tuple(each for each in details.added_groups if folded(each) != name))

@@ -1,0 +1,147 @@
+"""`watchword group`: lists groups, and changes the members of local ones."""
+
+from typing import TYPE_CHECKING, Annotated, Any, Final
+
+import typer
+
+from tools.output import ExitCode
+from tools.session import Session, command, group
+from watchword.errors import InvalidArgument, NotFound
+
+if TYPE_CHECKING:
+    from watchword.v1.groups_pb2 import GroupSummary
+
+COLUMNS: Final = ("GROUP", "SOURCE", "MEMBERS", "ENROLLED", "RULES")
+MEMBER_COLUMNS: Final = ("USER", "NAME", "ENROLLED")
+PAGE_SIZE: Final = 1_000
+
+GroupArgument = Annotated[str, typer.Argument(metavar="GROUP", show_default=False)]
+UsersArgument = Annotated[list[str], typer.Argument(metavar="USER...", show_default=False)]
+
+groups = group("group", "List groups, and change their members.")
+
+
+def register(app: typer.Typer) -> None:
+    app.add_typer(groups)
+
+
+@command(groups, "list", has_table=True)
+async def list_(session: Session) -> ExitCode:
+    """List groups with their enrollment progress.
+
+    A directory's group is listed if a rule, an application or a limit for helpdesks names it.
+
+    With --json: {"groups": [{"name", "source", "members", "enrolled", "rule_count", "problem"}]}; the numbers of
+    members are null if they are unknown
+    """
+    from watchword.v1.groups_pb2 import ListGroupsRequest
+
+    request = ListGroupsRequest(page_size=PAGE_SIZE)
+    found: list[GroupSummary] = []
+    async with session.client() as client:
+        while True:
+            page = await client.list_groups(request)
+            found += page.groups
+            request.page_token = page.next_page_token
+            if not request.page_token:
+                break
+    session.output.answer({"groups": [_document(each) for each in found]})
+    if not session.output.as_json:
+        _table(session, found)
+    return ExitCode.OK
+
+
+@command(groups, "show", has_table=True)
+async def show(
+    session: Session,
+    name: GroupArgument,
+    source: Annotated[
+        str, typer.Option(metavar="NAME", help="`local` or a directory, if several have a group of this name.")
+    ] = "",
+) -> ExitCode:
+    """Show a group's rules and members.
+
+    With --json: as one group of `group list`, with "rules" and "users": [{"user_id", "display_name", "enrolled"}]
+    """
+    from watchword.v1.console_pb2 import PERSON_STATE_NO_FACTOR, FindPeopleRequest
+    from watchword.v1.groups_pb2 import ListGroupsRequest
+
+    users: list[dict[str, Any]] = []
+    async with session.client() as client:
+        found = list((await client.list_groups(ListGroupsRequest(name=name, source=source))).groups)
+        if not found or not name:
+            raise NotFound("there is no such group", advice="see `watchword group list`")
+        if len(found) > 1:
+            choices = " or ".join(f"--source {each.source}" for each in found)
+            raise InvalidArgument("several groups have this name", advice=f"add {choices}")
+        request = FindPeopleRequest(group=name, group_source=found[0].source, page_size=PAGE_SIZE)
+        while True:
+            page = await client.find_people(request)
+            for each in page.people:
+                enrolled = PERSON_STATE_NO_FACTOR not in each.states
+                users.append({"user_id": each.user_id, "display_name": each.display_name, "enrolled": enrolled})
+            request.page_token = page.next_page_token
+            if not request.page_token:
+                break
+    session.output.answer({**_document(found[0]), "rules": list(found[0].rules), "users": users})
+    if not session.output.as_json:
+        _table(session, found)
+        session.output.answer({}, *(f"rule: {each}" for each in found[0].rules), "")
+        rows = [(each["user_id"], each["display_name"], "yes" if each["enrolled"] else "no") for each in users]
+        session.output.table(MEMBER_COLUMNS, rows, MEMBER_COLUMNS, empty="no known members")
+    return ExitCode.OK
+
+
+@command(groups, "add")
+async def add(session: Session, name: GroupArgument, user: UsersArgument) -> ExitCode:
+    """Add users to a local group, which is created if it is new.
+
+    The users keep their other groups. The command stops at the first error, and is safe to repeat.
+
+    With --json: {"group", "users"}
+
+    For example: watchword group add VPN alice bob
+    """
+    return await _set(session, name, user, member=True)
+
+
+@command(groups, "remove")
+async def remove(session: Session, name: GroupArgument, user: UsersArgument) -> ExitCode:
+    """Remove users from a local group.
+
+    The command stops at the first error, such as a user who is not in the group.
+
+    With --json: {"group", "users"}
+    """
+    return await _set(session, name, user, member=False)
+
+
+async def _set(session: Session, name: str, users: list[str], *, member: bool) -> ExitCode:
+    async with session.client() as client:
+        for each in dict.fromkeys(users):
+            await client.set_membership(each, name, member=member)
+            if not session.output.as_json:
+                session.output.answer({}, f"{each} is {'in' if member else 'no longer in'} the local group {name}")
+    session.output.answer({"group": name, "users": users})
+    return ExitCode.OK
+
+
+def _document(found: "GroupSummary") -> dict[str, Any]:
+    is_known = found.HasField("members")
+    return {
+        "name": found.name,
+        "source": found.source,
+        "members": found.members if is_known else None,
+        "enrolled": found.members - found.unenrolled if is_known else None,
+        "rule_count": found.rule_count,
+        "problem": found.problem or None,
+    }
+
+
+def _table(session: Session, found: list["GroupSummary"]) -> None:
+    keys = ("name", "source", "members", "enrolled", "rule_count")
+    rows = [["unknown" if each[key] is None else str(each[key]) for key in keys] for each in map(_document, found)]
+    session.output.table(COLUMNS, rows, COLUMNS, empty="no groups: create one with `watchword group add GROUP USER`")
+    for each in found:
+        if each.problem:
+            session.output.note(f"{each.source} can't read {each.name}: {each.problem}")
