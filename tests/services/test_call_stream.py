@@ -164,13 +164,16 @@ async def test_a_call_beyond_the_limit_of_its_service_goes_to_the_next_node(node
     await until(slow.cancelled)  # by closing the client
 
 
-async def test_a_call_without_an_answer_goes_to_the_next_node_with_its_request_id(node, start, client_of):
+async def test_a_silent_node_loses_its_stream_and_the_next_one_gets_the_call(node, start, client_of):
     other = await start()
-    other.go_on.set()
     async with client_of(node, other) as client:
         await client.verify("alice", "1")
         client._policy = FailoverPolicy(attempt_s_max=0.3)
-        await client.verify("slow", "1", request_id="r")
+        [served], [stream] = node.streams._streams, client._stubs_of(node.server.address).channel._streams
+        served._answer = lambda _result: None
+        await client.verify("alice", "1", request_id="r")
+        assert stream.is_retired, "calls would pile up"
+        await until(lambda: served not in node.streams._streams)
     assert other.seen[0][0] == "r"
 
 
