@@ -5,6 +5,7 @@ from typing import Final
 
 from cluster.state.users.fields import MAIL_BYTES_MAX
 from connectors.alphabets import MIXED_SCRIPTS
+from connectors.messages import worded
 from watchword.names import is_visible
 
 _TEXT_CHARACTERS_MAX: Final = 1_000  # including a display name
@@ -40,16 +41,16 @@ def mail_address(text: str) -> str:
     ):
         return text
     if text.rstrip("}>\"' ").endswith(("..", "…")):
-        raise ValueError("a program has cut it to the width of its column; export the list as CSV")
+        raise ValueError(worded("a program has cut it to the width of its column; export the list as CSV"))
     address = _address_in(text)
     if not MAIL.fullmatch(address) or len(address.encode()) > MAIL_BYTES_MAX or not is_visible(address):
-        raise ValueError("this is not an email address; write it like user@example.org")
+        raise ValueError(worded("this is not an email address; write it like user@example.org"))
     if _BEFORE.match(address):
-        raise ValueError("there is an extra character before the address; remove it")
+        raise ValueError(worded("there is an extra character before the address; remove it"))
     if _CODED.search(address):
-        raise ValueError("it contains an escape sequence, such as %3A; type it again")
+        raise ValueError(worded("it contains an escape sequence, such as %(example)s; type it again", example="%3A"))
     if MIXED_SCRIPTS.search(address):
-        raise ValueError("it has Latin letters beside others that look like them; type it again")
+        raise ValueError(worded("it has Latin letters beside others that look like them; type it again"))
     return address
 
 
@@ -66,5 +67,5 @@ def _address_in(text: str) -> str:
     if address[:1] == "'":  # a quotation mark, or a spreadsheet's marker for text
         address = address[1:].removesuffix("'")
     if address.count("@") > 1:
-        raise ValueError("are these two addresses? Write one")
+        raise ValueError(worded("are these two addresses? Write one"))
     return address

@@ -12,6 +12,7 @@ import phonenumbers
 from phonenumbers import NumberParseException, PhoneNumber
 
 from connectors.exponents import written_out
+from connectors.messages import worded
 
 DIGITS_MIN, DIGITS_MAX = 7, 15  # the cluster's limits; some countries have valid numbers beyond them
 EXTENSION_DIGITS_MAX: Final = 11
@@ -75,7 +76,7 @@ _SHORT_IN_ITALY: Final = re.compile(r"3\d{8}")  # few mobile numbers have only n
 # these have their own country codes, but are dialed like domestic numbers
 _SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}
 
-HOW: Final = "write it like +493012345678"
+HOW: Final = worded("write it like +493012345678")
 
 
 class NoPhoneNumber(ValueError):
@@ -104,7 +105,7 @@ def phone_number(text: str, country: str) -> str:
         if len(digits) <= USUAL_CHARACTERS_MAX and _is_plainly_valid(digits):
             return digits
     if len(text) > CHARACTERS_MAX:
-        raise NoPhoneNumber(f"this is not a phone number; {_how(country)}")
+        raise NoPhoneNumber(worded("this is not a phone number; %(how)s", how=_how(country)))
     text = _INVISIBLE.sub("", text).translate(_WIDE).strip(" \t\n\r\"',;")
     if (linked := _LINKED.fullmatch(text)) and _digits(linked[1]) == _digits(linked[2].replace("%20", "")):
         text = linked[1]
@@ -114,7 +115,9 @@ def phone_number(text: str, country: str) -> str:
         text = f"+{text[:-1]}"  # as displayed in right-to-left text
     if _EXPONENT.fullmatch(text := written_out(text)):
         raise NoPhoneNumber(
-            "a spreadsheet has shortened this number; type it, or open the file from before with its column as text"
+            worded(
+                "a spreadsheet has shortened this number; type it, or open the file from before with its column as text"
+            )
         )
     text = _BESIDE.sub("", text[label.end() :] if (label := _LABEL.match(text)) else text)
     if why := _misleading(text):
@@ -123,17 +126,21 @@ def phone_number(text: str, country: str) -> str:
     if found := _EXTENSION.fullmatch(text := _REPEATED.sub(r"\1", text)):
         text, extension = found[1], _digits(found[2])
         if len(extension) > EXTENSION_DIGITS_MAX:
-            raise NoPhoneNumber(f"the extension has more than {EXTENSION_DIGITS_MAX} digits")
+            raise NoPhoneNumber(worded("the extension has more than %(limit)s digits", limit=EXTENSION_DIGITS_MAX))
     text = _without_decimals(text, country)
     if _DIFFERENCE.fullmatch(text):
         raise NoPhoneNumber(
-            "is this only an extension, or did a spreadsheet take the number for a subtraction? "
-            "Type the whole number, with an apostrophe first"
+            worded(
+                "is this only an extension, or did a spreadsheet take the number for a subtraction? Type the whole "
+                "number, with an apostrophe first"
+            )
         )
     if not _PUNCTUATED.fullmatch(text) or len(_digits(text)) < len("110"):
-        raise NoPhoneNumber(f"this is not a phone number; {_how(country)}")
+        raise NoPhoneNumber(worded("this is not a phone number; %(how)s", how=_how(country)))
     if any(_is_number(text[: found.start()], country) for found in _BETWEEN.finditer(text, DIGITS_BEFORE_MIN)):
-        raise NoPhoneNumber("are these two numbers? Write one, without / , ; or + within it, and x before an extension")
+        raise NoPhoneNumber(
+            worded("are these two numbers? Write one, without / , ; or + within it, and x before an extension")
+        )
     number = _number(text, country)
     _check_end(number, text, country)
     written = _e164(number)
@@ -143,11 +150,11 @@ def phone_number(text: str, country: str) -> str:
 def _misleading(text: str) -> str:
     """Explain why the digits of a text may not be the intended number. Returns "" if there is no such risk."""
     if _PLUS_FOR_ZERO.match(text):
-        return "does the + stand for a 0? Then write the country's code after it, and otherwise +1 alone"
+        return worded("does the + stand for a 0? Then write the country's code after it, and otherwise +1 alone")
     if _SWITCHBOARD.search(text):
-        return "does the last part take the place of the -0? Write all digits as they are dialed"
+        return worded("does the last part take the place of the -0? Write all digits as they are dialed")
     if _DIRECT.search(text):
-        return "a Durchwahl is a part of the number: write all digits as they are dialed from outside"
+        return worded("a Durchwahl is a part of the number: write all digits as they are dialed from outside")
     return ""
 
 
@@ -159,10 +166,10 @@ def _without_decimals(text: str, country: str) -> str:
         return text
     whole, decimals = decimal[1] or decimal[3], decimal[2] or decimal[4]
     if decimals.strip("0"):
-        raise NoPhoneNumber(f"this is a number with a fraction; {_how(country)}")
+        raise NoPhoneNumber(worded("this is a number with a fraction; %(how)s", how=_how(country)))
     is_of_program = whole.removeprefix("+").isdecimal() and decimal[2]
     if not is_of_program and _is_number(whole, country) and _is_number(whole + decimals, country):
-        raise NoPhoneNumber("do the zeros at its end belong to it? Write it without a point or comma")
+        raise NoPhoneNumber(worded("do the zeros at its end belong to it? Write it without a point or comma"))
     return whole
 
 
@@ -176,19 +183,23 @@ def _number(text: str, country: str) -> PhoneNumber:
     digits = _digits(text)
     if text.lstrip("([ ").startswith("+"):
         if (area := _AS_IN_AMERICA.fullmatch(text)) and int(area[1]) not in phonenumbers.COUNTRY_CODE_TO_REGION_CODE:
-            raise NoPhoneNumber("is the country's code missing, such as 1? Write it after the +")
+            raise NoPhoneNumber(worded("is the country's code missing, such as 1? Write it after the +"))
         digits = _FORMER_MEXICAN.sub("52", digits)
         number = _valid(f"+{digits}", "")
         if "(0)" in text and (other := _valid(f"+{_digits(text.replace('(0)', ''))}", "")) != number and other:
-            raise NoPhoneNumber("does the (0) belong to the number? Write it without brackets, or leave it out")
+            raise NoPhoneNumber(worded("does the (0) belong to the number? Write it without brackets, or leave it out"))
         return _existing(number, "")
     if digits.startswith("00") and (abroad := _valid(f"+{digits[2:]}", "")):
         return abroad
     if not country:
-        raise CountryUnknown(f"its country is not known: {HOW}, or name the country with --country")
+        raise CountryUnknown(worded("its country is not known: %(how)s, or name the country with --country", how=HOW))
     code = phonenumbers.country_code_for_region(country)
     if not code:
-        raise NoPhoneNumber(f"there is no country {country}; write --country with two letters, such as DE or GB")
+        raise NoPhoneNumber(
+            worded(
+                "there is no country %(country)s; write --country with two letters, such as DE or GB", country=country
+            )
+        )
     digits = _as_dialled(digits, country)
     if digits.startswith("0"):
         numbers = (_valid(digits, each) for each in (country, *_SAME_PLAN.get(country, ())))
@@ -205,16 +216,18 @@ def _number(text: str, country: str) -> PhoneNumber:
         return _number(f"0{digits}", country)
     has_zero = home is not None and (phonenumbers.ndd_prefix_for_region(country, True) or "").startswith("0")
     if home is not None and has_zero and _may_be_local(home, digits, country):
-        raise NoPhoneNumber("is its area code missing? Write the number with its first 0")
+        raise NoPhoneNumber(worded("is its area code missing? Write the number with its first 0"))
     if country == "IT" and _SHORT_IN_ITALY.fullmatch(text) and _valid(f"0{digits}", country):
-        raise NoPhoneNumber("is this a landline that has lost its 0? Write it with +39, and with the 0 if it has one")
+        raise NoPhoneNumber(
+            worded("is this a landline that has lost its 0? Write it with +39, and with the 0 if it has one")
+        )
     is_doubtful = has_zero and _may_lack_digits(digits, code) and not (home and _is_mobile(home))
     if home is not None and abroad is None and not text.strip().isdecimal() and _lacks_zero(home, digits):
         if country == "IN" and _AS_IN_INDIA.fullmatch(text):
             return home
         if country == "AR":  # where both the 0 and the 15 of mobile numbers are commonly omitted
-            raise NoPhoneNumber("is this a mobile number? Write +54 9 before it, and otherwise its first 0")
-        raise NoPhoneNumber("is this a number of another country? Write it with +, or with its first 0")
+            raise NoPhoneNumber(worded("is this a mobile number? Write +54 9 before it, and otherwise its first 0"))
+        raise NoPhoneNumber(worded("is this a number of another country? Write it with +, or with its first 0"))
     if abroad == home or (abroad is None and not is_doubtful):
         return _existing(home, country)
     if abroad is not None and abroad.country_code == code and (home is None or len(digits) > NATIONAL_DIGITS_MAX):
@@ -222,10 +235,13 @@ def _number(text: str, country: str) -> PhoneNumber:
     if home is not None and (not has_zero or (not is_doubtful and _is_mobile_without_zero(home, digits))):
         return home  # such as 202 555 0123 or 131 2345 6789, which is the national format in that country
     if home is None:
-        raise NoPhoneNumber("is this a number of another country? Write it with + and the country's code")
+        raise NoPhoneNumber(worded("is this a number of another country? Write it with + and the country's code"))
     raise NoPhoneNumber(
-        f"does this begin with the country's code {abroad.country_code if abroad else code}? "
-        "Then write + before it, and otherwise write the number with its first 0"
+        worded(
+            "does this begin with the country's code %(code)s? Then write + before it, and otherwise write the "
+            "number with its first 0",
+            code=abroad.country_code if abroad else code,
+        )
     )
 
 
@@ -258,14 +274,18 @@ def _check_end(number: PhoneNumber, text: str, country: str) -> None:
     national, code = str(number.national_number), str(number.country_code)
     is_long = len(national) > NATIONAL_DIGITS_MAX
     if is_long and national.startswith(code) and _valid(f"+{national}", ""):
-        raise NoPhoneNumber(f"is the country's code {code} in it twice, or a 0 before it? {HOW}")
+        raise NoPhoneNumber(
+            worded("is the country's code %(code)s in it twice, or a 0 before it? %(how)s", code=code, how=HOW)
+        )
     last = _LAST_DIGITS.search(text)
     if any(_is_number(text[: found.start()], country) for found in _BRACKET.finditer(text, DIGITS_BEFORE_MIN)):
-        raise NoPhoneNumber("is that an extension in brackets? Then write x before it, and otherwise remove it")
+        raise NoPhoneNumber(worded("is that an extension in brackets? Then write x before it, and otherwise remove it"))
     if last and is_long and _is_number(text[: last.start()], country):
-        raise NoPhoneNumber("does it end with an extension? Then write x before that, and otherwise no space")
+        raise NoPhoneNumber(worded("does it end with an extension? Then write x before that, and otherwise no space"))
     if (alone := _DIGIT_ALONE.search(text)) and _is_mobile(number) and _is_number(text[: alone.start()], country):
-        raise NoPhoneNumber("does the last digit belong to the number? Then remove the space, and otherwise the digit")
+        raise NoPhoneNumber(
+            worded("does the last digit belong to the number? Then remove the space, and otherwise the digit")
+        )
 
 
 def _may_be_local(number: PhoneNumber, digits: str, country: str) -> bool:
@@ -284,15 +304,15 @@ def _may_lack_digits(digits: str, code: int) -> bool:
 
 def _existing(number: PhoneNumber | None, country: str) -> PhoneNumber:
     if number is None:
-        where = f" in {country}" if country else ""
-        raise NoPhoneNumber(f"there is no such phone number{where}; {_how(country)}")
+        where = worded(" in %(country)s", country=country) if country else ""
+        raise NoPhoneNumber(worded("there is no such phone number%(where)s; %(how)s", where=where, how=_how(country)))
     return number
 
 
 @cache
 def _how(country: str) -> str:
     example = phonenumbers.example_number_for_type(country, phonenumbers.PhoneNumberType.MOBILE) if country else None
-    return f"write it like {_e164(example)}" if example else HOW
+    return worded("write it like %(example)s", example=_e164(example)) if example else HOW
 
 
 def _is_number(text: str, country: str) -> bool:

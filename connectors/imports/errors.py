@@ -3,13 +3,21 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from connectors.messages import Message, labeled, worded
 from watchword.errors import InvalidArgument, Unavailable
 
 
 class FileRefused(InvalidArgument):
-    """The file does not have the expected format. Nothing was imported."""
+    """The file does not have the expected format. Nothing was imported.
+
+    `wording` is for the console. It leaves out advice that is no Message, since that is only for the command line.
+    """
 
     reason = "FILE_REFUSED"
+
+    def __init__(self, message: str, *, field: str = "", advice: str = "", reason: str = "") -> None:
+        super().__init__(message, field=field, advice=advice, reason=reason)
+        self.wording = labeled(message, advice) if isinstance(advice, Message) else message
 
 
 class EncodingUnclear(FileRefused):
@@ -54,5 +62,6 @@ class Skipped:
 
 def another_header(line: int) -> FileRefused:
     return FileRefused(
-        f"line {line} is a second header", advice="put each table into its own file, or remove that line"
+        worded("line %(line)s is a second header", line=line),
+        advice=worded("put each table into its own file, or remove that line"),
     )

@@ -97,7 +97,9 @@ class CallerPages:
         form = await form_of(request)
         user = form.get("user", "")
         present = {*(each.token_id for each in (await staff.client.get_user(user)).tokens), *PHONES}
-        keep = [each for each in form.get("shown", "").split() if each in present and f"lost-{each}" not in form]
+        keep = [
+            each for each in form.get("shown", "").split() if each in present and form.get(f"lost-{each}", "no") == "no"
+        ]
         await staff.client.report_lost(user, keep=keep, request_id=self.console.request_id(form, "lost", user))
         notice = "lost_done"
         if "link" in form:

@@ -95,7 +95,7 @@ class ImportPages:
         except TooLarge:
             return self._page(staff.noting("import_too_large"))
         except FileRefused as error:
-            return self._page(staff.noting("import_refused"), error=error.message)
+            return self._page(staff.noting("import_refused"), error=error.wording)
         except MailWaits:
             return self._page(staff.noting("import_interrupted"))
         except binascii.Error:
@@ -114,7 +114,7 @@ class ImportPages:
             try:
                 table = await asyncio.to_thread(_read, source, mapping, form)
             except Unconfirmed as error:
-                questions = {_field_of(each): each.question for each in error.proposals}
+                questions = {_field_of(each): each.reason for each in error.proposals}
                 return self._page(staff, "import-questions", kept=kept, questions=questions)
             found = Findings()
             work = UserImport(source, table, found.problems.append)

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import remedies, sign_in_problems
+from frontends.console import attempts, remedies, sign_in_problems
 from frontends.console.devices import device_of
 from frontends.console.notices import REFUSED, WRONG
 from frontends.console.pages import Console, Staff, signed_in
@@ -75,8 +75,6 @@ class UserPage:
         except errors.InvalidArgument:  # too long, or with control characters
             found = console.ExplainPersonResponse(hindrances=[console.Hindrance(kind=console.HINDRANCE_KIND_UNKNOWN)])
         devices = {token.token_id: device_of(token) for token in found.tokens}
-        used = {token_id: each.name for token_id, each in devices.items()}
-        used["remembered-browser"] = translated(said("Remembered browser"))
         called = {token.token_id: token.name or token.serial for token in found.tokens}
         shown: list[Shown] = []
         offered: list[remedies.Button] = []
@@ -108,7 +106,7 @@ class UserPage:
             similar=[] if found.HasField("user") else await similar(staff.client, user),
             device_buttons={token.token_id: remedies.for_device(token, found.may) for token in found.tokens},
             devices=devices,
-            used=used,
+            described=attempts.described,
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),
             page_of=remedies.page_of,
             accepted=authentication.DECISION_ACCEPT,

@@ -56,6 +56,8 @@ class OwnPage:
             codes_low=0 < own.recovery_codes <= CODES_LOW,
             proofs=PROOFS,
             methods=METHODS,
+            # A VPN can't use a passkey. If it is the default already, saving the form must not change that.
+            defaults=[each for each in own.methods if each != people.METHOD_PASSKEY or each == own.method],
         )
 
     @signed_in

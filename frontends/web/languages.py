@@ -12,6 +12,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+from connectors.messages import Message
+
 LANGUAGES: Final = Path(__file__).resolve().parents[2] / "languages"
 PAGES: Final = "pages.po"
 REWORDED: Final = "reworded.po"
@@ -82,6 +84,9 @@ def supported(wanted: Iterable[str]) -> str:
 
 def translated(text: str) -> str:
     """The text in the request's language; in English if it is not translated."""
+    if isinstance(text, Message):
+        values = {name: translated(each) if isinstance(each, Message) else each for name, each in text.values.items()}
+        return translated(text.template) % values
     return catalogues().get(_current.get(), {}).get(text) or text
 
 

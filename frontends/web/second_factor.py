@@ -301,7 +301,8 @@ class SecondFactor:
             # an approval request stays open: a correct code ends it without counting it as ignored
             await self._stop(page, CALL)
             phone = Phone(ways=(page.phone.pin_for or page.phone.method, *page.phone.ways), turn=page.phone.turn)
-            return self._again(replace(page, phone=phone, view=way if way in _options(page) else page.view))
+            view = way if way in _options(page) else page.view
+            return self._again(replace(page, phone=phone, view=view), is_chosen=view == way)
         return await self._wait(page, 0, request)
 
     async def _reach(
@@ -434,16 +435,18 @@ class SecondFactor:
         kept_id = self._site.forms.request_id("kept", request_id)
         return await self._site.cluster.find_continuation(_owner_of(kept_id), kept_id)
 
-    def _again(self, page: _Page, problem: str = "") -> Response:
-        """Show the page again, as a new attempt."""
+    def _again(self, page: _Page, problem: str = "", *, is_chosen: bool = False) -> Response:
+        """Show the page again, as a new attempt. `is_chosen`: the user has just asked for its method."""
         now_s = int(self._now_s())
         rejected = page.rejected + (problem == TRY_AGAIN)
         if problem == TRY_AGAIN and rejected >= TOO_OFTEN_AFTER:
             problem = TOO_OFTEN
         page = replace(page, attempt=os.urandom(12), shown_s=now_s, rejected=rejected)
-        return self._show(page, problem)
+        return self._show(page, problem, is_chosen=is_chosen)
 
-    def _show(self, page: _Page, problem: str = "", status: int = 200, notice: str = "") -> Response:
+    def _show(
+        self, page: _Page, problem: str = "", status: int = 200, notice: str = "", *, is_chosen: bool = False
+    ) -> Response:
         left_s = min(max(1, page.until_s - int(self._now_s())), page.question.left_s(self._now_s()))
         sealed = self._site.forms.seal(self._purpose, page, left_s)
         reload = f"{self._action}?page={sealed}"
@@ -460,6 +463,7 @@ class SecondFactor:
             may_report=not page.question.without_password,
             phone=page.phone,
             view=view,
+            is_chosen=is_chosen,
             options=[each for each in _options(page) if each != view or each == TEXT],
             problem=problem,
             notice=notice,

@@ -64,6 +64,13 @@ def test_the_page_shows_the_last_method_and_offers_only_what_works(tmp_path, met
     assert (heading(page), options(page), "Other options" in page.text) == (shown, others, bool(others))
 
 
+def test_a_passkey_starts_by_itself_only_after_the_user_has_chosen_it(tmp_path: Path) -> None:
+    flow = flow_with(tmp_path, Requirement(methods=frozenset({"CODE", "PASSKEY"}), last_method="PASSKEY"))
+    page = arrive(flow)
+    assert "data-start" not in page.text
+    assert "data-start" in flow.answer(flow.answer(page, way="CODE"), way="PASSKEY").text
+
+
 def test_after_an_approval_the_app_asks_first(tmp_path: Path) -> None:
     flow = flow_with(tmp_path, Requirement(methods=frozenset({"CODE", "APP"}), last_method="APP"))
     flow.web.cluster.challenge = ASKS

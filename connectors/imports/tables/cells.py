@@ -7,6 +7,7 @@ from typing import Final
 from connectors.alphabets import MIXED_SCRIPTS
 from connectors.exponents import written_out
 from connectors.imports.vocabulary import CELL_WORDS, any_of
+from connectors.messages import worded
 
 # Invisible characters: byte-order marks, zero-width and directional characters, and NUL.
 _EDGES: Final = "\u00ad\ufeff\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\0"
@@ -100,16 +101,16 @@ _ESCAPE: Final = re.compile("_x(00(?:0[9ABD]|2[07DE]|40|5F|[A-F][0-9A-F]))_", re
 
 STRUCK_OUT: Final = "#struck out"  # replaces text that a workbook formats as strikethrough
 _NO_VALUES: Final = {
-    **dict.fromkeys(DITTO, "this is a ditto mark; write the value itself"),
-    STRUCK_OUT: "this is struck out; delete it, or remove the strikethrough",
-    "Loading...": "Google Sheets had not finished this formula; wait for it, and save the file again",
+    **dict.fromkeys(DITTO, worded("this is a ditto mark; write the value itself")),
+    STRUCK_OUT: worded("this is struck out; delete it, or remove the strikethrough"),
+    "Loading...": worded("Google Sheets had not finished this formula; wait for it, and save the file again"),
 }
 
 _KEPT: Final = re.compile(r'="(\+?[\d ()/.-]+)"')  # a number as a formula, so that Excel keeps its zeros
 
 _BEGIN: Final = ("'", '"', "X", "=")
-MARK: Final = "put an apostrophe before it"
-CORRECT: Final = f"correct it or, if it is right, {MARK}"
+MARK: Final = worded("put an apostrophe before it")
+CORRECT: Final = worded("correct it or, if it is right, %(advice)s", advice=MARK)
 
 
 class MarkedText(str):
@@ -191,29 +192,41 @@ def unformatted(text: str) -> str:
     if isinstance(text, MarkedText):
         return str(text)
     if text == "0":
-        raise ValueError(f"a formula shows an empty cell as 0; remove it or, if it is right, {MARK}")
+        raise ValueError(
+            worded("a formula shows an empty cell as 0; remove it or, if it is right, %(advice)s", advice=MARK)
+        )
     if text.lower() in _TRUTH:
-        raise ValueError(f"a spreadsheet seems to have turned this into a Boolean value; {CORRECT}")
+        raise ValueError(
+            worded("a spreadsheet seems to have turned this into a Boolean value; %(advice)s", advice=CORRECT)
+        )
     if text.isalnum() and text.isascii():
         return text  # as most names
     if text.startswith("'") and text != "'":
-        raise ValueError("it begins with an apostrophe; remove that or, if it is part of the name, double it")
+        raise ValueError(worded("it begins with an apostrophe; remove that or, if it is part of the name, double it"))
     if not text.isascii() and MIXED_SCRIPTS.search(text):
-        raise ValueError(f"it mixes Latin letters with look-alikes from another alphabet; {CORRECT}")
+        raise ValueError(
+            worded("it mixes Latin letters with look-alikes from another alphabet; %(advice)s", advice=CORRECT)
+        )
     if _LOST.search(text) or _CODED.search(text):
-        raise ValueError(f"a letter seems to be lost or escaped; save the file as UTF-8, or {CORRECT}")
+        raise ValueError(
+            worded("a letter seems to be lost or escaped; save the file as UTF-8, or %(advice)s", advice=CORRECT)
+        )
     if _KIND.fullmatch(text):
-        raise ValueError("PowerShell has written the type of a list instead of its values; export them with -join")
+        raise ValueError(
+            worded("PowerShell has written the type of a list instead of its values; export them with -join")
+        )
     if _DATE.fullmatch(text):
-        raise ValueError(f"a spreadsheet seems to have turned this into a date; {CORRECT}")
+        raise ValueError(worded("a spreadsheet seems to have turned this into a date; %(advice)s", advice=CORRECT))
     if not text[:1].isdecimal():
         return text
     if decimal := WITH_DECIMALS.fullmatch(text):  # 100045 was treated as a float, and written as 100045.0
         return decimal[1]
     if _EXPONENT.fullmatch(text):
-        raise ValueError("a spreadsheet has shortened this number; open the original file with this column as text")
+        raise ValueError(
+            worded("a spreadsheet has shortened this number; open the original file with this column as text")
+        )
     if GROUPED.fullmatch(text) or _AMOUNT.fullmatch(text):
-        raise ValueError(f"a spreadsheet seems to have grouped the digits; {CORRECT}")
+        raise ValueError(worded("a spreadsheet seems to have grouped the digits; %(advice)s", advice=CORRECT))
     return text
 
 
@@ -223,10 +236,10 @@ def user_name(text: str) -> str:
     if isinstance(text, MarkedText) or (name.isascii() and name.isalnum()):
         return name
     if name.endswith(("...", "…")):
-        raise ValueError("a program has truncated it to the width of its column; export the list as CSV")
+        raise ValueError(worded("a program has truncated it to the width of its column; export the list as CSV"))
     end = name[-2:-1] if _INITIAL.fullmatch(name) else name[-1:]
     if not (_is_in_names(name[:1]) and _is_in_names(end)) or _BESIDE_NAME.search(name):
-        raise ValueError(f"the cell contains more than a username; {CORRECT}")
+        raise ValueError(worded("the cell contains more than a username; %(advice)s", advice=CORRECT))
     return name
 
 
@@ -272,17 +285,19 @@ def cell_error(cell: str) -> str:
     if cell.startswith("'") and _is_markable(cell[1:]):
         return ""
     if cell.startswith("=") and not _KEPT.fullmatch(cell):
-        return "this is a formula; save the file with values"
+        return worded("this is a formula; save the file with values")
     if cell in _NO_VALUES:
         return _NO_VALUES[cell]
     if cell.startswith(("#", "Err:")) and _ERROR.fullmatch(cell):
         if not cell.strip("#"):
-            return "this is a spreadsheet error: the column was too narrow; widen it, and copy it again"
-        return "this is a spreadsheet error; correct the formula"
+            return worded("this is a spreadsheet error: the column was too narrow; widen it, and copy it again")
+        return worded("this is a spreadsheet error; correct the formula")
     if not cell.isascii() and _is_garbled(cell):
-        return "its letters were garbled when a UTF-8 file was opened in another encoding; use the original file"
+        return worded(
+            "its letters were garbled when a UTF-8 file was opened in another encoding; use the original file"
+        )
     if not cell.isascii() and _SIGNS.search(_AS_APOSTROPHE.sub("'", cell)):
-        return "a word contains a symbol; remove it or, if it stands for a letter, use --encoding"
+        return worded("a word contains a symbol; remove it or, if it stands for a letter, use --encoding")
     return ""
 
 

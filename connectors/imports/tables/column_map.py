@@ -6,9 +6,11 @@ from difflib import get_close_matches
 from typing import Final
 
 from connectors.imports.errors import ColumnsNeeded, FileRefused
+from connectors.imports.line_lists import with_more
 from connectors.imports.proposals import Answers, Proposal, accepted
 from connectors.imports.tables.headings import Headings, folded, quoted
 from connectors.imports.tables.table import Table
+from connectors.messages import joined, worded
 
 SIMILARITY_MIN: Final = 0.85
 SIMILAR_CHARACTERS_MIN: Final = 4
@@ -38,8 +40,10 @@ class ColumnMap:
         known = [*filter(None, self.columns)]
         if table.header_line and len(known) > 2 and known[: len(known) // 2] == known[len(known) // 2 :]:
             raise FileRefused(
-                f"line {table.header_line} has the same headings twice, for two tables side by side",
-                advice="move the right-hand table below the left-hand one",
+                worded(
+                    "line %(header)s has the same headings twice, for two tables side by side", header=table.header_line
+                ),
+                advice=worded("move the right-hand table below the left-hand one"),
             )
 
     def places(self, name: str) -> list[int]:
@@ -58,7 +62,7 @@ class ColumnMap:
         """Use a column if the operator accepts it."""
         self.use(name, place)
         heading = self.headings[place]
-        reason = f'the column {quoted(heading)} seems to hold the field "{name}"'
+        reason = worded('the column %(heading)s seems to hold the field "%(name)s"', heading=quoted(heading), name=name)
         self._proposals[Proposal(reason, "column", f"{name}={heading}", by_setting)] = place
 
     def propose_other(self, proposal: Proposal) -> None:
@@ -72,7 +76,9 @@ class ColumnMap:
     def require_decision(self, name: str, place: int) -> None:
         """Refuse the file until the operator either names this column or ignores it."""
         self.suggest(name, place)
-        self._unclear.append(f"the column {quoted(self.headings[place])} may be meant for {name}")
+        self._unclear.append(
+            worded("the column %(heading)s may be meant for %(name)s", heading=quoted(self.headings[place]), name=name)
+        )
 
     def misspelled(self) -> Iterator[tuple[str, int]]:
         """Yield the missing fields for which an unused column has nearly the right heading."""
@@ -102,7 +108,13 @@ class ColumnMap:
             if len(same) > 1:
                 are_distinct = len({*map(folded, same)}) > 1
                 raise self._needed(
-                    f"line {line} has {len(same)} columns for {name}: {_listed(same)}",
+                    worded(
+                        "line %(line)s has %(count)s columns for %(name)s: %(headings)s",
+                        line=line,
+                        count=len(same),
+                        name=name,
+                        headings=_listed(same),
+                    ),
                     f"choose one with --column {name}=HEADING" if are_distinct else "rename or remove one of them",
                 )
         for name, heading in self._known.named.items():
@@ -116,12 +128,20 @@ class ColumnMap:
                 how = f"name it with --column {name}={heading}"
                 if any(self._table.columns):
                     raise self._needed(
-                        f"the header in line {line} has no column for {name}: {_listed(self.headings)}", how
+                        worded(
+                            "the header in line %(line)s has no column for %(name)s: %(headings)s",
+                            line=line,
+                            name=name,
+                            headings=_listed(self.headings),
+                        ),
+                        how,
                     )
                 # This line may be data rather than a header, so it is not quoted.
-                raise self._needed(f"the header seems to be line {line}, but none of its headings is known", how)
+                raise self._needed(
+                    worded("the header seems to be line %(line)s, but none of its headings is known", line=line), how
+                )
         if self._unclear:
-            raise self._needed(", ".join(self._unclear), f"add {_options(self._suggested)}, or --ignore-columns")
+            raise self._needed(joined(", ", self._unclear), f"add {_options(self._suggested)}, or --ignore-columns")
 
     def _needed(self, message: str, advice: str) -> ColumnsNeeded:
         proposed = dict(each.value.split("=", 1) for each in self._proposals if each.option == "column")
@@ -131,7 +151,7 @@ class ColumnMap:
 def _listed(headings: Sequence[str]) -> str:
     filled = [*map(quoted, filter(None, headings))]
     more = len(filled) - HEADINGS_SHOWN_MAX
-    return ", ".join(filled[:HEADINGS_SHOWN_MAX]) + (f" and {more} more" if more > 0 else "")
+    return with_more(", ".join(filled[:HEADINGS_SHOWN_MAX]), more)
 
 
 def _options(columns: Mapping[str, str]) -> str:

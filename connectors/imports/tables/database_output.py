@@ -6,6 +6,7 @@ from itertools import chain, pairwise
 from typing import Final
 
 from connectors.imports.errors import FileRefused
+from connectors.messages import worded
 
 EXPORT: Final = (
     r"export it as CSV: in psql with \copy (SELECT …) TO 'people.csv' CSV HEADER, "
@@ -51,12 +52,18 @@ def as_csv(lines: Iterable[str]) -> Iterator[str]:
             cells = _cells(line, is_bordered=is_bordered)
             is_spaced = "+" in following and _has_spaces(cells, is_bordered=is_bordered)  # not in Markdown
             if header and [*map(str.strip, cells)] != header:
-                raise FileRefused(f"line {number} begins another table", advice="put each table into its own file")
+                raise FileRefused(
+                    worded("line %(number)s begins another table", number=number),
+                    advice=worded("put each table into its own file"),
+                )
             header = [*map(str.strip, cells)]
         else:
             cells = _cells(line, is_bordered=is_bordered)
             if is_spaced and not _has_spaces(cells, is_bordered=is_bordered):
-                raise FileRefused(f"line {number} has only a part of a value that spans several lines", advice=EXPORT)
+                raise FileRefused(
+                    worded("line %(number)s has only a part of a value that spans several lines", number=number),
+                    advice=EXPORT,
+                )
         is_top = is_below_line = False
         yield _quoted(cells)
 

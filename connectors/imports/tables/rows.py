@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.cells import DITTO, EMPTY, cell_error, is_empty, plain
 from connectors.imports.tables.database_output import ROW_COUNT
+from connectors.messages import labeled, worded
 
 # A horizontal rule, or the padding that old programs write after the last row.
 RULE: Final = re.compile(r"[-=_+*`\s]{3,}|`{3}\w*|[\s\0\x1a\ufeff]*")
@@ -69,26 +70,41 @@ class RowReader:
         if RULE.fullmatch(text) or ROW_COUNT.fullmatch(" ".join(cells) if self._separator == " " else text):
             return None
         if _ERROR_MESSAGE.match(text):
-            return Problem(line, "this is a program's error message, so the export seems to have failed; repeat it")
+            return Problem(
+                line, worded("this is a program's error message, so the export seems to have failed; repeat it")
+            )
         if _PADDED_WITH_NUL.search(text):
-            return Problem(line, "the row ends in NUL bytes, so the file was not copied completely; copy it again")
+            return Problem(
+                line, worded("the row ends in NUL bytes, so the file was not copied completely; copy it again")
+            )
         if any(map(str.strip, cells[width:])):
             return Problem(line, self._too_many(len(cells)))
         if len(cells) < width and may_be_truncated:
-            return Problem(line, "the last line has no line break and lacks cells, so the file seems to be truncated")
+            return Problem(
+                line, worded("the last line has no line break and lacks cells, so the file seems to be truncated")
+            )
         cells = (cells + [""] * width)[:width]
         if self._repeats_header(line, cells):
-            return Problem(line, "the header is repeated here; remove this line") if width == 1 else None
-        if error := "this row is hidden; unhide or delete it" if line in self._hidden else self._error(cells):
+            return Problem(line, worded("the header is repeated here; remove this line")) if width == 1 else None
+        if error := worded("this row is hidden; unhide or delete it") if line in self._hidden else self._error(cells):
             return Problem(line, error)
         found = [(name, plain(cells[place])) for name, place in self._used]
         return Row(line, {name: "" if is_empty(cell) else cell for name, cell in found}, cells)
 
     def _too_many(self, count: int) -> str:
         if not self._words:
-            return "the row has more cells than others; put each kind of list into its own file"
-        how = "quote cells that contain the separator" if self._separator else "remove what is beside the table"
-        return f"the row has {count} cells, and the header has {self._width}; {how}, or add a heading"
+            return worded("the row has more cells than others; put each kind of list into its own file")
+        how = (
+            worded("quote cells that contain the separator")
+            if self._separator
+            else worded("remove what is beside the table")
+        )
+        return worded(
+            "the row has %(count)s cells, and the header has %(width)s; %(how)s, or add a heading",
+            count=count,
+            width=self._width,
+            how=how,
+        )
 
     def _repeats_header(self, line: int, cells: Cells) -> bool:
         """Raises FileRefused if the row has the same headings in another order."""
@@ -97,21 +113,28 @@ class RowReader:
         here = [plain(cell).casefold() for cell in cells]
         if here != self._headings and len(self._words) > 1 and {*here} - {""} == self._words:
             raise FileRefused(
-                f"line {line} is a header with another order of columns", advice="put that table into its own file"
+                worded("line %(line)s is a header with another order of columns", line=line),
+                advice=worded("put that table into its own file"),
             )
         return here == self._headings
 
     def _error(self, cells: Cells) -> str:
         if self._contains_rows(cells):
-            return "a cell contains further rows; look for an extra or a missing quotation mark"
+            return worded("a cell contains further rows; look for an extra or a missing quotation mark")
         for name, place in self._used:
             if "\ufffd" in cells[place]:
-                return f"{name}: some bytes are not in the file's encoding; retype them, and save the file as UTF-8"
+                return worded(
+                    "%(name)s: some bytes are not in the file's encoding; retype them, and save the file as UTF-8",
+                    name=name,
+                )
             if error := cell_error(cells[place]):
-                return f"{name}: {error}"
+                return labeled(name, error)
         for place in self._unnamed:
             if cells[place].strip() and not (place == 0 and cells[place].strip().isdecimal()):  # row numbers
-                return f"cell {place + 1} has a value, but its column has no heading; add one, or use --header-line"
+                return worded(
+                    "cell %(number)s has a value, but its column has no heading; add one, or use --header-line",
+                    number=place + 1,
+                )
         return ""
 
     def _contains_rows(self, cells: Cells) -> bool:

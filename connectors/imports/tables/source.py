@@ -22,6 +22,7 @@ from connectors.imports.tables.encodings import (
     named_encoding,
     page_with_words,
 )
+from connectors.messages import worded
 from watchword.errors import InvalidArgument
 
 FILE_BYTES_MAX: Final = 4 << 30
@@ -31,11 +32,11 @@ PIECE_BYTES: Final = 1 << 20
 ZIP: Final = b"PK\x03\x04"  # also an .xlsx file
 # The signatures of other kinds of files, which are refused.
 OTHERS: Final = {
-    b"\xd0\xcf\x11\xe0": "an old Excel file, or one with a password",
-    b"%PDF-": "a PDF file",
-    b"{\\rtf": "a Word file",
+    b"\xd0\xcf\x11\xe0": worded("an old Excel file, or one with a password"),
+    b"%PDF-": worded("a PDF file"),
+    b"{\\rtf": worded("a Word file"),
     **dict.fromkeys(
-        (b"\x1f\x8b", b"BZh91AY", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"7z\xbc\xaf", b"PK\x05\x06"), "an archive"
+        (b"\x1f\x8b", b"BZh91AY", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", b"7z\xbc\xaf", b"PK\x05\x06"), worded("an archive")
     ),
 }
 
@@ -113,8 +114,12 @@ class SourceFile:
             while line := text.readline(LINE_CHARACTERS_MAX + 1):
                 if len(line) > LINE_CHARACTERS_MAX:
                     raise FileRefused(
-                        f"{self.path.name} has a line of more than {LINE_CHARACTERS_MAX:,} characters",
-                        advice="check that it is a text file",
+                        worded(
+                            "%(name)s has a line of more than %(limit)s characters",
+                            name=self.path.name,
+                            limit=format(LINE_CHARACTERS_MAX, ","),
+                        ),
+                        advice=worded("check that it is a text file"),
                     )
                 yield line
         self.check_unchanged()
@@ -156,7 +161,9 @@ class SourceFile:
         head = self._head(HEAD_BYTES)
         what = "a ZIP archive" if self.is_zip else next((OTHERS[each] for each in OTHERS if head.startswith(each)), "")
         if what:
-            raise FileRefused(f"{self.path.name} is {what}", advice="save it as CSV or .xlsx")
+            raise FileRefused(
+                worded("%(name)s is %(what)s", name=self.path.name, what=what), advice=worded("save it as CSV or .xlsx")
+            )
         if self._named_encoding:
             # A byte-order mark is certain, and Python's UTF-16 without an order needs one.
             marked = next((encoding for mark, encoding in MARKS if head.startswith(mark)), None)
@@ -164,8 +171,11 @@ class SourceFile:
         self._raw.seek(max(0, self.size_bytes - HEAD_BYTES))
         if is_mixed(head, self._raw.read(HEAD_BYTES)):
             raise FileRefused(
-                f"some lines of {self.path.name} are UTF-16 and others are not, as after PowerShell's >>",
-                advice="add those lines again with Add-Content or Export-Csv -Append",
+                worded(
+                    "some lines of %(name)s are UTF-16 and others are not, as after PowerShell's >>",
+                    name=self.path.name,
+                ),
+                advice=worded("add those lines again with Add-Content or Export-Csv -Append"),
             )
         self._raw.seek(0)
         with open(os.dup(self._raw.fileno()), "rb") as again:
@@ -173,8 +183,10 @@ class SourceFile:
         if found is None:
             examples = USUAL_IN.get(self._country, "cp1252, cp1250, cp1254, cp1251 or cp932")
             raise EncodingUnclear(
-                f"{self.path.name} is not UTF-8, and could be in several other encodings",
-                advice=f"save it as UTF-8, or name its encoding with --encoding, such as {examples}",
+                worded("%(name)s is not UTF-8, and could be in several other encodings", name=self.path.name),
+                advice=worded(
+                    "save it as UTF-8, or name its encoding with --encoding, such as %(examples)s", examples=examples
+                ),
             )
         return found
 

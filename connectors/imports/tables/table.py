@@ -17,6 +17,7 @@ from connectors.imports.tables.headings import Headings, quoted, with_groups
 from connectors.imports.tables.rows import RULE, Cells, Row, RowReader, unwrapped
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.workbooks import Workbook
+from connectors.messages import worded
 from watchword.errors import InvalidArgument
 
 SEPARATORS: Final = {"comma": ",", "semicolon": ";", "tab": "\t", "pipe": "|", "space": " "}
@@ -25,19 +26,25 @@ HEADER_ROWS: Final = 30  # the header must be among this many non-empty rows
 HEAD_LINES: Final = 200
 NO_LIKENESS: Final = (0, 0)
 
-UNFINISHED: Final = "the last line has no line break, so the file may be truncated"
-TRUNCATED: Final = f"{UNFINISHED}, and its last cell looks incomplete; if it is right, add a line break"
-_ONE_VALUE_A_LINE: Final = "a list with one value on each line"
+UNFINISHED: Final = worded("the last line has no line break, so the file may be truncated")
+TRUNCATED: Final = worded(
+    "%(what)s, and its last cell looks incomplete; if it is right, add a line break", what=UNFINISHED
+)
+_ONE_VALUE_A_LINE: Final = worded("a list with one value on each line")
 # How other kinds of files begin, what they are, and what to do with them.
 _NO_TABLES: Final = (
-    ("<", "a web page or XML", "open it in Excel, and save it as .xlsx"),
-    (r"[\[{]\s*[\[{\"]", "JSON", "export it as CSV"),
-    (r"(?i)(?:version: *1\s+)?dn::? ", "LDIF", "export it as CSV, or use the directory connector"),
-    (r"ID;P|TABLE\s+0,1\s", "an old exchange format (SYLK or DIF)", "save it as CSV or .xlsx"),
-    (r"(?:[^<>;\n]{0,200}<[^<>\s]+@[^<>\s]+>[;,]\s*){2}", "an email's list of recipients", "make a table of it"),
-    ("(?i)BEGIN:VCARD", "a list of contacts (vCard)", "export it as CSV"),
+    ("<", worded("a web page or XML"), worded("open it in Excel, and save it as .xlsx")),
+    (r"[\[{]\s*[\[{\"]", "JSON", worded("export it as CSV")),
+    (r"(?i)(?:version: *1\s+)?dn::? ", "LDIF", worded("export it as CSV, or use the directory connector")),
+    (r"ID;P|TABLE\s+0,1\s", worded("an old exchange format (SYLK or DIF)"), worded("save it as CSV or .xlsx")),
+    (
+        r"(?:[^<>;\n]{0,200}<[^<>\s]+@[^<>\s]+>[;,]\s*){2}",
+        worded("an email's list of recipients"),
+        worded("make a table of it"),
+    ),
+    ("(?i)BEGIN:VCARD", worded("a list of contacts (vCard)"), worded("export it as CSV")),
     (r"-\[ \w+ 1 \]|\*{9,} 1\. row", _ONE_VALUE_A_LINE, EXPORT),
-    (r"(?:\w+ +: .*\s+){2}", _ONE_VALUE_A_LINE, "export it with PowerShell's Export-Csv"),
+    (r"(?:\w+ +: .*\s+){2}", _ONE_VALUE_A_LINE, worded("export it with PowerShell's Export-Csv")),
 )
 _GROUPING_COMMAS: Final = re.compile(r"(?<![^\t;])\d{1,3}(?:,\d{3})+(?=[\t;\r\n]|\Z)")
 _UNDERLINES: Final = re.compile(r"\s*-{3,}(?:\s+-{3,})+\s*")  # below the headings, in PowerShell and SQL Server
@@ -104,12 +111,16 @@ class Table:
         """Tell the operator what was detected or skipped. `known_sheet` is read for another purpose."""
         found = []
         if page := self.source.code_page:
-            found.append(f"read as {page}, since it is not UTF-8; if letters are wrong, use --encoding")
+            found.append(
+                worded("read as %(page)s, since it is not UTF-8; if letters are wrong, use --encoding", page=page)
+            )
         if self.above:
-            found.append(f"the lines above the header in line {self.header_line} are skipped")
+            found.append(worded("the lines above the header in line %(header)s are skipped", header=self.header_line))
         sheets = [quoted(name) for name in self.source.other_sheets if name != known_sheet]
         sheets += [f"{quoted(name)} (hidden)" for name in self.source.hidden_sheets]
-        return found + ([f"sheets that are not imported: {', '.join(sheets)}"] if sheets else [])
+        return found + (
+            [worded("sheets that are not imported: %(sheets)s", sheets=", ".join(sheets))] if sheets else []
+        )
 
     @property
     def above(self) -> Head:
@@ -134,13 +145,20 @@ class Table:
         """Raise FileRefused if a used column is hidden, or if the header was sorted in among the rows."""
         for place, (name, heading) in enumerate(zip(self.columns, self.headings, strict=True)):
             if name and self.header_line and place in self.source.hidden_columns:
-                raise FileRefused(f"the column {quoted(heading)} is hidden", advice="unhide it, or delete it")
+                raise FileRefused(
+                    worded("the column %(heading)s is hidden", heading=quoted(heading)),
+                    advice=worded("unhide it, or delete it"),
+                )
         for line, cells in () if self.is_header_given else self.above:
             used = [cell for cell, name in zip(cells, self.columns, strict=False) if name and cell.strip()]
             if len(used) > 1 and any(map(_VALUE.search, used)):
                 raise FileRefused(
-                    f"line {line} is above the header in line {self.header_line}, and looks like a row of the table",
-                    advice="move the header to the top, or use --header-line to skip that line",
+                    worded(
+                        "line %(line)s is above the header in line %(header)s, and looks like a row of the table",
+                        line=line,
+                        header=self.header_line,
+                    ),
+                    advice=worded("move the header to the top, or use --header-line to skip that line"),
                 )
 
     def first_rows(self) -> list[Row]:
@@ -217,7 +235,7 @@ def table_in_lines(
     start = "".join(head).lstrip("\ufeff").lstrip()
     for pattern, what, advice in _NO_TABLES:
         if re.match(pattern, start):
-            raise FileRefused(f"this is {what}, not a table", advice=advice)
+            raise FileRefused(worded("this is %(what)s, not a table", what=what), advice=advice)
     if not layout.separator and is_database_output(head):
         printed, lines, layout = lines, lambda: as_csv(printed()), replace(layout, separator="pipe")
         head = list(islice(lines(), HEAD_LINES))
@@ -272,10 +290,13 @@ def _sheet(workbook: Workbook, headings: Headings, layout: Layout, without_heade
         name for name, source in sources.items() if source.head and _headerless(source.head, without_header)
     ]
     if len(found) > 1:
-        raise FileRefused(f"there are tables in the sheets {', '.join(found)}", advice="choose one with --sheet")
+        raise FileRefused(
+            worded("there are tables in the sheets %(sheets)s", sheets=", ".join(found)),
+            advice="choose one with --sheet",
+        )
     filled = [name for name, source in sources.items() if source.head]
     if not filled:
-        raise FileRefused("the file is empty", advice="name another file")
+        raise FileRefused(worded("the file is empty"), advice=worded("name another file"))
     chosen = (found or filled)[0]
     others = {name: partial(workbook.rows, name) for name in workbook.names if name != chosen}
     others = {name: rows for name, rows in others.items() if _filled(rows())}
@@ -284,7 +305,7 @@ def _sheet(workbook: Workbook, headings: Headings, layout: Layout, without_heade
 
 def _table_of(source: Source, headings: Headings, layout: Layout, without_header: WithoutHeader) -> Table:
     if not source.head:
-        raise FileRefused("the file is empty", advice="name another file")
+        raise FileRefused(worded("the file is empty"), advice=worded("name another file"))
     likeness, (line, cells) = _header_in(source.head, headings)
     if layout.header_line:
         line, cells = next((each for each in source.head if each[0] == layout.header_line), (0, []))
@@ -300,11 +321,13 @@ def _table_of(source: Source, headings: Headings, layout: Layout, without_header
     while cells and not cells[-1]:
         del cells[-1]
     if not cells:
-        raise FileRefused("the file has no header", advice="write a heading above each column")
+        raise FileRefused(worded("the file has no header"), advice=worded("write a heading above each column"))
     if any(map(_SECRET.fullmatch, cells)):  # messages quote headings, but must never quote a secret
         raise FileRefused(
-            f"line {line} seems to be the header, but contains a secret",
-            advice="write a heading above each column; if the headings are in the first column, transpose the table",
+            worded("line %(line)s seems to be the header, but contains a secret", line=line),
+            advice=worded(
+                "write a heading above each column; if the headings are in the first column, transpose the table"
+            ),
         )
     cells = with_groups(cells, dict(source.head).get(line - 1, ()), headings)
     return Table(source, line, cells, headings.columns(cells), bool(layout.header_line))
@@ -331,28 +354,40 @@ def _header_in(head: Head, headings: Headings) -> tuple[tuple[int, int], tuple[i
 def _unknown_header(head: Head, headings: Headings) -> tuple[int, Cells]:
     """Return the row that may be a header although no heading is known. Raises FileRefused if there is none."""
     if any("pageHeaderEntry" in cells for _, cells in head):
-        raise FileRefused("this is the output of Format-Table, without its data", advice="use Select-Object instead")
+        raise FileRefused(
+            worded("this is the output of Format-Table, without its data"), advice=worded("use Select-Object instead")
+        )
     if any(cells == ["Length"] for _, cells in head):
-        raise FileRefused("Export-Csv has written the lengths of texts instead of the texts", advice="use Set-Content")
+        raise FileRefused(
+            worded("Export-Csv has written the lengths of texts instead of the texts"), advice="use Set-Content"
+        )
     texts = ["".join(cells) for _, cells in head]
     if any(map(_UNDERLINES.fullmatch, texts)) or all(map(_ALIGNED.search, texts)):
         raise FileRefused(
-            "the columns are separated by spaces only",
-            advice="use PowerShell's Export-Csv or, if no cell is empty or contains a space, --separator space",
+            worded("the columns are separated by spaces only"),
+            advice=worded("use PowerShell's Export-Csv or, if no cell is empty or contains a space, --separator space"),
         )
     names = [found[1] for _, cells in head if (found := _NAMED_VALUE.match(" ".join(cells)))]
     if 2 * len(names) > len(head) and len({*names}) < len(names):
-        raise FileRefused(f"this is {_ONE_VALUE_A_LINE}", advice="make a table of it, with headings")
+        raise FileRefused(
+            worded("this is %(what)s", what=_ONE_VALUE_A_LINE), advice=worded("make a table of it, with headings")
+        )
     line, cells = max(head, key=lambda each: len([*filter(str.strip, each[1])]))
     for separator, option, name in ((":", ":", "colons"), (" ", "space", "spaces")) if len(cells) == 1 else ():
         known = {*headings.columns(cells[0].split(separator))} - {""}
         if len(known) > 1 and head[-1][1][0].count(separator) == cells[0].count(separator):
-            raise FileRefused(f"the columns seem to be separated by {name}", advice=f"use --separator {option}")
+            raise FileRefused(
+                worded("the columns seem to be separated by %(name)s", name=name),
+                advice=f"use --separator {option}",
+            )
     has_values_below = any(_PERSONAL.search(cell) for other, row in head if other > line for cell in row)
     texts = [cell for cell in cells if not (has_values_below and _CAMEL_CASE.fullmatch(cell))]
     if any(map(_VALUE.search, texts)) or all(map(str.isdigit, filter(None, cells))):
         examples = ", ".join([*headings.known][:3])
-        raise FileRefused("the file has no header", advice=f"write a heading above each column, such as {examples}")
+        raise FileRefused(
+            worded("the file has no header"),
+            advice=worded("write a heading above each column, such as %(examples)s", examples=examples),
+        )
     return line, cells
 
 
@@ -395,7 +430,13 @@ def _parsed(
     except csv.Error as error:
         if "end of data" in str(error) and line == skipped + reader.line_num:
             raise FileRefused(
-                f"line {line}, the last one, ends within quotation marks, so the file seems to be truncated",
-                advice="get the complete file, or remove that line",
+                worded(
+                    "line %(line)s, the last one, ends within quotation marks, so the file seems to be truncated",
+                    line=line,
+                ),
+                advice=worded("get the complete file, or remove that line"),
             ) from error
-        raise FileRefused(f"line {line} has unbalanced quotation marks ({error})", advice="correct it") from error
+        raise FileRefused(
+            worded("line %(line)s has unbalanced quotation marks (%(error)s)", line=line, error=error),
+            advice=worded("correct it"),
+        ) from error

@@ -10,6 +10,7 @@ from connectors.imports.tables.headings import names_other_party, quoted
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.vocabulary import user_words
+from connectors.messages import joined, labeled, worded
 
 VALUES_MAX: Final = 8  # a column with more distinct values is listed by its heading only
 LINES_MAX: Final = 3  # a value that occurs more often is shown with its count instead of its lines
@@ -46,16 +47,20 @@ class UnusedColumns:
 
     def notes(self) -> list[str]:
         """Return a note such as `columns that are not imported: "Status" (A: 80; X: line 12), "Name"`, or none."""
-        described = ", ".join(quoted(heading) + self._values(place) for place, heading in self._headings.items())
-        return [f"columns that are not imported: {described}"] if described else []
+        described = joined(
+            ", ", (joined("", (quoted(each), self._values(place))) for place, each in self._headings.items())
+        )
+        return [worded("columns that are not imported: %(described)s", described=described)] if described else []
 
     def _values(self, place: int) -> str:
         counts = self._counts.get(place)
         if not counts or len(counts) == self._rows:  # a different value in each row may be a name or a password
             return ""
         values = (
-            f"{quoted(value[:CHARACTERS_MAX])[1:-1]}: "
-            + (lines_in_words(self._lines[place, value]) if count <= LINES_MAX else f"{count:,}")
+            labeled(
+                quoted(value[:CHARACTERS_MAX])[1:-1],
+                lines_in_words(self._lines[place, value]) if count <= LINES_MAX else f"{count:,}",
+            )
             for value, count in counts.most_common()
         )
-        return f" ({'; '.join(values)})"
+        return joined("", (" (", joined("; ", values), ")"))

@@ -15,6 +15,7 @@ from zipfile import BadZipFile, ZipFile
 
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables.source import SourceFile
+from connectors.messages import worded
 
 if TYPE_CHECKING:
     from openpyxl import Workbook as Opened
@@ -40,8 +41,8 @@ TEXTS: Final = "xl/sharedStrings.xml"
 STYLES: Final = "xl/styles.xml"
 SHEETS: Final = "xl/worksheets/"
 OTHERS: Final = {  # other kinds of ZIP files, by a part that identifies them
-    "mimetype": "an OpenDocument file",
-    "xl/workbook.bin": "a binary Excel file (.xlsb)",
+    "mimetype": worded("an OpenDocument file"),
+    "xl/workbook.bin": worded("a binary Excel file (.xlsb)"),
     WORKBOOK: "a Strict Open XML spreadsheet",
 }
 PIECE_BYTES: Final = 1 << 20
@@ -71,13 +72,19 @@ class Workbook:
             names = {part.filename for part in parts}
             if WORKBOOK not in names or _has(archive, [WORKBOOK], STRICT):
                 what = next(
-                    (kind for part, kind in OTHERS.items() if part in names), "a ZIP archive, not an Excel file"
+                    (kind for part, kind in OTHERS.items() if part in names), worded("a ZIP archive, not an Excel file")
                 )
-                raise FileRefused(f"{file.name} is {what}", advice="save it as Excel workbook (.xlsx) or CSV UTF-8")
+                raise FileRefused(
+                    worded("%(name)s is %(what)s", name=file.name, what=what),
+                    advice=worded("save it as Excel workbook (.xlsx) or CSV UTF-8"),
+                )
             unpacked = sum(part.file_size for part in parts)
             texts = sum(part.file_size for part in parts if part.filename == TEXTS)
             if len(parts) > PARTS_MAX or unpacked > UNPACKED_BYTES_MAX or texts > TEXTS_BYTES_MAX:
-                raise FileRefused(f"{file.name} is too large for an Excel file", advice="save it as CSV UTF-8")
+                raise FileRefused(
+                    worded("%(name)s is too large for an Excel file", name=file.name),
+                    advice=worded("save it as CSV UTF-8"),
+                )
             self._check_expansion(unpacked)
             sheets = [name for name in names if name.startswith(SHEETS)]
             self._has_strikes = _has(archive, names & {STYLES}, STRIKE)
@@ -87,18 +94,32 @@ class Workbook:
         """Raise FileRefused if this many bytes of XML, or characters in cells, are out of proportion to the file."""
         if size > max(EXPANDED_BYTES_FREE, EXPANSION_MAX * self._file.size_bytes):
             raise FileRefused(
-                f"{self._file.name} expands to more than {EXPANSION_MAX} times its size", advice="save it as CSV UTF-8"
+                worded(
+                    "%(name)s expands to more than %(limit)s times its size", name=self._file.name, limit=EXPANSION_MAX
+                ),
+                advice=worded("save it as CSV UTF-8"),
             )
 
     def _check_row(self, number: int, cells: list[str]) -> None:
         """Raise FileRefused if a row is beyond a limit."""
         if number > ROWS_MAX:
-            raise FileRefused(f"the sheet has more than {ROWS_MAX:,} rows", advice="save it as CSV UTF-8")
+            raise FileRefused(
+                worded("the sheet has more than %(limit)s rows", limit=format(ROWS_MAX, ",")),
+                advice=worded("save it as CSV UTF-8"),
+            )
         if any(cells[COLUMNS_MAX:]):
-            raise FileRefused(f"line {number} has more than {COLUMNS_MAX} columns", advice="remove some")
+            raise FileRefused(
+                worded("line %(number)s has more than %(limit)s columns", number=number, limit=COLUMNS_MAX),
+                advice=worded("remove some"),
+            )
         if max(map(len, cells), default=0) > CELL_CHARACTERS_MAX:
             raise FileRefused(
-                f"line {number} has a cell with more than {CELL_CHARACTERS_MAX:,} characters", advice="shorten it"
+                worded(
+                    "line %(number)s has a cell with more than %(limit)s characters",
+                    number=number,
+                    limit=format(CELL_CHARACTERS_MAX, ","),
+                ),
+                advice=worded("shorten it"),
             )
 
     @cached_property
@@ -194,7 +215,8 @@ def _refusing(name: str) -> Generator[None]:
         yield
     except DAMAGED as error:
         raise FileRefused(
-            f"{name} is damaged, or not an Excel file ({type(error).__name__})", advice="save it again, or as CSV UTF-8"
+            worded("%(name)s is damaged, or not an Excel file (%(error)s)", name=name, error=type(error).__name__),
+            advice=worded("save it again, or as CSV UTF-8"),
         ) from error
 
 

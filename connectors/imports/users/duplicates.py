@@ -7,6 +7,7 @@ from typing import Final
 
 from connectors.imports.errors import Problem, Skipped
 from connectors.imports.users.rows import UserRow
+from connectors.messages import worded
 from watchword.names import normalised_name
 
 USERS_MAX: Final = 3_000_000  # later rows are compared with these, and not with each other
@@ -86,12 +87,14 @@ def without_duplicates(
             continue
         name = normalised_name(row.change.user_id)
         if contents.line_before(f"{name}\n{row.change.person.SerializeToString().hex()}", row.line) is not None:
-            yield Skipped(row.line, "skipped, since an earlier row has the same values")
+            yield Skipped(row.line, worded("skipped, since an earlier row has the same values"))
         elif (first := names.line_before(name, row.line)) is not None:
-            why = " (in names, ß is the same as ss)" if "ss" in name else ""
-            yield Problem(row.line, f"user: line {first} has the same user{why}")
+            why = worded(" (in names, ß is the same as ss)") if "ss" in name else ""
+            yield Problem(row.line, worded("user: line %(first)s has the same user%(why)s", first=first, why=why))
         elif not allow_similar and (first := names.line_like(name, row.line)) is not None:
-            how = "write all names with their domain or all without it, or import the two from separate files"
-            yield Problem(row.line, f"user: this may be the user in line {first}; {how}")
+            how = worded("write all names with their domain or all without it, or import the two from separate files")
+            yield Problem(
+                row.line, worded("user: this may be the user in line %(first)s; %(how)s", first=first, how=how)
+            )
         else:
             yield row

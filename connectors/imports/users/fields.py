@@ -24,6 +24,7 @@ from connectors.imports.tables.headings import folded
 from connectors.imports.vocabulary import CELL_WORDS, FLAGS
 from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
 from connectors.mail_addresses import mail_address
+from connectors.messages import worded
 from watchword.methods import API_VALUES, BY_SPELLING, NAMES, spellings_of
 from watchword.names import is_visible, normalised_name
 from watchword.v1 import people_pb2 as people
@@ -73,19 +74,30 @@ def advice_on_words(name: str) -> str:
     # An operator may copy the example as it is, so it must not enable any user.
     safe = "yes" if name == "disabled" else "no"
     methods = ", ".join(NAMES[each] for each in API_VALUES)
-    known, example = (f"one of {methods}", "app") if name == "method" else ("yes or no", safe)
-    return f"write {known}, or define the word with an option such as --value {name}:WORD={example}"
+    known, example = (
+        (worded("one of %(methods)s", methods=methods), "app") if name == "method" else (worded("yes or no"), safe)
+    )
+    return worded(
+        "write %(known)s, or define the word with an option such as --value %(name)s:WORD=%(example)s",
+        known=known,
+        name=name,
+        example=example,
+    )
 
 
 def username(cell: str) -> str:
     """Return the username in a cell. Raises ValueError if it is missing or invalid."""
     name = user_name(cell)
     if not name:
-        raise ValueError("the name is missing")
+        raise ValueError(worded("the name is missing"))
     if not is_username(name):
-        raise ValueError(f"the name has line breaks or invisible characters, or more than {USER_BYTES_MAX} bytes")
+        raise ValueError(
+            worded(
+                "the name has line breaks or invisible characters, or more than %(limit)s bytes", limit=USER_BYTES_MAX
+            )
+        )
     if _FRACTION.fullmatch(name) and not isinstance(cell, MarkedText):
-        raise ValueError(f"this is a decimal number; {CORRECT}")
+        raise ValueError(worded("this is a decimal number; %(advice)s", advice=CORRECT))
     return name
 
 
@@ -100,7 +112,9 @@ def is_username(name: str) -> bool:
 def _mail(cell: str) -> str:
     address = mail_address(plain_name(cell))
     if address.startswith("-") and not isinstance(cell, MarkedText):
-        raise ValueError(f"the address begins with a dash; remove it or, if it is right, {MARK}")
+        raise ValueError(
+            worded("the address begins with a dash; remove it or, if it is right, %(advice)s", advice=MARK)
+        )
     return address
 
 
@@ -110,12 +124,14 @@ def _language(cell: str) -> str:
         return cell[1:]
     tag = plain_name(cell).rstrip(".").replace("_", "-")
     if tag in COUNTRIES_WITH_SEVERAL:
-        raise ValueError("this country has several languages; write one, such as de or fr")
+        raise ValueError(worded("this country has several languages; write one, such as de or fr"))
     tag = COUNTRIES_OF_LANGUAGES.get(tag) or tag_of(tag)
     if not _LANGUAGE.fullmatch(tag) or len(tag) > LANGUAGE_CHARACTERS_MAX:
-        raise ValueError("this is not a language tag such as de or pt-BR")
+        raise ValueError(worded("this is not a language tag such as de or pt-BR"))
     if is_unknown(tag):
-        raise ValueError("this is not a language code; if it is a country, write its language, such as de or es")
+        raise ValueError(
+            worded("this is not a language code; if it is a country, write its language, such as de or es")
+        )
     return tag
 
 
@@ -131,9 +147,9 @@ def language_cell(tag: str) -> str:
 def _group(cell: str) -> str:
     name = unformatted(plain_text(cell))
     if not is_visible(name):
-        raise ValueError("the name has a line break or invisible characters")
+        raise ValueError(worded("the name has a line break or invisible characters"))
     if len(name.encode()) > GROUP_BYTES_MAX:
-        raise ValueError(f"the name is longer than {GROUP_BYTES_MAX} bytes")
+        raise ValueError(worded("the name is longer than %(limit)s bytes", limit=GROUP_BYTES_MAX))
     return name
 
 
@@ -151,7 +167,7 @@ def _is_disabled_account(cell: str) -> bool:
     """Read the ACCOUNTDISABLE bit of Active Directory's userAccountControl."""
     cell = unformatted(cell)
     if not (cell.isascii() and cell.isdecimal()):
-        raise ValueError("this is not a userAccountControl number")
+        raise ValueError(worded("this is not a userAccountControl number"))
     return bool(int(cell) & 2)
 
 

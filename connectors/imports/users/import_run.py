@@ -21,6 +21,7 @@ from connectors.imports.users.duplicates import without_duplicates
 from connectors.imports.users.mapping import UserTable
 from connectors.imports.users.review import Review, Users
 from connectors.imports.users.rows import UserRow, UserRows
+from connectors.messages import worded
 from watchword.errors import WatchwordError
 from watchword.people_calls import CHANGES_MAX, Effect, PlannedChange
 from watchword.v1.people_pb2 import HeldLease, PersonChange
@@ -139,8 +140,10 @@ class UserImport:
                 self._report(problem)
             if wrong > PROBLEMS_MAX and wrong > count // 2:
                 raise FileRefused(
-                    f"more than {PROBLEMS_MAX:,} rows are wrong, which is most of the file",
-                    advice="check that its columns have the right headings",
+                    worded(
+                        "more than %(limit)s rows are wrong, which is most of the file", limit=format(PROBLEMS_MAX, ",")
+                    ),
+                    advice=worded("check that its columns have the right headings"),
                 )
             self._progress("checking", self._file.position(), self._file.size_bytes)
             await (pace.pause(begun_s) if pace else self._sleep(0))
@@ -234,4 +237,4 @@ class UserImport:
 
 
 def _refusal(row: UserRow, error: WatchwordError) -> Problem:
-    return Problem(row.line, f"the cluster refuses it: {error}")
+    return Problem(row.line, worded("the cluster refuses it: %(error)s", error=error))

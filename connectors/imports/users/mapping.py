@@ -20,6 +20,7 @@ from connectors.imports.users.decisions import Decisions
 from connectors.imports.users.fields import FIELDS, STATUS_COLUMNS, STATUSES
 from connectors.imports.users.phones import is_mobile, without_label
 from connectors.imports.vocabulary import USER_HEADINGS, user_words
+from connectors.messages import worded
 from connectors.phones import e164
 
 _NUMBER_WORDS: Final = ("", " number", " nummer", " no", " nr")
@@ -96,7 +97,11 @@ def map_users(table: Table, mapping: UserMapping, answers: Answers = NO_ANSWERS)
     user = next(iter(found.places("user")), None)
     heading = "" if user is None else found.headings[user]
     by_heading = mapping.mail_is_user or _names_field["mail"](heading) or _KNOWN.name(heading) == "mail"
-    as_mail = Proposal(f"the usernames below {quoted(heading)} seem to be email addresses", "column", f"mail={heading}")
+    as_mail = Proposal(
+        worded("the usernames below %(heading)s seem to be email addresses", heading=quoted(heading)),
+        "column",
+        f"mail={heading}",
+    )
     if not mapping.ignore_columns:
         country = mapping.country or likely_country(table)
         _find_contact(found, "phone", lambda place: _holds_phones(found, place, mapping.country, country))
@@ -135,13 +140,14 @@ def _check_shape(table: Table, found: ColumnMap) -> None:
     for place in found.places("user") if len(table.columns) > 1 else ():
         if sum(map(bool, _KNOWN.columns(found.values[place]))) > 1:
             raise FileRefused(
-                "the first column has headings", advice="transpose the table, so that each user has a row"
+                worded("the first column has headings"),
+                advice=worded("transpose the table, so that each user has a row"),
             )
     last, semicolon, _ = table.headings[-1].partition(";")
     if semicolon and table.source.separator == "," and not table.columns[-1] and _KNOWN.name(last):
         raise FileRefused(
-            f"a semicolon follows the heading {quoted(last)}, and commas separate the others",
-            advice="a spreadsheet had the table in one column; delete the column that was added beside it",
+            worded("a semicolon follows the heading %(heading)s, and commas separate the others", heading=quoted(last)),
+            advice=worded("a spreadsheet had the table in one column; delete the column that was added beside it"),
         )
 
 

@@ -14,6 +14,7 @@ from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.users.fields import PHONES
 from connectors.imports.vocabulary import CELL_WORDS, USER_HEADINGS, any_of, user_words
+from connectors.messages import worded
 from connectors.phones import e164, phone_number
 
 PARTS: Final = ("country_code", "extension", "direct_dial")  # those of the backup phone begin with backup_
@@ -38,8 +39,8 @@ _FAX: Final = re.compile(
     re.IGNORECASE,
 )
 _NO_PHONE: Final = re.compile(rf"[^\w+]*|0+|{any_of(CELL_WORDS['phones']['none'])}\b\D*", re.IGNORECASE)
-_AREA_CODE_APART: Final = "its area code is in another column; join them, or write the whole number with +"
-_COUNTRY_UNCLEAR: Final = (
+_AREA_CODE_APART: Final = worded("its area code is in another column; join them, or write the whole number with +")
+_COUNTRY_UNCLEAR: Final = worded(
     "the file has a column for countries, so this number may not belong to the country of --country; "
     "write it with +, or use --column country_code=HEADING or --ignore-columns"
 )
@@ -120,10 +121,12 @@ class PhoneColumns:
         number = whole[1] if (whole := WITH_DECIMALS.fullmatch(cell)) else without_label(cell)
         if ROUNDED.fullmatch(number):
             raise ValueError(
-                "a spreadsheet seems to have rounded it; export the list again or, if it is right, add a +"
+                worded("a spreadsheet seems to have rounded it; export the list again or, if it is right, add a +")
             )
         if any(_FAX.fullmatch(row.all_cells[place].strip()) for place in self._types[name]):
-            raise ValueError("another column says that this is a fax or pager; remove it, or write a phone number")
+            raise ValueError(
+                worded("another column says that this is a fax or pager; remove it, or write a phone number")
+            )
         code, extension, direct_dial = self._parts_of(name, row) if self._parts else ("", "", "")
         if not _INTERNATIONAL.match(number):
             if self._area is not None and (area := row.all_cells[self._area].strip()):
@@ -150,7 +153,9 @@ class PhoneColumns:
             return phone_number(f"{number} x{unformatted(_BEFORE_EXTENSION.sub('', extension))}", country)
         if is_mobile(e164(number, country)) or number.endswith(f"-{direct_dial.removeprefix('-')}"):
             return phone_number(number, country)
-        raise ValueError("another column has its last digits; write the whole number here, and empty that column")
+        raise ValueError(
+            worded("another column has its last digits; write the whole number here, and empty that column")
+        )
 
     def _parts_of(self, name: str, row: Row) -> Iterable[str]:
         columns = (name.removesuffix("phone") + part for part in PARTS)

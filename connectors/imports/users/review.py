@@ -17,14 +17,19 @@ from connectors.imports.users.decisions import word_of
 from connectors.imports.users.duplicates import DuplicateFinder
 from connectors.imports.users.mapping import UserTable
 from connectors.imports.users.rows import UserRow, UserRows
+from connectors.messages import worded
 from watchword.people_calls import PlannedChange
 from watchword.v1.administration_pb2 import ListUsersResponse
 from watchword.v1.people_pb2 import Person
 
-ENABLES: Final = "these users are disabled in the cluster, and this import enables them again"
-SHARED: Final = "an earlier row has the same phone number or email address; check that these are different people"
-SECOND_USER: Final = "these users are new, but an existing user has the same phone number or email address"
-EMPTY_STATUS: Final = "an empty status changes nothing, so new users are enabled; for no, use --value enabled:=no"
+ENABLES: Final = worded("these users are disabled in the cluster, and this import enables them again")
+SHARED: Final = worded(
+    "an earlier row has the same phone number or email address; check that these are different people"
+)
+SECOND_USER: Final = worded("these users are new, but an existing user has the same phone number or email address")
+EMPTY_STATUS: Final = worded(
+    "an empty status changes nothing, so new users are enabled; for no, use --value enabled:=no"
+)
 NEW_CONTACTS_MAX: Final = 10_000  # compared with existing users; a file with more is a first import
 COMPARED_USERS_MIN: Final = 10_000  # for a large file, twice as many as it has rows
 PAGE_SIZE: Final = 200  # sign-ins wait while a node builds a page
@@ -67,7 +72,7 @@ class Review:
             if name in columns:
                 words.discard(word_of(plain(row.source.all_cells[columns.index(name)])))
         if row.disabled_by:
-            self._lines.add(row.line, f"disabled by {row.disabled_by}")
+            self._lines.add(row.line, worded("disabled by %(disabled_by)s", disabled_by=row.disabled_by))
         elif row.source.cells.get("enabled") == "":
             self.plan.warn(row.line, EMPTY_STATUS)
         earlier = [self._contacts.line_before(contact, row.line) for contact in _contacts(row.change.person)]
@@ -107,14 +112,17 @@ class Review:
         """Call this after the last row. Raises FileRefused if the table has rows, but all were skipped."""
         table, plan = self._users.table, self.plan
         if not self._last_line and (skipped := self._lines.texts()):
-            raise FileRefused(f"no row has a user; {skipped[0]}", advice="check the headings and the separator")
+            raise FileRefused(
+                worded("no row has a user; %(skipped)s", skipped=skipped[0]),
+                advice=worded("check the headings and the separator"),
+            )
         plan.mapping = mapping_as_options(table)
         if self._users.mail_is_user:
             plan.mapping += f" --column mail={quoted(table.heading_of('user'))}"
         plan.notes += [*table.notes(), *self._unused.notes(), *([self._leavers.note] if self._leavers else [])]
         plan.notes += self._lines.texts()
         if table.source.is_unfinished:
-            plan.warn(self._last_line, f"{UNFINISHED}; check this row")
+            plan.warn(self._last_line, worded("%(what)s; check this row", what=UNFINISHED))
         for name, words in self._unmet.items():
             if name not in table.columns:
                 plan.warn_of_file(

@@ -23,6 +23,7 @@ from connectors.imports.users.fields import (
 from connectors.imports.users.leavers import Leavers, check_title, says_left
 from connectors.imports.users.mapping import COLUMNS, UserTable
 from connectors.imports.users.phones import PhoneColumns, is_no_phone
+from connectors.messages import joined, labeled, message_of, worded
 from watchword.v1.people_pb2 import Person, PersonChange
 
 _NUMBER: Final = re.compile(r"[\d.,\s]*")
@@ -33,7 +34,7 @@ _INCOMPLETE: Final = re.compile(r"been omitted|truncated|export stopped|limit (?
 _ALSO_NAMES: Final = frozenset(("suma", "sum", "antal"))  # words for a total that are also first names
 _USER_HEADINGS: Final = frozenset(("user", *COLUMNS["user"]))
 _GROUP_DIGITS: Final = 3
-_IF_A_USER: Final = "if it is a user, fill in another cell"
+_IF_A_USER: Final = worded("if it is a user, fill in another cell")
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,15 +77,18 @@ class UserRows:
         if self._names.are_grouped and GROUPED.fullmatch(name):
             row = row._replace(cells={**row.cells, "user": "".join(filter(str.isdecimal, name))})
         if count == 0 and _repeats_headings(row, table.headings):
-            return Skipped(row.line, "skipped, since this seems to be a second line of headings")
+            return Skipped(row.line, worded("skipped, since this seems to be a second line of headings"))
         if what := self._names.why_no_user(row, count if is_last else None):
             if self.leavers:
                 check_title(f"in line {row.line}, the title", name)
-            return Skipped(row.line, f"skipped, since this seems to be {what}")
+            return Skipped(row.line, worded("skipped, since this seems to be %(what)s", what=what))
         if not name and is_empty(row.all_cells[table.columns.index("user")].strip()):
-            return Problem(row.line, f"user: this is a placeholder for an empty cell; if it is a name, {MARK}")
+            return Problem(
+                row.line,
+                worded("user: this is a placeholder for an empty cell; if it is a name, %(advice)s", advice=MARK),
+            )
         if what := self._names.why_wrong(row.cells["user"]):
-            return Problem(row.line, f"user: {what}; {CORRECT}")
+            return Problem(row.line, labeled("user", joined("; ", (what, CORRECT))))
         found = self._validated(row)
         if isinstance(found, Problem) and self._headings.likeness([*row.cells.values()])[1] > 1:
             raise another_header(row.line)
@@ -103,15 +107,15 @@ class UserRows:
                 if (value := self._value(name, cell, row)) is not None:
                     values[name] = value
             except ValueError as error:
-                what = advice_on_words(name) if isinstance(error, UnknownWord) else error
-                errors.append(f"{self._labels.get(name, name)}: {what}")
+                what = advice_on_words(name) if isinstance(error, UnknownWord) else message_of(error)
+                errors.append(labeled(self._labels.get(name, name), what))
         for disabled in (values.pop("disabled", None), values.pop("account_control", None)):
             if disabled is not None and values.setdefault("enabled", not disabled) is disabled:
-                errors.append("enabled: one column says yes, and another says no")
+                errors.append(worded("enabled: one column says yes, and another says no"))
         if len(errors) > 1 and "@" in cells.get("phone", ""):
-            return Problem(row.line, "its cells seem to be shifted; quote any cell that contains the separator")
+            return Problem(row.line, worded("its cells seem to be shifted; quote any cell that contains the separator"))
         if errors:
-            return Problem(row.line, "; ".join(errors))
+            return Problem(row.line, joined("; ", errors))
         try:
             disabled_by = self._disabled_by(row, values.get("enabled"))
         except ValueError as error:
@@ -139,7 +143,7 @@ class UserRows:
         if self._users.mapping.decisions.disables(row.line):
             return "--disable-lines"
         if enabled is False:
-            return "their status in the file"
+            return worded("their status in the file")
         return "--disable-leavers" if self.leavers and self.leavers.has_left(row) else ""
 
 
@@ -184,20 +188,22 @@ class _Usernames:
             return ""
         number = whole[1] if (whole := WITH_DECIMALS.fullmatch(name)) else name
         if len(number) < self._digits and number.isdecimal():
-            return f"other names have {self._digits} digits, so this one may have lost leading zeros"
-        return "the other names have no spaces" if " " in name and not self._have_spaces else ""
+            return worded(
+                "other names have %(digits)s digits, so this one may have lost leading zeros", digits=self._digits
+            )
+        return worded("the other names have no spaces") if " " in name and not self._have_spaces else ""
 
     def why_no_user(self, row: Row, count: int | None) -> str:
         """Return what the row is instead of a user, or "". For the last row, `count` is the number of rows above."""
         name = row.cells["user"]
         if _is_total(row):
-            return f"a row of totals; if it is a user, {MARK}"
+            return worded("a row of totals; if it is a user, %(advice)s", advice=MARK)
         if len(row.cells) == 1 or sum(map(bool, row.cells.values())) != bool(name):
             return ""
         if count is not None and name == str(count):
-            return f"the number of rows; {_IF_A_USER}"
+            return worded("the number of rows; %(advice)s", advice=_IF_A_USER)
         if " " in name and _INCOMPLETE.search(name):
-            return "a notice that the list is not complete; export the rest, and import that too"
+            return worded("a notice that the list is not complete; export the rest, and import that too")
         is_title = (
             _REMARK.fullmatch(name)
             or (" " in name and not self._have_spaces)
@@ -205,7 +211,7 @@ class _Usernames:
             or (name.isdecimal() and any(map(is_total, " ".join(row.all_cells).split())))
             or (not self._have_capitals and name != name.lower() and (says_left(name) or _is_country(name)))
         )
-        return f"a remark or the title of a section; {_IF_A_USER}" if is_title else ""
+        return worded("a remark or the title of a section; %(advice)s", advice=_IF_A_USER) if is_title else ""
 
 
 def _is_country(name: str) -> bool:

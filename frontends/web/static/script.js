@@ -61,6 +61,7 @@ function offerPasskeys() {
         stopAutofill = autofill(form);
       }
     });
+    if ("start" in form.dataset) form.querySelector("button").click(); // the user has just chosen this method
   }
 }
 
