@@ -9,26 +9,28 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec.structs import asdict
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.site.peers import wrong_details
+from cluster.state.site.peers import has_plain_peers, wrong_details
 from cluster.state.site.records import (
     EDITABLE_KINDS,
     GENERATED,
+    KINDS_WITH_FIXED_PEERS,
+    KINDS_WITH_SECRET,
+    KINDS_WITHOUT_REMOVAL,
     SECRET_NAME,
     WEB_KINDS,
     Application,
     Details,
     options_of,
 )
-from frontends.addresses import may_be_redirect, parse_network
+from frontends.console.application_names import id_for, names_of
 from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
-from frontends.errors import ConfigurationError
 from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
 from frontends.site.reading import SiteError, Tables, parsed
@@ -79,16 +81,18 @@ KINDS: Final[Mapping[str, Kind]] = {
         said("The addresses or networks of the computers that run the plug-in, one per line."),
     ),
     "entra": Kind(
-        "Microsoft Entra ID",
-        said("Microsoft 365, as an external authentication method"),
+        "Microsoft 365",
+        said("Microsoft Entra ID, as an external authentication method"),
         said("Tenant ID"),
-        command="watchword application add NAME --entra TENANT",
+        said("The directory (tenant) ID on the overview page of the app registration."),
+        "watchword application add NAME --entra TENANT",
     ),
     "ldap": Kind(
         "LDAP",
         said("Appliances that can only check passwords at a directory"),
         said("IP addresses"),
-        command="watchword application add NAME --ldap ADDRESS",
+        said("The addresses or networks of the application’s servers, one per line."),
+        "watchword application add NAME --ldap ADDRESS",
     ),
 }
 DETAILS: Final = {
@@ -97,6 +101,7 @@ DETAILS: Final = {
     "issuer": said("Issuer"),
     "discovery": said("Discovery URL"),
     "client_id": said("Client ID"),
+    "application_id": said("Application ID"),
     "secret": said("Secret"),
     "metadata_url": said("Metadata URL"),
     "entity_id": said("Entity ID"),
@@ -114,9 +119,20 @@ WRONG_NAME: Final = said("Use up to 64 lowercase letters, digits, periods, hyphe
 NAME_TAKEN: Final = said("This name is already in use.")
 WRONG_NETWORKS: Final = said("Enter IP addresses such as 192.0.2.10, or networks such as 192.0.2.0/24.")
 WRONG_URIS: Final = said("Enter complete URLs that begin with https://.")
-WRONG_ENTITY_IDS: Final = said("Enter the application’s entity ID, or paste its metadata.")
+WRONG_GUID: Final = said("Enter an ID such as 72f988bf-0000-4000-8000-2d7cd011db47.")
+WRONG_PEERS: Final = {"oidc": WRONG_URIS, "saml": WRONG_URIS, "entra": WRONG_GUID}
+WRONG_DETAILS: Final = {
+    "display_name": said("Enter a shorter name, without invisible characters."),
+    "entity_ids": said("Enter the application’s entity ID, or paste its metadata."),
+    "groups": said("Choose up to 100 groups from the list. A group can’t have the name of one from another source."),
+    "application_id": WRONG_GUID,
+    "service_accounts": said("Enter up to 32 accounts. A Watchword user can’t be a service account."),
+}
 WRONG_METADATA: Final = said("This isn’t the SAML metadata of one service provider. Paste the whole XML file.")
-CONFLICT: Final = said("Another application or a stored secret already uses this name or one of these addresses.")
+CONFLICT: Final = said(
+    "Another application or a stored secret already uses this name or one of these addresses. If you have removed an "
+    "application with this name, enter another ID."
+)
 
 
 class Entered(NamedTuple):
@@ -126,7 +142,8 @@ class Entered(NamedTuple):
     application: Application
     is_new: bool
     revision: int
-    web: Details | None = None
+    display_name: str = ""
+    details: Details | None = None
     unreadable_metadata: str = ""
 
 
@@ -139,14 +156,6 @@ async def site_of(staff: Staff) -> tuple[GetSiteResponse, Tables]:
     """Return the present site, and its tables as they are written. Callers must not change them."""
     site = await staff.client.get_site()
     return site, await asyncio.to_thread(_tables_of, site.file)
-
-
-def peers_of(options: Mapping[str, Any]) -> list[str]:
-    """Return the values that say which program an application is."""
-    found: str | list[str] = next(
-        filter(None, map(options.get, ("addresses", "redirect_uris", "acs_urls", "networks", "tenant_id"))), []
-    )
-    return [found] if isinstance(found, str) else list(found)
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,14 +174,19 @@ class ApplicationPages:
     @signed_in
     async def console_applications(self, _: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
-        rows = [(name, each["kind"], peers_of(each)) for name, each in sorted(tables.get("applications", {}).items())]
+        names = await names_of(staff)
+        rows = [
+            (name, names.get(name, name), each["kind"], editable.peers_of(each))
+            for name, each in sorted(tables.get("applications", {}).items())
+        ]
         return self.console.page("applications", staff, rows=rows, kinds=KINDS, has_site=bool(site.revision))
 
     @signed_in
     async def console_application_kinds(self, _: Request, staff: Staff) -> Response:
-        return self.console.page(
-            "application-kinds", staff, kinds=KINDS, addable=(await staff.client.get_site()).addable
-        )
+        site, tables = await site_of(staff)
+        entra = next((name for name, each in tables.get("applications", {}).items() if each["kind"] == "entra"), "")
+        values = {"addable": site.addable, "has_directory": site.has_directory, "entra": entra}
+        return self.console.page("application-kinds", staff, kinds=KINDS, **values)
 
     @signed_in
     async def console_application(self, request: Request, staff: Staff) -> Response:
@@ -186,6 +200,7 @@ class ApplicationPages:
         machines = await staff.client.list_machines()
         certificates = await staff.client.get_saml_certificates(name) if options["kind"] == "saml" else ()
         details = connection_details(name, tables, machines, secret or None, certificates)
+        details["application_id"] = options.get("application_id")
         is_starting = details.get("servers") == [] and any(
             options["kind"] in each.services for each in machines.machines
         )
@@ -195,7 +210,10 @@ class ApplicationPages:
             name=name,
             kind=KINDS.get(options["kind"]) or Kind(options["kind"], "", said("IP addresses")),
             is_radius=options["kind"] == "radius",
-            peers=peers_of(options),
+            peers=editable.peers_of(options),
+            display_name=(await names_of(staff)).get(name, name),
+            options=options,
+            is_removable=options["kind"] not in KINDS_WITHOUT_REMOVAL,
             password=options.get("password", "passcode"),
             first_factor=options.get("first_factor"),
             entity_ids=options.get("entity_ids", ()),
@@ -214,14 +232,16 @@ class ApplicationPages:
         site, tables = await site_of(staff)
         name, kind = request.query_params.get("name", ""), request.query_params.get("kind", "")
         if name in site.editable and (found := editable.application_of(name, tables["applications"][name])):
-            web = editable.details_of(tables["applications"][name])
-            return self._form(staff, site, Entered(name, found, is_new=False, revision=site.revision, web=web))
+            shown, details = (await names_of(staff)).get(name, name), editable.details_of(tables["applications"][name])
+            return self._form(staff, site, tables, Entered(name, found, False, site.revision, shown, details))
         if name or kind not in site.addable:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
-        new = Application(kind, (), checks_passwords=kind != "plugin" and site.has_directory)
-        return self._form(staff, site, Entered("", new, is_new=True, revision=site.revision))
+        new = Application(kind, (), checks_passwords=kind in {"radius", *WEB_KINDS} and site.has_directory)
+        return self._form(staff, site, tables, Entered("", new, is_new=True, revision=site.revision))
 
-    def _form(self, staff: Staff, site: GetSiteResponse, entered: Entered, **objections: str) -> Response:
+    def _form(
+        self, staff: Staff, site: GetSiteResponse, tables: Tables, entered: Entered, **objections: str
+    ) -> Response:
         return self.console.page(
             "application-form",
             staff.noting("not_saved") if objections else staff,
@@ -229,6 +249,10 @@ class ApplicationPages:
             kind=KINDS[entered.application.kind],
             has_directory=site.has_directory,
             has_first_factor="saml" in site.addable,
+            has_fixed_peers=entered.application.kind in KINDS_WITH_FIXED_PEERS,
+            details=entered.details or Details(),
+            own_id="" if entered.name == id_for(entered.display_name) else entered.name,
+            base=tables.get("web", {}).get("address", "").removesuffix(":443"),
             objections=objections,
         )
 
@@ -243,21 +267,19 @@ class ApplicationPages:
         if entered.revision == site.revision and (
             objections := await asyncio.to_thread(objections_to, entered, tables)
         ):
-            return self._form(staff, site, entered, **objections)
-        message = _message_of(entered.application, entered.web)
-        request_id = self.console.request_id(
-            form, "application", entered.name, *message.peers, *message.details.entity_ids
-        )
+            return self._form(staff, site, tables, entered, **objections)
+        message = _message_of(entered.application, entered.details)
+        request_id = self.console.request_id(form, "application", entered.name, message.SerializeToString().hex())
         try:
             done = await staff.client.change_application(entered.name, message, entered.revision, request_id=request_id)
         except (errors.FailedPrecondition, errors.InvalidArgument) as error:
             if error.reason == "SITE_CHANGED":
-                return self._form(staff.noting("changed_meanwhile"), site, entered._replace(revision=site.revision))
+                return self._form(
+                    staff.noting("changed_meanwhile"), site, tables, entered._replace(revision=site.revision)
+                )
             if error.reason in {"PASSKEY_NEEDED", "SESSION_OVER"}:
                 raise
-            return self._form(
-                staff, site, entered, site_error=CONFLICT if error.reason == "APPLICATION_CONFLICT" else str(error)
-            )
+            return self._form(staff, site, tables, entered, **_objection_in(error))
         if done.secret or entered.is_new:
             return await self._details(staff.noting("application_added"), entered.name, done.secret)
         return self.console.go(
@@ -272,7 +294,8 @@ class ApplicationPages:
         if name not in site.editable:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
         is_removal = request.query_params.get("do") == "remove"
-        return self.console.page("application-confirm", staff, name=name, is_removal=is_removal, revision=site.revision)
+        values = {"name": name, "display_name": (await names_of(staff)).get(name, name), "revision": site.revision}
+        return self.console.page("application-confirm", staff, is_removal=is_removal, **values)
 
     @signed_in
     async def console_application_done(self, request: Request, staff: Staff) -> Response:
@@ -290,54 +313,69 @@ class ApplicationPages:
         return await self._details(staff.noting("secret_replaced"), name, done.secret)
 
 
-def _message_of(application: Application, web: Details | None) -> EditableApplication:
-    return EditableApplication(**asdict(application), details=ApplicationDetails(**asdict(web)) if web else None)
+def _message_of(application: Application, details: Details | None) -> EditableApplication:
+    further = ApplicationDetails(**asdict(details)) if details else None
+    return EditableApplication(**asdict(application), details=further)
+
+
+def _objection_in(error: errors.WatchwordError) -> dict[str, str]:
+    """The cluster's refusal, by the field that it concerns."""
+    field = error.field if isinstance(error, errors.InvalidArgument) else ""
+    field = "service_accounts" if error.reason == "SERVICE_ACCOUNT_IS_USER" else field
+    if field in WRONG_DETAILS:
+        return {field: WRONG_DETAILS[field]}
+    return {"site_error": CONFLICT if error.reason == "APPLICATION_CONFLICT" else str(error)}
 
 
 def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     """Pasted metadata adds to the entity IDs and URLs. An existing application keeps its kind of subject."""
-    kind, name, is_new = form["kind"], "-".join(form.get("name", "").lower().split()), "new" in form
+    kind, shown, is_new = form["kind"], " ".join(form.get("name", "").split()), "new" in form
+    name = form.get("id", "").strip() or id_for(shown)
     peers, entity_ids = re.split(r"[\s,;]+", form.get("peers", "")), form.get("entity_ids", "").split()
     if metadata := form.get("metadata", "").strip():
         with suppress(Unreadable):
             provider = provider_in(metadata.encode())
             peers, entity_ids, metadata = [*peers, *provider.acs_urls], [*entity_ids, provider.entity_id], ""
-    web, checks_passwords = None, kind == "radius" and form.get("password") == "ldap"
-    if kind in WEB_KINDS:
-        is_permanent = is_new or tables.get("applications", {}).get(name, {}).get("subject") == "permanent_id"
-        web = Details(tuple(dict.fromkeys(entity_ids)), is_permanent)
-        checks_passwords = form.get("first_factor") != "application"
-    application = Application(kind, tuple(dict.fromkeys(filter(None, peers))), checks_passwords)
-    return Entered(name, application, is_new, number_in(form, "revision"), web, metadata)
+    stored = {} if is_new else tables.get("applications", {}).get(name, {})
+    details = Details(
+        _distinct(entity_ids),
+        kind == "oidc" and (is_new or stored.get("subject") == "permanent_id"),
+        "" if shown == name and kind != "entra" else shown,  # the ID is the default
+        _distinct(form.get("groups", "").splitlines()),
+        form.get("application_id", "").strip(),
+        _distinct(form.get("service_accounts", "").splitlines()),
+    )
+    is_web = kind in WEB_KINDS
+    checks_passwords = form.get("first_factor") != "application" if is_web else form.get("password") == "ldap"
+    listed = editable.peers_of(stored) if stored and kind in KINDS_WITH_FIXED_PEERS else _distinct(peers)
+    application, revision = Application(kind, listed, checks_passwords), number_in(form, "revision")
+    # Older nodes take only applications without details.
+    is_simple = kind in KINDS_WITH_SECRET and not is_web and details == Details()
+    has_details = not is_simple or (stored and editable.details_of(stored))
+    return Entered(name, application, is_new, revision, shown, details if has_details else None, metadata)
+
+
+def _distinct(texts: list[str]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(filter(None, map(str.strip, texts))))
 
 
 def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
     """Return what is wrong with the form, by field. `site_error` is about the site as a whole."""
-    found, name, application = {}, entered.name, entered.application
+    found, name, application, details = {}, entered.name, entered.application, entered.details
     others = tables.get("applications", {})
     if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED):
-        found["name"] = WRONG_NAME
+        found["id"] = WRONG_NAME
     elif entered.is_new and name in others:
-        found["name"] = NAME_TAKEN
+        found["display_name" if name == id_for(entered.display_name) else "id"] = NAME_TAKEN
     if entered.unreadable_metadata:
         return found | {"metadata": WRONG_METADATA}
-    web = entered.web
-    if web and application.kind == "saml" and wrong_details("saml", web):
-        found["entity_ids"] = WRONG_ENTITY_IDS
-    if not application.peers or not all(map(may_be_redirect if web else _is_network, application.peers)):
-        found["peers"] = WRONG_URIS if web else WRONG_NETWORKS
+    found |= {field: WRONG_DETAILS[field] for field in wrong_details(application.kind, details or Details())}
+    if not has_plain_peers(application):
+        found["peers"] = WRONG_PEERS.get(application.kind, WRONG_NETWORKS)
     if not found:
-        site = tables | {"applications": others | {name: options_of(name, application, web)}}
+        site = tables | {"applications": others | {name: options_of(name, application, details)}}
         try:
             services.validated(texts.dumped(site).encode())
         except SiteError as error:
             found["site_error"] = str(error)
     return found
-
-
-def _is_network(text: str) -> bool:
-    try:
-        parse_network(text)
-    except ConfigurationError:
-        return False
-    return True

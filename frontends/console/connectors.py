@@ -58,6 +58,8 @@ class Memory(msgspec.Struct, frozen=True):
     """What the page needs of the connector's stored state, which connectors/directory/run_state.py describes."""
 
     ended_ms: int = 0
+    begun_ms: int = 0
+    requested_ms: int = 0
     people: int = 0
     done: int = 0
     changes: int = 0
@@ -78,6 +80,7 @@ class ConnectorPages:
             *self.console.route(MAIL, self.console_mail, self.console_mail_retried),
             *self.console.route(PHONES, self.console_phones, self.console_country_opened),
             *self.console.route(DIRECTORY, self.console_directory, self.console_run_approved),
+            self.console.form(f"{DIRECTORY}/sync", self.console_sync_requested),
         )
 
     @signed_in
@@ -128,6 +131,13 @@ class ConnectorPages:
         return self.console.page(
             "directory", staff, name=name, memory=memory, waiting=waiting, connector=connector, troubles=TROUBLES
         )
+
+    @signed_in
+    async def console_sync_requested(self, request: Request, staff: Staff) -> Response:
+        form = await form_of(request)
+        name = form.get("name", "")
+        await staff.client.request_sync(name, request_id=self.console.request_id(form, "sync", name))
+        return self.console.back(staff.visit, "")
 
     @signed_in
     async def console_run_approved(self, request: Request, staff: Staff) -> Response:

@@ -40,6 +40,8 @@ DONE: Final[Mapping[str, str]] = {
         "The lost phone’s access was revoked. No link was sent, because the user has no email address."
     ),
     "lost_no_link": said("The lost phone’s access was revoked, but no setup link could be sent."),
+    "user_deleted": said("The user was deleted."),
+    "branding_saved": said("The branding was saved. The servers apply the change within a minute."),
     "application_added": said("The application was added."),
     "application_saved": said("The application was saved. The servers apply the change within a minute."),
     "application_removed": said("The application was removed."),
@@ -88,7 +90,7 @@ WRONG: Final[Mapping[str, str]] = {
     "out_of_range": said("A value is invalid. Nothing was changed."),
     "certificate_needed": said("This is only possible on the command line, with a certificate."),
     "mail_gone": said("This email is no longer queued."),
-    "passkey_needed": said("To change applications or rules, confirm your identity with a passkey."),
+    "passkey_needed": said("To make this change, confirm your identity with a passkey."),
     "changed_meanwhile": said(
         "Something was changed in the meantime, so nothing was saved. Review the page and try again."
     ),
@@ -106,6 +108,11 @@ WRONG: Final[Mapping[str, str]] = {
     "import_interrupted": said(
         "The import stopped, because too many emails are queued. Repeat it later to import the remaining users."
     ),
+    "tokens_refused": said("This file can’t be imported. If it is encrypted, enter its password or key."),
+    "tokens_with_pins": said("This file also has PINs or phone numbers. Import it on the command line."),
+    "upload_over": said("This upload has expired. Upload the file again."),
+    "other_name": said("The user was not deleted, because you entered a different name."),
+    "site_full": said("There is no room for more uploads. Try again in ten minutes."),
     "not_upgraded": said("This is available once all servers are upgraded."),
 }
 # The notice for each error reason from the cluster.
@@ -126,6 +133,9 @@ REFUSED: Final[Mapping[str, str]] = {
     "SITE_CHANGED": "changed_meanwhile",
     "RULES_CHANGED": "changed_meanwhile",
     "RULES_SHUT_OUT": "rules_shut_out",
+    "BRANDING_FIXED": "certificate_needed",
+    "SITE_FULL": "site_full",
+    "NO_SUCH_CONNECTOR": "changed_meanwhile",
     "APPLICATION_FIXED": "application_fixed",
     "CLUSTER_VERSION": "not_upgraded",
 }

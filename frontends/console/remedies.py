@@ -42,6 +42,7 @@ BUTTONS: Final[Mapping[int, Button]] = {
     console.REMEDY_CHANGE_PERSON: Button(said("Edit details…"), page="change"),
     console.REMEDY_BLOCK: Button(said("Block…"), page="block", is_bad=True),
     console.REMEDY_DISABLE: Button(said("Disable"), action="disable", is_bad=True),
+    console.REMEDY_DELETE_USER: Button(said("Delete…"), page="delete", is_bad=True),
 }
 FOR_DEVICE: Final[Mapping[int, Button]] = {
     console.REMEDY_RESYNC_TOKEN: Button(said("Resync…"), page="resync"),

@@ -8,6 +8,7 @@ from starlette.routing import Route
 
 from frontends.addresses import parse_network
 from frontends.console.applications import ApplicationPages
+from frontends.console.branding import BRANDING, BrandingPages
 from frontends.console.callers import CallerPages
 from frontends.console.connectors import ConnectorPages
 from frontends.console.options import ConsoleOptions
@@ -19,6 +20,8 @@ from frontends.console.servers import ServerPages
 from frontends.console.settings import SettingsPages
 from frontends.console.sign_in import SignIn
 from frontends.console.sign_ins import SignInPages
+from frontends.console.staff_list import StaffList
+from frontends.console.token_import import TOKEN_IMPORT, TokenImportPages
 from frontends.console.token_stock import TokenStock
 from frontends.console.user_change import UserChange
 from frontends.console.user_forms import UserForms
@@ -45,6 +48,9 @@ PARTS: Final = (
     SettingsPages,
     ImportPages,
     TokenStock,
+    TokenImportPages,
+    BrandingPages,
+    StaffList,
     ApplicationPages,
     RulePages,
     ServerPages,
@@ -59,7 +65,9 @@ def console_service(options: ConsoleOptions, site: Site) -> Service:
     console = Console(site, visits, client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())
     networks = tuple(parse_network(each, "console.networks") for each in options.networks or ()) or None
-    return Service("console", (*pages, Route("/", console_start)), uploads=(IMPORT,), networks=networks)
+    return Service(
+        "console", (*pages, Route("/", console_start)), uploads=(IMPORT, TOKEN_IMPORT, BRANDING), networks=networks
+    )
 
 
 async def console_start(_: Request) -> Response:

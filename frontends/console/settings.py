@@ -10,8 +10,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.settings.declarations import DECLARATIONS, Group
+from cluster.state.settings.declarations import DECLARATIONS, Group, Range
 from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.setting_hints import HINTS
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
@@ -45,6 +46,9 @@ class Line(NamedTuple):
     value: str
     choices: tuple[str, ...]
     is_fixed: bool
+    hint: str
+    limits: tuple[str, ...]  # of a number: the least, the most, and the value in new clusters
+    is_unsafe: bool
 
 
 class Changed(NamedTuple):
@@ -66,13 +70,11 @@ class SettingsPages:
         )
 
     @signed_in
-    async def console_settings(self, _: Request, staff: Staff) -> Response:
+    async def console_settings(self, request: Request, staff: Staff) -> Response:
         found = await staff.client.get_settings()
-        groups = {
-            group.value: [line(found, name) for name, each in DECLARATIONS.items() if each.group is group]
-            for group in Group
-        }
-        return self.console.page("settings", staff, groups=groups)
+        group = Group.__members__.get(request.query_params.get("group", "").upper(), Group.LOCKOUT)
+        lines = [line(found, name) for name, each in DECLARATIONS.items() if each.group is group]
+        return self.console.page("settings", staff, groups=list(Group), group=group, lines=lines)
 
     @signed_in
     async def console_settings_preview(self, request: Request, staff: Staff) -> Response:
@@ -102,7 +104,12 @@ class SettingsPages:
 
 def line(found: Settings, name: str) -> Line:
     declared = DECLARATIONS[name]
-    return Line(name, declared.label, text_of(found, name), tuple(choices_of(FIELDS[name])), declared.needs_certificate)
+    choices, allowed = tuple(choices_of(FIELDS[name])), declared.allowed
+    numbers = (*allowed, int(declared.initial)) if isinstance(allowed, Range) and not choices else ()
+    limits = tuple(_duration(each) if name.endswith("_ms") else str(each) for each in numbers)
+    is_unsafe = bool(declared.risk) and getattr(found, name) == declared.default
+    value = text_of(found, name)
+    return Line(name, declared.label, value, choices, declared.needs_certificate, HINTS[name], limits, is_unsafe)
 
 
 def choices_of(field: FieldDescriptor) -> Mapping[str, int]:
@@ -120,10 +127,12 @@ def text_of(found: Settings, name: str) -> str:
         return _choice(field, known.name) if known else str(value)
     if field.type == field.TYPE_BOOL:
         return "on" if value else "off"
-    if name.endswith("_ms"):
-        unit = next(unit for unit, size in UNITS.items() if value % size == 0) if value else "s"
-        return f"{value // UNITS[unit]} {unit}"
-    return str(value)
+    return _duration(value) if name.endswith("_ms") else str(value)
+
+
+def _duration(value_ms: int) -> str:
+    unit = next(unit for unit, size in UNITS.items() if value_ms % size == 0) if value_ms else "s"
+    return f"{value_ms // UNITS[unit]} {unit}"
 
 
 def set_text(wanted: Settings, name: str, text: str) -> None:

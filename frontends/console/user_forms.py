@@ -12,10 +12,12 @@ from connectors.typed_values import typed_serial
 from frontends.console.devices import device_of
 from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
 from frontends.console.remedies import USER
+from frontends.console.user_list import USERS
 from frontends.pins import without_separators
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
+from watchword.names import normalised_name
 
 # The durations offered for a bypass and for a block. These are enough for a helpdesk call.
 BYPASS_S: Final = {300: said("5 minutes"), 3_600: said("1 hour"), 28_800: said("8 hours"), 86_400: said("1 day")}
@@ -70,6 +72,16 @@ FORMS: Final[Mapping[str, Asked]] = {
         (),
         said("Remove"),
         "device_removed",
+    ),
+    "delete": Asked(
+        said("Delete this user?"),
+        said(
+            "The user loses all sign-in methods. This can’t be undone. A user who is still in the directory is added "
+            "again, and can enroll anew. To keep such a user out, disable the user instead."
+        ),
+        (Field("confirmation", said("To confirm, enter the user name")),),
+        said("Delete user"),
+        "user_deleted",
     ),
     "take-token": Asked(
         said("Unassign this token?"),
@@ -160,6 +172,11 @@ class UserForms:
                     await client.assign_token(typed_serial(form["serial"]), user, request_id=request_id)
                 case "remove-device":
                     await client.delete_token(token, request_id=request_id)
+                case "delete" if normalised_name(form.get("confirmation", "").strip()) != normalised_name(user):
+                    return self.console.back(staff.visit, "other_name")
+                case "delete":
+                    await client.delete_user(user, request_id=request_id)
+                    return self.console.go(USERS, staff.visit.but(next="", notice=FORMS[name].done))
                 case "take-token":
                     await client.unassign_token(form.get("serial", ""), request_id=request_id)
         except (errors.InvalidArgument, errors.FailedPrecondition) as error:

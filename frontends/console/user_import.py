@@ -6,12 +6,13 @@ The servers keep no state, so the file travels back in the form of the preview.
 import asyncio
 import base64
 import binascii
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -20,17 +21,19 @@ from starlette.routing import Route
 from connectors.countries import country_code
 from connectors.imports.errors import FileRefused, MailWaits, Problem
 from connectors.imports.plan import Plan
-from connectors.imports.proposals import Proposal, Unconfirmed
+from connectors.imports.proposals import Answers, Proposal, Unconfirmed
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.users.checkpoint import Checkpoint
 from connectors.imports.users.import_run import UserImport
-from connectors.imports.users.mapping import UserMapping, UserTable, read_users
+from connectors.imports.users.mapping import UserMapping, read_users
 from connectors.imports.users.rows import UserRow
 from frontends.console.pages import Console, Staff, signed_in
 from frontends.console.reports import heading
 from frontends.console.user_list import USERS
 from frontends.web.forms import parts_of
 from frontends.web.languages import said, translated
+
+T = TypeVar("T")
 
 IMPORT: Final = f"{USERS}/import"
 FILE_BYTES_MAX: Final = 512 << 10
@@ -112,9 +115,9 @@ class ImportPages:
         with SourceFile(path, country=country) as source:
             mapping = UserMapping(country=country, welcome="welcome" in form)
             try:
-                table = await asyncio.to_thread(_read, source, mapping, form)
+                table = await asyncio.to_thread(with_answers, partial(read_users, source, mapping), form)
             except Unconfirmed as error:
-                questions = {_field_of(each): each.reason for each in error.proposals}
+                questions = {field_of(each): each.reason for each in error.proposals}
                 return self._page(staff, "import-questions", kept=kept, questions=questions)
             found = Findings()
             work = UserImport(source, table, found.problems.append)
@@ -131,20 +134,20 @@ class ImportPages:
         return self._page(staff, "import-done", outcome=outcome, problems=found.problems[:SHOWN])
 
 
-def _field_of(proposal: Proposal) -> str:
+def field_of(proposal: Proposal) -> str:
     return f"guess-{sha256(proposal.reason.encode()).hexdigest()[:16]}"
 
 
-def _read(source: SourceFile, mapping: UserMapping, form: Mapping[str, str]) -> UserTable:
-    """Map the columns. Raises Unconfirmed with the guesses for which the form has no answer yet."""
+def with_answers(read: Callable[[Answers], T], form: Mapping[str, str]) -> T:
+    """Read a file. Raises Unconfirmed with the guesses for which the form has no answer yet."""
     answers: dict[Proposal, bool] = {}
     while True:
         try:
-            return read_users(source, mapping, answers)
+            return read(answers)
         except Unconfirmed as error:
-            if unanswered := [each for each in error.proposals if _field_of(each) not in form]:
+            if unanswered := [each for each in error.proposals if field_of(each) not in form]:
                 raise Unconfirmed(unanswered) from None
-            answers |= {each: form[_field_of(each)] == "yes" for each in error.proposals}
+            answers |= {each: form[field_of(each)] == "yes" for each in error.proposals}
 
 
 def _counts(plan: Plan) -> list[tuple[str, int]]:

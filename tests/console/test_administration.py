@@ -117,7 +117,7 @@ async def test_an_application_of_each_kind_is_added_changed_and_removed(desk: De
         assert secret not in (await desk.get(f"/application?name=my-{kind}")).text
     assert (await desk.applications())["my-oidc"]["redirect_uris"] == [peers["oidc"]]
     changed = await desk.send(
-        await desk.get("/application/edit?name=my-radius"), "/application/edit", peers="192.0.2.3"
+        await desk.get("/application/edit?name=my-radius"), "/application/edit", name="VPN", peers="192.0.2.3"
     )
     assert alert(changed) == DONE["application_saved"]
     for action in ("secret", "remove"):
@@ -132,7 +132,8 @@ async def test_mistakes_in_an_application_keep_the_form(desk: Desk) -> None:
     form = await desk.get("/application/edit?kind=radius")
     for name, peers, said in (
         ("campus", "192.0.2.1", "already in use"),
-        (MARKUP, "192.0.2.1", "lowercase letters"),
+        (MARKUP, "192.0.2.300", "Enter IP addresses"),
+        ("<>", "192.0.2.1", "lowercase letters"),
         ("vpn", "vpn.example.org", "Enter IP addresses"),
         ("vpn", "198.51.100.7", "already uses this name or one of these addresses"),
     ):

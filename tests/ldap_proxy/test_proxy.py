@@ -20,7 +20,9 @@ from tests.ldap_proxy import messages
 from tests.ldap_proxy.proxy import SERVICE, running
 from tests.radius.freeradius import PASSWORD
 from tests.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
+from tests.rules.organization import organization
 from tests.services.conftest import authority, node, server
+from watchword.errors import NotAllowed
 from watchword.v1.challenges_pb2 import OUTCOME_PRESSED
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, METHOD_TEXT_MESSAGE, Person, PersonChange
 from watchword.v1.phones_pb2 import Country
@@ -307,3 +309,20 @@ async def test_a_call_follows_the_right_password_and_ends_with_its_bind(proxy, s
 def test_a_code_is_split_from_the_password(typed, digits, password, passcode):
     fields = requests.fields_of(typed, digits)
     assert (fields.password, fields.code) == (password, passcode)
+
+
+async def test_a_checked_service_account_is_exempt_only_while_it_is_no_user(slapd, tmp_path_factory):
+    listed = {"service_accounts": [], "checked_service_accounts": [ALICE, "alice", SERVICE]}
+    async with organization(tmp_path_factory.mktemp("cluster")) as org:
+        await org.operator.activate_site(b"#", b'{"roles": {"ldap": ["frontend"]}, "secrets": {}, "uses": {}}', 0)
+        with pytest.raises(NotAllowed, match="LDAP proxy"):
+            await org.frontend.is_service_account("alice", (), "")
+        cluster = await org.service("ldap")
+        async with running(tmp_path_factory.mktemp("proxy"), slapd, cluster, lambda: 0, **listed) as proxy:
+            assert [await proxy.bind(ALICE, each) for each in (PASSWORD, "wrong")] == [0, REFUSED]
+            assert await proxy.bind(SERVICE, SERVICE_PASSWORD) == REFUSED, "an account without a user name was exempt"
+            await org.add("alice")
+            assert {await proxy.bind(each, PASSWORD) for each in (ALICE, "alice")} == {REFUSED}, "a user was exempt"
+            assert await proxy.bind(ALICE, f"{PASSWORD},{org.code('alice')}") == 0
+            await org.operator.delete_user("alice")
+            assert await proxy.bind(ALICE, PASSWORD) == REFUSED, "a user was exempt"

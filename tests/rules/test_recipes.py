@@ -14,6 +14,7 @@ import structlog
 from connectors.directory import daemon
 from connectors.directory.configuration import Configuration, load_configuration
 from connectors.directory.run import synchronise
+from connectors.directory.run_state import unpacked
 from tests.connectors.directory import samba
 from tests.connectors.directory.servers import ldif, modification
 from tests.connectors.voice.calling import until
@@ -127,6 +128,16 @@ async def test_vpn_for_one_group(vpn: Vpn, domain: samba.Domain) -> None:
         assert "don't have access" in await vpn.sign_in("nested")
     finally:
         domain.change(modification(INNER, "member", f"CN=nested,{STAFF}"))
+
+
+async def test_a_requested_synchronization_compares_all_users(vpn: Vpn) -> None:
+    await vpn.org.operator.delete_user("outsider")  # the directory has no change that would bring the user back
+    vpn.org.node.recorded.clear()
+    await vpn.org.operator.request_sync("directory")
+    await until(lambda: any(each.kind == "lease_released" for each in vpn.org.node.recorded))
+    assert (await vpn.org.operator.get_user("outsider")).user.source.id
+    connector = await vpn.org.operator.get_connector("directory")
+    assert unpacked(connector.memory).requested_ms == connector.requested_ms
 
 
 async def test_no_second_factor_in_the_office(vpn: Vpn) -> None:

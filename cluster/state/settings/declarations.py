@@ -1,8 +1,8 @@
 """Every setting of the cluster, declared once.
 
 To add a setting, declare it at the end of `Settings`, add a field of the same name to
-proto/watchword/v1/settings.proto, and translate its label in languages/*/pages.po. The state, the services,
-`watchword settings`, the console and docs/settings.md follow from these.
+proto/watchword/v1/settings.proto, explain it in frontends/console/setting_hints.py, and translate both texts in
+languages/*/pages.po. The state, the services, `watchword settings`, the console and docs/settings.md follow from these.
 
 The console imports this module, so it must not import the store or any handler.
 """
@@ -32,6 +32,8 @@ class Group(StrEnum):
     SELF_SERVICE = said("Self-service in the portal")
     PHONES = said("Calls and text messages")
     DEVICES = said("Devices")
+    APP = said("Passkeys and Watchword app")
+    SECURITY = said("Security")
     SERVERS = said("Servers")
 
 
@@ -414,7 +416,7 @@ class Settings(Record, frozen=True):
     self_password_pause_ms: int = _declare(
         _HOUR,
         Range(_MINUTE, _DAY),
-        Group.SELF_SERVICE,
+        Group.LOCKOUT,
         said("Pause after incorrect directory passwords"),
         meaning="How long an account's wrong passwords count toward `directory_lockout_threshold` after the latest one."
         " Set it longer than the directory's own lockout observation window.",
@@ -423,7 +425,7 @@ class Settings(Record, frozen=True):
     passkey_domain: str = _declare(
         "",
         TextForm(253, re.compile(rf"(?:{_HOST})?"), "a domain in lower case"),
-        Group.DEVICES,
+        Group.APP,
         said("Passkey domain"),
         meaning="The domain of all passkeys, for example `mfa.example.org`. It must be that of the portal and of all"
         " other pages that take passkeys, or a domain above it. Without it there are no passkeys. While users"
@@ -438,7 +440,7 @@ class Settings(Record, frozen=True):
             re.compile(rf"(?:{_ORIGIN}(?: {_ORIGIN})*)?"),
             "addresses such as https://mfa.example.org, with spaces between them",
         ),
-        Group.DEVICES,
+        Group.APP,
         said("Origins that may request passkeys"),
         meaning="The origins that may ask for passkeys, for example `https://portal.mfa.example.org"
         " https://entra.mfa.example.org`. Without it, only `https://` with the domain itself.",
@@ -457,7 +459,7 @@ class Settings(Record, frozen=True):
     app_address: str = _declare(
         "",
         TextForm(253, re.compile(rf"(?:{_ORIGIN})?"), "an address such as https://app.example.org"),
-        Group.DEVICES,
+        Group.APP,
         said("URL of the Watchword app"),
         meaning="The URL of [the Watchword app](app.md), for example `https://app.example.org`. It must be"
         " `passkey_domain` or below it, and serve nothing else: passkeys that are used there sign in nowhere"
@@ -468,7 +470,7 @@ class Settings(Record, frozen=True):
     app_number: int = _declare(
         1,
         SWITCH,
-        Group.DEVICES,
+        Group.APP,
         said("Always require number matching"),
         meaning="Whether users must type two digits of the sign-in page into the app. On: sign-ins that show no"
         " digits, as at [gateways that can't prompt](radius-reference.md#gateways-that-cant-prompt), can't use the app."
@@ -479,7 +481,7 @@ class Settings(Record, frozen=True):
     app_question_ms: int = _declare(
         _MINUTE,
         Range(30 * _SECOND, 5 * _MINUTE),
-        Group.DEVICES,
+        Group.APP,
         said("Lifetime of approval requests"),
         meaning="How long an approval request in the Watchword app stays open.",
         since=6,
@@ -491,7 +493,7 @@ class Settings(Record, frozen=True):
             re.compile(rf"(?:{_HOST_AND_PORT}(?: {_HOST_AND_PORT})*)?"),
             "hosts such as push.example.org, with spaces between them",
         ),
-        Group.DEVICES,
+        Group.APP,
         said("Allowed push services"),
         meaning="The hosts of the push services that may wake the app, including their subdomains. The phone chooses"
         " its push service, so any host that is not listed is refused.",
@@ -501,7 +503,7 @@ class Settings(Record, frozen=True):
     console_code_alone: int = _declare(
         0,
         SWITCH,
-        Group.SERVERS,
+        Group.SECURITY,
         said("Staff may sign in to the console with only a code"),
         meaning="Whether staff sign in to the console with a code alone. Otherwise they also need their PIN or the"
         " directory's password, or a passkey.",
@@ -534,7 +536,7 @@ class Settings(Record, frozen=True):
     acr_any_method: int = _declare(
         1,
         SWITCH,
-        Group.SERVERS,
+        Group.SECURITY,
         said("OpenID Connect reports codes and calls as phishing-resistant"),
         meaning="Whether codes, calls, text messages and the Watchword app earn the phishing-resistant `acr` values of"
         " [OpenID Connect](oidc-reference.md#methods-acr-and-amr) that `acr_methods` doesn't list."
@@ -547,7 +549,7 @@ class Settings(Record, frozen=True):
     frontends_exempt: int = _declare(
         1,
         SWITCH,
-        Group.SERVERS,
+        Group.SECURITY,
         said("Every front end may exempt users by network"),
         meaning="Whether every certificate with the role `frontend` may exempt users by their network, which also"
         " tells it which users exist. If it is off, [`exempt_networks`](radius-reference.md#exemptions) needs the role"
@@ -573,7 +575,7 @@ class Settings(Record, frozen=True):
     import_guesses: int = _declare(
         1,
         SWITCH,
-        Group.SERVERS,
+        Group.SECURITY,
         said("Imports use guessed columns without asking"),
         meaning="Whether an [import](import-reference.md#user-columns) uses a column that it recognizes only by its"
         " contents, without"
@@ -594,7 +596,7 @@ class Settings(Record, frozen=True):
     lenient_unknown_address: int = _declare(
         1,
         SWITCH,
-        Group.SERVERS,
+        Group.SECURITY,
         said("Unknown IP addresses match only rules that deny access"),
         meaning="Whether a sign-in from an [unknown IP address](rules-reference.md#unknown-addresses-and-groups)"
         " matches `networks` only in rules that deny. Otherwise it must satisfy every rule that it could match. It is"
@@ -612,7 +614,7 @@ class Settings(Record, frozen=True):
             re.compile(f"(?:{SOURCED_GROUP.pattern}(?:; *{SOURCED_GROUP.pattern})*)?"),
             "groups with their sources, such as directory:Domain Admins or local:Board, separated by semicolons",
         ),
-        Group.SERVERS,
+        Group.SECURITY,
         said("Groups whose members only operators can change"),
         meaning="The groups whose members [no helpdesk can change](console.md#limit-a-helpdesk).",
         since=8,
@@ -621,7 +623,7 @@ class Settings(Record, frozen=True):
     pages_without_console: int = _declare(
         1,
         SWITCH,
-        Group.SERVERS,
+        Group.SECURITY,
         said("Machines without the console may serve pages under its host name"),
         meaning="Whether a machine may be given pages without the console, although the site has no"
         " [`console_url`](machines.md#run-the-portal-in-a-dmz). Turning it off stops no machine; `status` names those"

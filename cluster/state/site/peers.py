@@ -50,12 +50,14 @@ def wrong_details(kind: str, details: Details) -> list[str]:
 
 
 def is_plain_text(text: str, bytes_max: int) -> bool:
-    return len(text.encode()) <= bytes_max and _TEXT.fullmatch(text) is not None
+    return len(text.encode()) <= bytes_max and text.count(".") <= URI_PERIODS_MAX and _TEXT.fullmatch(text) is not None
 
 
 def _are_groups(groups: tuple[str, ...]) -> bool:
     fit = len(groups) <= GROUPS_MAX and len(";".join(groups).encode()) <= SOURCED_GROUPS_BYTES_MAX
-    return fit and all(SOURCED_GROUP.fullmatch(each) and _TEXT.fullmatch(each) for each in groups)
+    return fit and all(
+        SOURCED_GROUP.fullmatch(each) and is_plain_text(each, SOURCED_GROUPS_BYTES_MAX) for each in groups
+    )
 
 
 def _are_accounts(names: tuple[str, ...]) -> bool:

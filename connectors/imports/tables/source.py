@@ -41,14 +41,22 @@ OTHERS: Final = {
 }
 
 
+def _opened(path: Path, data: bytes | None) -> int:
+    if data is None:
+        return os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+    descriptor = os.memfd_create(path.name)
+    os.pwrite(descriptor, data, 0)
+    return descriptor
+
+
 class SourceFile:
     """A file that can be read several times, in constant memory.
 
     Every method raises FileRefused if it is not a regular file, or if it changes. An empty `encoding` is detected, with
-    the help of the `country` where the file was written.
+    the help of the `country` where the file was written. With `data`, the file is in memory, and `path` only names it.
     """
 
-    def __init__(self, path: Path, encoding: str = "", country: str = "") -> None:
+    def __init__(self, path: Path, encoding: str = "", country: str = "", data: bytes | None = None) -> None:
         self.path = path
         self._country = country
         self._named_encoding = named_encoding(encoding) if encoding else ""
@@ -57,7 +65,7 @@ class SourceFile:
                 f"there is no encoding {encoding}", advice="write utf-8, utf-16 or cp1252, for example"
             )
         try:
-            descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+            descriptor = _opened(path, data)
         except OSError as error:
             what = "is a symbolic link" if path.is_symlink() else f"can't be read ({error.strerror})"
             raise FileRefused(f"{path.name} {what}", advice="name a regular file") from error

@@ -1,0 +1,167 @@
+"""Branding, further kinds of applications, tokens, deletion and roles in the console, with the real services."""
+
+import pytest
+
+from cluster.state.invariants import violations
+from cluster.state.settings.declarations import DECLARATIONS, Group
+from cluster.state.site.contents import content_of
+from cluster.state.site.records import LOGO, SECRETS
+from connectors.look import LOGO_BYTES_MAX
+from frontends.console.notices import DONE, WRONG
+from frontends.console.setting_hints import HINTS
+from frontends.site.reading import parsed
+from tests.console.test_administration import SITE, desk, fields_in, text_of
+from tests.console.test_console import MARKUP
+from tests.portal.test_portal import alert
+from tests.state.fixtures import reloaded
+from tests.state.test_console_changes import PNG, TENANT
+from tools.site import changes
+from watchword import errors
+from watchword.v1.administration_pb2 import ROLE_HELPDESK
+from watchword.v1.people_pb2 import HeldLease
+from watchword.v1.site_pb2 import ChangeBrandingRequest
+
+__all__ = ["desk"]
+
+EDIT, URL = "/application/edit", "https://wiki.example.org/back"
+SEED = "3132333435363738393031323334353637383930"
+FURTHER = f"""
+[organization]
+logo = "secret:{LOGO}"
+help_url = "https://help.example.org"
+
+[directory]
+servers = ["ldaps://dc1.corp.example"]
+base = "DC=corp"
+bind_name = "watchword"
+password = "secret:directory"
+
+[applications.gateway]
+kind = "saml"
+acs_urls = ["{URL}"]
+entity_ids = ["gateway"]
+first_factor = "directory"
+groups = ["directory:Admins"]
+"""
+
+
+async def upload(desk, path, page=None, **fields):
+    given = (fields_in(page, path) if page else {}) | fields
+    files = {name: ("file", each) if isinstance(each, bytes) else (None, each.encode()) for name, each in given.items()}
+    return await desk.browser.post(f"/console{path}", files=files)
+
+
+async def with_directory(desk):
+    for name in (LOGO, "directory"):
+        await desk.operator.set_secret(name, PNG + name.encode(), 0)
+    await changes.activate(desk.operator, SITE + FURTHER, 1)
+    desk.cluster.node.now_ms += 1_000
+
+
+async def add(desk, kind, **fields):
+    return await desk.send(await desk.get(f"{EDIT}?kind={kind}"), EDIT, **fields)
+
+
+async def test_branding_is_previewed_and_names_the_issuer(desk):
+    form, logo = await desk.get("/branding"), PNG.ljust(LOGO_BYTES_MAX)
+    for wrong in ({"logo": b"<svg ></svg>"}, {"logo": logo + b"x"}, {"accent_color": "#ffee00"}, {"issuer": "a:b"}):
+        assert alert(await upload(desk, "/branding", form, save="1", **wrong)) == WRONG["not_saved"]
+    with pytest.raises(errors.InvalidArgument, match="dark enough"):
+        await desk.operator.change_branding(ChangeBrandingRequest(replaces=1, accent_color="#ffee00", issuer="A"))
+    typed = {"name": "Müller: Bau", "contact": MARKUP, "accent_color": "#7a1f5c"}
+    preview = await upload(desk, "/branding", form, logo=logo, logo_has_name="on", **typed)
+    assert ('alt="Müller: Bau"></p>' in preview.text, "<script>alert" in preview.text) == (True, False)
+    assert (await desk.operator.get_site()).revision == 1
+    for _ in range(2):
+        assert alert(await upload(desk, "/branding", preview, save="1", **typed)) == DONE["branding_saved"]
+    site, state = await desk.operator.get_site(), desk.cluster.node.state
+    assert parsed(site.file)["organization"] == typed | {"logo": f"secret:{LOGO}", "logo_has_name": True}
+    assert content_of(state, state.read(SECRETS, LOGO.encode()).parts) == logo
+    assert (site.revision, state.settings.issuer) == (2, "Müller Bau")
+
+
+async def test_the_last_revision_of_a_certificate_is_restored_after_every_kind_of_change(desk):
+    def values():
+        return {key: content_of(state, state.read(SECRETS, key).parts) for key in state.keys(SECRETS)}
+
+    await with_directory(desk)
+    state = desk.cluster.node.state
+    file, before = (await desk.operator.get_site()).file, values()
+    for fields in ({"logo": PNG}, {"remove_logo": "on"}):
+        await upload(desk, "/branding", await desk.get("/branding"), save="1", name="Other", **fields)
+    assert "/entra/.well-known" in (await add(desk, "entra", name="M365", peers=TENANT, application_id=TENANT)).text
+    assert "CN=nas" in (await add(desk, "ldap", name="Büro NAS", peers="192.0.2.7", service_accounts="CN=nas")).text
+    await add(desk, "oidc", name="Team Wiki", peers=URL, groups="local:vpn")
+    await desk.send(await desk.get(f"{EDIT}?name=gateway"), EDIT, name="Gateway", entity_ids="gateway")
+    assert await desk.cluster.role("helpdesk").list_applications() == {
+        "buro-nas": "Büro NAS",
+        "campus": "campus",
+        "gateway": "Gateway",
+        "m365": "M365",
+        "team-wiki": "Team Wiki",
+    }
+    assert (await desk.operator.get_site()).revision == 8
+    preview = await upload(desk, "/tokens/import", file=f"serial,secret\nA1,{SEED}\n".encode())
+    assert "1 of 1" in (await upload(desk, "/tokens/import", preview)).text
+    assert alert(await desk.post("/person/delete", user="anna", confirmation="anna")) == DONE["user_deleted"]
+    connector = desk.cluster.role("connector")
+    lease = await connector.acquire_lease("directory", 60)
+    await connector.put_connector(HeldLease(name="directory", epoch=lease.epoch), b"")
+    assert "Synchronization requested" in (await desk.send(await desk.get("/directory"), "/directory/sync")).text
+    desk.cluster.node.now_ms += 3_600_000
+    assert await desk.cluster.command("site", "revert", "2") == 0, "it can't be undone"
+    assert (await desk.operator.get_site()).file == file
+    assert before.items() <= values().items(), "it can't be undone"
+    assert list(violations(reloaded(state))) == []
+
+
+async def test_refusals_of_the_cluster_are_shown_at_their_fields(desk):
+    await with_directory(desk)
+    page = await add(desk, "ldap", name="NAS", peers="192.0.2.7", service_accounts="CORP\\Anna")
+    assert 'id="service_accounts-objection"' in page.text
+    assert 'id="metadata-objection"' in (await add(desk, "saml", name="a", metadata="https://127.0.0.1/metadata")).text
+    await desk.send(await desk.get(f"{EDIT}?name=gateway"), EDIT, entity_ids="gateway", groups="")
+    for groups in ("local:ADMINS", "local:Ärzte\ndirectory:ärzte"):
+        page = await desk.send(await desk.get(f"{EDIT}?name=gateway"), EDIT, entity_ids="gateway", groups=groups)
+        assert 'id="groups-objection"' in page.text, "a local group could pose as the directory's"
+    assert (await desk.operator.get_site()).revision == 3
+
+
+async def test_tokens_are_imported_after_a_preview_that_has_no_secret(desk):
+    path, file = (
+        "/tokens/import",
+        f"serial,secret,user\nA1,{SEED},anna\nA2,{SEED[::-1]},\nA3,{'ab' + SEED[2:]},nobody\n",
+    )
+    preview = await upload(desk, path, file=file.encode(), type="hotp")
+    assert [each in text_of(preview) for each in ("added 2", "Rows with errors: 1")] == [True, True], text_of(preview)[
+        300:
+    ]
+    assert SEED not in preview.text
+    assert not (await desk.operator.list_unassigned_tokens()).tokens
+    assert alert(await upload(desk, path, preview, plan="another")) == WRONG["changed_meanwhile"]
+    assert alert(await upload(desk, path, preview, upload="AAAA")) == WRONG["upload_over"]
+    assert "Rows imported: 2 of 3" in (await upload(desk, path, preview)).text
+    assert (await desk.cluster.frontend.verify("anna", "755224")).accepted
+    of_staff = f"serial,secret,user\nB1,{SEED},olga\n".encode()
+    assert alert(await upload(desk, path, file=of_staff)) == WRONG["certificate_needed"]
+    assert alert(await upload(desk, path, file=b"%PDF-1.7")) == WRONG["tokens_refused"]
+    desk.cluster.node.now_ms += 11 * 60_000
+    assert alert(await upload(desk, path, preview)) == WRONG["passkey_needed"]
+
+
+async def test_staff_are_listed_and_cannot_be_deleted(desk):
+    assert "Delete…" in (await desk.get("/person?user=anna")).text
+    assert alert(await desk.post("/person/delete", user="anna", confirmation="ann")) == WRONG["other_name"]
+    await desk.operator.set_user_role("anna", ROLE_HELPDESK, scope=["local:Berlin"])
+    assert "Delete…" not in (await desk.get("/person?user=anna")).text
+    assert alert(await desk.post("/person/delete", user="anna", confirmation="anna")) == WRONG["certificate_needed"]
+    assert await desk.cluster.command("api-key", "add", "tickets", "--role", "helpdesk") == 0
+    page = text_of(await desk.get("/staff"))
+    assert [each in page for each in ("Only for local:Berlin", "tickets", "All networks")] == [True] * 3
+
+
+async def test_every_setting_is_explained_on_the_page_of_its_group(desk):
+    assert HINTS.keys() == DECLARATIONS.keys()
+    pages = {group: text_of(await desk.get(f"/settings?group={group.name.lower()}")) for group in Group}
+    for name, each in DECLARATIONS.items():
+        assert [group for group, page in pages.items() if HINTS[name] in page] == [each.group]

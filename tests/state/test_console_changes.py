@@ -1,0 +1,116 @@
+"""What the nodes let a console write of the branding, and of applications with details."""
+
+from hashlib import sha256
+from random import Random
+
+import msgspec
+
+from cluster.state.core.records import Role
+from cluster.state.core.results import Code
+from cluster.state.rules.commands import PutRulesPart
+from cluster.state.site import branding, revisions, upgrades
+from cluster.state.site.commands import ChangeBranding
+from cluster.state.site.declarations import ENTRA_NAME
+from cluster.state.site.records import APPLICATION_INDEX, LOGO, Application, Branding, Details, options_of
+from connectors.look import LOGO_BYTES_MAX
+from frontends.entra.options import EntraOptions
+from frontends.site import editable, services
+from frontends.site.reading import parsed
+from tests.state.accounts import CLIENTS, person
+from tests.state.test_applications import FILE, INVALID, VPN, WIKI, Desk
+
+PNG = b"\x89PNG\r\n\x1a\n"
+TENANT = "72f988bf-0000-4000-8000-2d7cd011db47"
+ENTRA, NAS = Application("entra", (TENANT,)), Application("ldap", ("192.0.2.7",))
+SAML = Application("saml", WIKI.peers, checks_passwords=True)
+BRANDED = FILE.replace(
+    b"[applications.paris]",
+    b'[portal]\n[organization]\nlogo = "secret:own"\nhelp_url = "tel:1234"\n\n[applications.paris]',
+)
+TEXTS = ('a" b="c', "CORP\\new", "Müller 🔑", ".a" * 30, "# [web]", "a\u00a0b", "Ã¼")
+REDIRECTED = "its sign-ins were redirected"
+
+
+def brand(desk, logo=None, further=(), **fields):
+    """Returns "ok", or why the change was refused. An empty logo removes the present one."""
+    if logo:
+        desk.ok(PutRulesPart(logo), client=person("olga"))
+    parts = None if logo is None else tuple(sha256(each).digest() for each in (logo, *further) if each)
+    command = ChangeBranding(revisions.head_of(desk.state).revision, Branding(**fields), "Issuer", parts)
+    result = desk.run(command, client=person("olga"))
+    return "ok" if result.code is Code.OK else result.field
+
+
+def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
+    for seed, file in enumerate((FILE, BRANDED)):
+        desk, random, expected = Desk(file).sign_in(), Random(seed), parsed(file)
+        changes = [
+            ("berlin", VPN, Details(display_name=TEXTS[0])),
+            ("nas", NAS, Details(display_name=TEXTS[1], service_accounts=TEXTS)),
+            ("m365", ENTRA, Details(display_name=TEXTS[2], application_id=TENANT)),
+            ("wiki", WIKI, Details(display_name=TEXTS[3], groups=tuple(f"local:{each}" for each in TEXTS))),
+            ("gateway", SAML, Details((".",) * 32, groups=("directory:VPN",))),
+        ]
+        for (name, application, details), logo in zip(
+            random.sample(changes, 5), (None, PNG, b"", PNG, None), strict=True
+        ):
+            text = random.choice(TEXTS)
+            assert brand(desk, logo, name=text) == desk.change(name, application, details=details) == "ok"
+            expected["applications"][name] = options_of(name, application, details)
+            desk.check()
+        expected["organization"] = expected.get("organization", {}) | {"name": text, "logo": f"secret:{LOGO}"}
+        assert parsed(desk.file) == expected
+        assert desk.change("wiki", None) == desk.change("nas", None) == "ok"
+        desk.check()
+
+
+def test_branding_takes_only_text_colors_and_raster_images(monkeypatch):
+    desk = Desk().sign_in()
+    assert brand(desk, b"<svg ></svg>") == "logo", "it was stored"
+    assert brand(desk, PNG, [b"the value of directory"]) == "part_missing", "it was stored"
+    assert brand(desk, PNG.ljust(48_000), [PNG.ljust(48_000)] * 5) == "logo", "it was stored"
+    assert brand(desk, accent_color="#000000;x") == "accent_color", "it was stored"
+    assert {brand(desk, name=each) for each in ("a\nb", "a" * 101, ".a" * 40, "file:a\\b")} == {"name"}, "it was stored"
+    desk.set_secret(LOGO, b"a password")
+    assert brand(desk, PNG) == "branding_fixed", "it was stored"
+    monkeypatch.setattr(upgrades, "outdated", lambda _: ["vpn-2"])
+    assert brand(desk, logo_has_name=True) == "machine_outdated", "it was stored"
+    assert brand(Desk(b'organization.name = "A"\n').sign_in()) == "branding_fixed", "it was stored"
+
+
+def test_a_console_changes_no_return_url_or_tenant_and_destroys_no_saml_key():
+    desk, other = Desk().sign_in(), ("https://other.example.org",)
+    for each, peers in ((WIKI, other), (SAML, SAML.peers + other), (ENTRA, (TENANT.replace("7", "8"),))):
+        name, details = each.kind, Details(("a",) if each is SAML else ())
+        assert desk.change(name, each, details=details) == "ok"
+        moved = msgspec.structs.replace(each, peers=peers)
+        assert desk.change(name, moved, details=details) == "certificate_needed", REDIRECTED
+        assert desk.change(name, moved, details=details, by=CLIENTS[Role.OPERATOR]) == "ok"
+        assert desk.change(name, None) == ("ok" if each is WIKI else "certificate_needed"), REDIRECTED
+        assert desk.change(name, each, details=details) != "ok", REDIRECTED
+    assert desk.change("second", ENTRA, details=Details()) == "application_fixed", REDIRECTED
+
+
+def test_a_console_takes_over_no_name_account_or_address():
+    fixed = b'[applications.old]\nkind = "ldap"\naddresses = ["10.0.0.0/8"]\nservice_accounts = ["a"]\n'
+    desk, taken = Desk(FILE + fixed).sign_in(), "it was taken"
+    assert desk.change("wiki", WIKI, details=Details(display_name="Docs")) == "ok"
+    for name in ("Portal", "wlan", "Berlin", "DOCS"):
+        assert desk.change("vpn", VPN, details=Details(display_name=name)) == "application_conflict", taken
+    assert desk.change("docs", VPN) == "application_conflict", taken
+    assert desk.change("nas", Application("ldap", ("10.0.0.1",)), details=Details()) == "application_conflict", taken
+    assert desk.change("nas", NAS, details=Details(service_accounts=("CORP\\Hans",))) == "service_account_is_user", (
+        taken
+    )
+    assert desk.change("vpn", VPN, details=Details(groups=("local:a",))) == "groups", INVALID
+
+
+def test_older_nodes_get_an_index_that_they_can_read():
+    file = FILE + b'application = "Paris"\n'
+    index = editable.index_of(file, services.validated(file), extended=False)
+    assert (list(index.editable), sorted(index.offers)) == (["berlin"], ["oidc", "plugin", "radius"])
+    assert len(msgspec.msgpack.decode(APPLICATION_INDEX.encode(index))) == 5
+
+
+def test_the_cluster_and_the_programs_agree():
+    assert (LOGO_BYTES_MAX, EntraOptions(TENANT, "a", ()).application) == (branding.LOGO_BYTES_MAX, ENTRA_NAME)
