@@ -5,21 +5,27 @@ from typing import Final, NamedTuple
 
 from markupsafe import Markup, escape
 
+from cluster.state.settings.declarations import DECLARATIONS, remedy_of
 from frontends.console.clock import Clock
 from frontends.console.connectors import DIRECTORY
 from frontends.console.pages import address
 from frontends.web.languages import said, translated
 from watchword.v1.console_pb2 import OverviewProblem
 
+DETAILS: Final = said("Details: %(text)s")
+UNREAD: Final = said("Check the group’s name, and that its directory is being synchronized.")
+PREVENT: Final = said("Risk: %(risk)s. To prevent this, run “watchword %(command)s”.")
+
 
 class Plain(NamedTuple):
     """The wording of a problem. `page` is where it can be fixed, and `label` is the text of the button to that page.
 
-    `title` and `text` may use `%(subject)s`, `%(count)s`, `%(since)s`, `%(until)s` and `%(text)s`.
+    `title` and `text` may use `%(subject)s`, `%(count)s`, `%(since)s`, `%(until)s` and `%(text)s`, which is the
+    cluster's English text. Use that only where the cause varies.
     """
 
     title: str
-    text: str = ""
+    text: str = DETAILS
     label: str = ""
     page: str = ""
 
@@ -72,7 +78,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         ),
     ),
     "server_failed": Plain(said("%(subject)s can’t use one of its servers."), said("Reason: “%(text)s”.")),
-    "unsafe_setting": Plain(said("The setting %(subject)s has an unsafe value."), "%(text)s"),
+    "unsafe_setting": Plain(said("The setting %(subject)s has an unsafe value.")),
     "certificate_ends": Plain(
         said("The certificate of %(subject)s expires %(until)s."),
         said("Renew it before then, or the program will stop working."),
@@ -94,6 +100,139 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("View phone status"),
         "/phones",
     ),
+    "no_first_factor": Plain(
+        said("%(subject)s signs users in without a password."),
+        said("With “watchword site edit”, set its first_factor to “directory”, or to “application” if it checks one."),
+    ),
+    "saml_certificate_expiring": Plain(
+        said("The SAML certificate of %(subject)s expires %(until)s."),
+        said(
+            "Run “watchword application prepare-key”, upload the new certificate there, and then run “watchword "
+            "application activate-key”."
+        ),
+    ),
+    "key_rotation_unfinished": Plain(said("A key rotation is not finished.")),
+    "key_not_sealed": Plain(
+        said("The key on %(subject)s is not protected by a TPM."),
+        said("A stolen disk would reveal it. Encrypt the disk, or run “watchword setup tpm”."),
+    ),
+    "location_missing": Plain(
+        said("%(subject)s has no location."), said("Run “watchword machine set %(subject)s --location LOCATION”.")
+    ),
+    "preferred_location_empty": Plain(
+        said("No server is at the preferred location."),
+        said("Add one there, or change the setting preferred_location."),
+    ),
+    "directory_hidden_state": Plain(
+        said("The directory %(subject)s hides whether users are disabled, so they are neither added nor disabled."),
+        said("Let Watchword’s account read userAccountControl and accountExpires."),
+    ),
+    "directory_hidden_members": Plain(
+        said("The directory %(subject)s hides members of a group, so the group keeps its last ones."),
+        said("Let Watchword’s account read all of them."),
+    ),
+    "directory_other_domain": Plain(
+        said("Members from other domains are skipped in a group of the directory %(subject)s."),
+        said("Use one group for each domain."),
+    ),
+    "protected_group_unread": Plain(
+        said("Helpdesks can’t change users until the protected group %(subject)s is read."), UNREAD
+    ),
+    "scope_group_unread": Plain(
+        said("The group %(subject)s in a helpdesk’s scope grants nothing until it is read."), UNREAD
+    ),
+    "application_group_unread": Plain(
+        said("Applications that list the group %(subject)s refuse sign-ins until it is read."), UNREAD
+    ),
+    "rule_waits": Plain(said("The new rules are not in effect until the group %(subject)s is read."), UNREAD),
+    "rule_group_unreadable": Plain(said("Not all members of the group %(subject)s can be read.")),
+    "rule_shuts_out": Plain(
+        said("The new rules are not in effect."),
+        said("No operator could open the console, or their directory is gone. Run “watchword rules edit”."),
+    ),
+    "rule_ends_soon": Plain(said("The rule “%(subject)s” expires soon.")),
+    "rule_deleted_user": Plain(said("The rule “%(subject)s” names deleted users."), said("Remove them from the rule.")),
+    "console_shares_name": Plain(
+        said("%(subject)s may serve pages under the console’s host name, so it could take over staff sessions."),
+        said("Add console_url to the table [web] with “watchword site edit”."),
+    ),
+    "service_unassigned": Plain(said("No machine runs the service %(subject)s.")),
+    "service_failed": Plain(said("The service %(subject)s has failed.")),
+    "machine_silent": Plain(
+        said("The agent of %(subject)s is offline."), said("Start it, or run “watchword machine remove”.")
+    ),
+    **dict.fromkeys(
+        ("change_failed", "configuration_refused", "key_refused"),
+        Plain(said("%(subject)s can’t use its new configuration.")),
+    ),
+    "configuration_needs_restart": Plain(said("%(subject)s must be restarted to use its new configuration.")),
+    "acme_failed": Plain(said("The certificate for %(subject)s can’t be ordered.")),
+    "web_certificate_expiring": Plain(
+        said("The certificate of %(subject)s expires %(until)s."),
+        said("Check ACME, or store a new one with “watchword secret set”."),
+    ),
+    "web_certificate_temporary": Plain(
+        said("%(subject)s has a temporary certificate, which browsers don’t trust."),
+        said("Add certificate_file and key to the site file, or add [web.acme] and wait for the CA."),
+    ),
+    "offsite_overdue": Plain(said("There is no recent off-site copy."), said("Run “watchword site check”.")),
+    "offsite_unprotected": Plain(said("An intruder may be able to destroy the off-site copies.")),
+    "kit_without_offsite": Plain(
+        said("The recovery kit can’t read the off-site copies."),
+        said("Run “watchword kit create --from KIT --offsite-account NAME”."),
+    ),
+    **dict.fromkeys(
+        ("kit_outdated", "kit_expiring"),
+        Plain(said("The recovery kit must be renewed."), said("Run “watchword kit create --from KIT”.")),
+    ),
+    "kit_unverified": Plain(
+        said("The recovery kit is not verified."),
+        said("Store it away from the machines, and run “watchword kit verify COPY”."),
+    ),
+    "backups_off": Plain(said("No backups are scheduled."), said("Run “watchword setup backups”.")),
+    "backups_not_shared": Plain(
+        said("The backups may be lost with the disk of %(subject)s."),
+        said("Mount the same share on all machines and run “watchword setup backups”, or copy the backups off site."),
+    ),
+    **dict.fromkeys(
+        ("share_unmounted", "share_unwritable"),
+        Plain(said("%(subject)s can’t write to the backup folder."), said("Check its mount, owner and free space.")),
+    ),
+    **dict.fromkeys(
+        ("drill_failed", "offsite_drill_failed"),
+        Plain(said("The restore drill has failed, so a restore may fail too.")),
+    ),
+    "drill_overdue": Plain(
+        said("No restore drill has run for two days."),
+        said("On one machine, run “systemctl enable --now watchword-drill.timer”."),
+    ),
+    "offsite_drill_overdue": Plain(
+        said("Only the off-site copies would survive the machines, and they have not been tested recently."),
+        said("Run “watchword drill --kit KIT”."),
+    ),
+    "events_failing": Plain(said("%(subject)s can’t write its audit trail."), said("Its log has the reason.")),
+    **dict.fromkeys(
+        (
+            "backup_failing",
+            "backup_hanging",
+            "backup_overdue",
+            "pruning_failing",
+            "archive_failing",
+            "archive_hanging",
+            "archive_ahead",
+            "archive_behind",
+            "archive_damaged",
+            "archive_doubted",
+        ),
+        Plain(said("%(subject)s has a problem with its backups.")),
+    ),
+    **dict.fromkeys(
+        ("certificate_refused", "certificate_ends_soon", "certificate_not_installed", "node_key_behind"),
+        Plain(said("%(subject)s has a problem with its certificate.")),
+    ),
+    **dict.fromkeys(("clock_jumped", "log_ahead_of_clock"), Plain(said("%(subject)s has a problem with the time."))),
+    "disk_nearly_full": Plain(said("The disk of %(subject)s is nearly full.")),
+    **dict.fromkeys(("files_damaged", "files_mended"), Plain(said("%(subject)s has found damaged files."))),
 }
 
 
@@ -106,18 +245,19 @@ class Shown(NamedTuple):
 
 
 def shown(problem: OverviewProblem, clock: Clock) -> Shown:
-    """Format a problem for display. A node's own problems have only their English text for operators."""
-    plain = PROBLEMS.get(problem.name)
-    if plain is None:
-        return Shown(escape(problem.subject), escape(problem.text), "", "", problem.urgent)
+    """Format a problem for display. Rare problems of a node, and those of a later release, get a general title."""
+    general = said("%(subject)s needs attention.") if problem.subject else said("The site needs attention.")
+    plain = PROBLEMS.get(problem.name, Plain(general))
     values = {
         "subject": problem.subject,
         "count": problem.count,
         "since": clock.moment(problem.since_ms),
         "until": clock.moment(problem.until_ms),
-        "text": problem.text,
+        "text": Markup('<span lang="en">%s</span>') % problem.text,
     }
     title, text = (escape(translated(each)) % values for each in (plain.title, plain.text))
+    if problem.name == "unsafe_setting" and (declared := DECLARATIONS.get(problem.subject)) and declared.risk:
+        text = escape(translated(PREVENT)) % {"risk": translated(declared.risk), "command": remedy_of(problem.subject)}
     page = f"/console{plain.page}" if plain.page else ""
     if page == DIRECTORY:
         page = address(page, name=problem.subject)

@@ -530,7 +530,7 @@ class Settings(Record, frozen=True):
         " from 0.2.0 or earlier.",
         since=7,
         initial=0,
-        risk="a single guessed or stolen code is enough to add a device in the portal",
+        risk=said("a single guessed or stolen code is enough to add a device in the portal"),
         needs_certificate=True,
     )
     acr_any_method: int = _declare(
@@ -544,7 +544,7 @@ class Settings(Record, frozen=True):
         " that was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=0,
-        risk="OpenID Connect tokens may call a code or a call phishing-resistant",
+        risk=said("OpenID Connect tokens may call a code or a call phishing-resistant"),
     )
     frontends_exempt: int = _declare(
         1,
@@ -556,7 +556,7 @@ class Settings(Record, frozen=True):
         " `exemptions`. It is on in a cluster that was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=0,
-        risk="every front end can exempt users by network (only those with the role exemptions should)",
+        risk=said("every front end can exempt users by network (only those with the role exemptions should)"),
     )
     failure_budget_hour: int = _declare(
         0,
@@ -569,7 +569,7 @@ class Settings(Record, frozen=True):
         " was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=100,
-        risk="codes can be guessed for any number of users without a password",
+        risk=said("codes can be guessed for any number of users without a password"),
         needs_certificate=True,
     )
     import_guesses: int = _declare(
@@ -582,7 +582,7 @@ class Settings(Record, frozen=True):
         " asking. It is on in a cluster that was upgraded from release 0.2.0.",
         since=7,
         initial=0,
-        risk="imports set phone numbers and email addresses from columns that they guess",
+        risk=said("imports set phone numbers and email addresses from columns that they guess"),
     )
     preferred_location: str = _declare(
         "",
@@ -603,7 +603,7 @@ class Settings(Record, frozen=True):
         " on in a cluster that was upgraded from 0.3.0 or earlier.",
         since=8,
         initial=0,
-        risk="users can avoid a rule for their network by hiding their IP address",
+        risk=said("users can avoid a rule for their network by hiding their IP address"),
         needs_certificate=True,
         remedy="rules tighten",
     )
@@ -630,7 +630,7 @@ class Settings(Record, frozen=True):
         " that exist. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
         since=8,
         initial=0,
-        risk="without console_url, a machine that is given only the portal can take over staff sessions",
+        risk=said("without console_url, a machine that is given only the portal can take over staff sessions"),
         needs_certificate=True,
         remedy="machine tighten",
     )
@@ -673,6 +673,11 @@ def unsafe_settings(settings: Settings, command_version: int) -> Iterator[tuple[
     """Yield the name and a warning for each setting that has its unsafe default and can be changed at this version."""
     for name, each in DECLARATIONS.items():
         if each.risk and each.since <= command_version and getattr(settings, name) == each.default:
-            safe = ("on" if each.initial else "off") if each.allowed == SWITCH else each.initial
-            command = each.remedy or f"settings set {name} {safe}"
-            yield name, f"{each.risk}: run `watchword {command}` to prevent this"
+            yield name, f"{each.risk}: run `watchword {remedy_of(name)}` to prevent this"
+
+
+def remedy_of(name: str) -> str:
+    """The command that gives a setting its safe value."""
+    each = DECLARATIONS[name]
+    safe = ("on" if each.initial else "off") if each.allowed == SWITCH else each.initial
+    return each.remedy or f"settings set {name} {safe}"
