@@ -84,6 +84,8 @@ WRONG: Final[Mapping[str, str]] = {
     "reason_missing": said("Enter a reason for the audit trail."),
     "not_saved": said("Your changes were not saved. Check your entries."),
     "run_over": said("This synchronization no longer needs approval. Review the page again."),
+    "no_such_group": said("There is no such group. A local group disappears with its last member."),
+    "group_name": said("Enter the name of one group: at most 128 bytes, without a semicolon."),
     "nobody_chosen": said("Select at least one user."),
     "list_over": said("This selection has expired. Select the users again."),
     "nothing_changed": said("There is nothing to change."),

@@ -10,7 +10,6 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import rule_texts
-from frontends.console.applications import site_of
 from frontends.console.pages import Console, Staff, number_in, signed_in, with_passkey
 from frontends.console.rule_texts import Edit, Rule
 from frontends.web.forms import form_of
@@ -100,22 +99,15 @@ class RulePages:
                 found = await staff.client.explain_rules(*asked.values())
             except errors.InvalidArgument:
                 staff = staff.noting("check_input")
-        known = await self._applications(staff)
         return self.console.page(
             "rules-explained",
             staff,
             asked=asked,
             found=found,
-            known=known,
             words=WORDS,
             outcomes=OUTCOMES,
             proofs=PROOFS,
         )
-
-    async def _applications(self, staff: Staff) -> list[str]:
-        """Return the names that rules can use. The helpdesk may not read the site's."""
-        tables = (await site_of(staff))[1] if staff.reads_all else {}
-        return [*sorted(tables.get("applications", {})), "portal", "console"]
 
     @signed_in
     @with_passkey
@@ -123,12 +115,13 @@ class RulePages:
         found, rules = await _present(staff)
         index = _index(request.query_params.get("rule", ""), len(rules))
         edit = Edit(found.revision, index, len(rules) if index is None else index)
-        return await self._form(staff, {} if index is None else rules[index], edit, len(rules))
+        new = {"groups": request.query_params.getlist("group")}
+        return self._form(staff, new if index is None else rules[index], edit, len(rules))
 
-    async def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "") -> Response:
-        positions, known = count + (edit.removed is None), await self._applications(staff)
+    def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "") -> Response:
+        positions = count + (edit.removed is None)
         return self.console.page(
-            "rule-form", staff, rule=rule, edit=edit, positions=positions, known=known, words=WORDS, error=error
+            "rule-form", staff, rule=rule, edit=edit, positions=positions, words=WORDS, error=error
         )
 
     @signed_in
@@ -143,7 +136,7 @@ class RulePages:
         try:
             return await self._preview(staff, found, rules, edit)
         except errors.InvalidArgument as error:
-            return await self._form(staff.noting("not_saved"), rule, edit, len(rules), str(error))
+            return self._form(staff.noting("not_saved"), rule, edit, len(rules), str(error))
 
     @signed_in
     @with_passkey

@@ -10,7 +10,9 @@ from frontends.addresses import parse_network
 from frontends.console.applications import ApplicationPages
 from frontends.console.branding import BRANDING, BrandingPages
 from frontends.console.callers import CallerPages
+from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
+from frontends.console.groups import GroupPages
 from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
 from frontends.console.pages import START, Console
@@ -42,6 +44,8 @@ PARTS: Final = (
     CallerPages,
     UserForms,
     UserListPages,
+    GroupPages,
+    ChoiceLists,
     SignInPages,
     Reports,
     ConnectorPages,

@@ -6,13 +6,15 @@ meantime.
 
 import asyncio
 from dataclasses import dataclass
-from typing import Final
+from itertools import accumulate
+from typing import Any, Final
 
 import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from cluster.state.users.fields import GROUP_BYTES_MAX
 from connectors.typed_values import typed_search
 from frontends.console.pages import Console, Staff, address, signed_in
 from frontends.console.remedies import USER
@@ -21,6 +23,7 @@ from frontends.console.words import STATES
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
+from watchword.names import is_visible
 from watchword.v1 import console_pb2 as console
 
 USERS: Final = "/console/people"
@@ -42,8 +45,13 @@ TOGETHER: Final = {
     ),
     "enable": (said("Enable"), said("Enable these users?")),
     "disable": (said("Disable"), said("Disable these users? They will no longer be able to sign in.")),
+    "join": (said("Add to group"), said("Add these users to the group?")),
+    "leave": (said("Remove from group"), said("Remove these users from the group?")),
 }
+OF_GROUPS: Final = ("join", "leave")
 OUTCOMES: Final = {
+    "join": said("Users added to the group: %(number)s"),
+    "leave": said("Users removed from the group: %(number)s"),
     "unlock": said("Users unlocked: %(number)s"),
     "send-link": said("Links sent: %(number)s"),
     "enable": said("Users enabled: %(number)s"),
@@ -53,7 +61,11 @@ FAILURES: Final = {
     "HAS_FACTOR": said("already has a sign-in method"),
     "NO_MAIL_ADDRESS": said("has no email address"),
     "USER_DISABLED": said("is disabled"),
-    "NO_SUCH_USER": said("no longer exists"),
+    "NO_SUCH_USER": said("does not exist"),
+    "NOT_IN_GROUP": said("is not in this local group"),
+    "GROUP_MANAGED": said("gets this group from the directory or an import folder"),
+    "LIMIT_REACHED": said("a limit has been reached"),
+    "INVALID_ARGUMENT": said("is not a valid user name"),
     **dict.fromkeys(
         ("NOT_ALLOWED", "PROTECTED_USER", "PROTECTION_PENDING", "OUTSIDE_SCOPE"), said("your role does not allow it")
     ),
@@ -66,6 +78,7 @@ class Chosen(msgspec.Struct, frozen=True, array_like=True):
 
     action: str
     users: tuple[str, ...]
+    group: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +96,9 @@ class UserListPages:
     async def console_people(self, request: Request, staff: Staff) -> Response:
         """Search for users. A single match or an exact name redirects to that user's page."""
         query = request.query_params
-        wanted = request_of(query.get("text", ""), query.get("group", ""), query.get("state", ""))
+        wanted = request_of(
+            query.get("text", ""), query.get("group", ""), query.get("state", ""), query.get("source", "")
+        )
         wanted.page_token = query.get("page", "")
         problem = ""
         try:
@@ -101,16 +116,8 @@ class UserListPages:
         return self.console.page(
             "users",
             staff,
-            found=found,
-            text=wanted.text,
-            group=wanted.group,
-            state=wanted.states[0] if wanted.states else 0,
+            **list_values(wanted, found),
             following=following,
-            states=STATES,
-            never=console.PERSON_STATE_NEVER_SIGNED_IN,
-            barred=BARRED,
-            together=TOGETHER,
-            tick=TICK,
             not_found=problem,
             similar=await similar(staff.client, wanted.text) if wanted.text and not found.total else [],
         )
@@ -122,32 +129,31 @@ class UserListPages:
         action = form.get("do", "")
         if action not in TOGETHER:
             return self.console.back(staff.visit, "")
+        group = form.get("target", "").strip() if action in OF_GROUPS else ""
+        if action in OF_GROUPS and (
+            not 0 < len(group.encode()) <= GROUP_BYTES_MAX or ";" in group or not is_visible(group)
+        ):
+            return self.console.back(staff.visit, "group_name")
         if "all" in form:
             users, total = await self._all(staff, form)
         else:
             users = [name.removeprefix(TICK) for name in form if name.startswith(TICK)]
-            total = len(users)
+            users += dict.fromkeys(filter(None, map(str.strip, form.get("users", "").splitlines())))
+            users, total = _fitting(users), len(users)
         if not users:
             return self.console.back(staff.visit, "nobody_chosen")
         label, question = TOGETHER[action]
-        sealed = self.console.site.forms.seal("console people", Chosen(action, tuple(users)), VALID_S)
+        sealed = self.console.site.forms.seal("console people", Chosen(action, tuple(users), group), VALID_S)
         return self.console.page(
-            "several", staff, users=users, total=total, label=label, question=question, chosen=sealed
+            "several", staff, users=users, total=total, label=label, question=question, chosen=sealed, group=group
         )
 
     async def _all(self, staff: Staff, form: dict[str, str]) -> tuple[list[str], int]:
         """Return as many matching users as fit in one form, and the total number of matches."""
-        wanted = request_of(form.get("text", ""), form.get("group", ""), form.get("state", ""))
+        wanted = request_of(form.get("text", ""), form.get("group", ""), form.get("state", ""), form.get("source", ""))
         wanted.page_size = TOGETHER_MAX
         found = await staff.client.find_people(wanted)
-        users: list[str] = []
-        characters = 0
-        for each in found.people:
-            characters += len(each.user_id.encode()) + 3
-            if characters > NAMES_CHARACTERS_MAX:
-                break
-            users.append(each.user_id)
-        return users, found.total
+        return _fitting([each.user_id for each in found.people]), found.total
 
     @signed_in
     async def console_several_done(self, request: Request, staff: Staff) -> Response:
@@ -156,16 +162,15 @@ class UserListPages:
         chosen = self.console.site.forms.open("console people", form.get("chosen", ""), Chosen)
         if chosen is None:
             return self.console.back(staff.visit, "list_over")
-        change, _ = CHANGES[chosen.action]
         free = asyncio.Semaphore(AT_ONCE)
 
         async def changed(user: str) -> str:
             """Change one user, and return the reason for a failure or an empty string."""
             async with free:
                 try:
-                    await change(staff.client, user, "", self.console.request_id(form, chosen.action, user))
+                    await _change(staff, chosen, user, self.console.request_id(form, chosen.action, user))
                 except errors.WatchwordError as error:
-                    if error.reason in {"SESSION_OVER", "PASSWORD_NEEDED"}:
+                    if error.reason in {"SESSION_OVER", "PASSWORD_NEEDED", "CLUSTER_VERSION"}:
                         raise
                     return FAILURES.get(error.reason, NOT_DONE)
             return ""
@@ -179,7 +184,38 @@ class UserListPages:
             outcome=OUTCOMES[chosen.action],
             changed=len(outcomes) - len(failed),
             failed=failed,
+            joined=chosen.group if chosen.action == "join" else "",
         )
+
+
+def _fitting(users: list[str]) -> list[str]:
+    """Return as many of the users as fit in one form."""
+    sizes = accumulate(len(each.encode()) + 3 for each in users[:TOGETHER_MAX])
+    return users[: sum(size <= NAMES_CHARACTERS_MAX for size in sizes)]
+
+
+async def _change(staff: Staff, chosen: Chosen, user: str, request_id: str) -> None:
+    if chosen.action in OF_GROUPS:
+        await staff.client.set_membership(user, chosen.group, member=chosen.action == "join", request_id=request_id)
+    else:
+        await CHANGES[chosen.action][0](staff.client, user, "", request_id)
+
+
+def list_values(wanted: console.FindPeopleRequest, found: console.FindPeopleResponse) -> dict[str, Any]:
+    """The values for `user-table.html`, except the link to the next page."""
+    return {
+        "found": found,
+        "text": wanted.text,
+        "group": wanted.group,
+        "source": wanted.group_source,
+        "state": wanted.states[0] if wanted.states else 0,
+        "states": STATES,
+        "never": console.PERSON_STATE_NEVER_SIGNED_IN,
+        "barred": BARRED,
+        "together": TOGETHER,
+        "of_groups": OF_GROUPS,
+        "tick": TICK,
+    }
 
 
 def meant(text: str, found: console.FindPeopleResponse) -> str:
@@ -190,9 +226,10 @@ def meant(text: str, found: console.FindPeopleResponse) -> str:
     return next((name for name in names if name.casefold() == text.casefold()), "")
 
 
-def request_of(text: str, group: str, state: str) -> console.FindPeopleRequest:
+def request_of(text: str, group: str, state: str, source: str = "") -> console.FindPeopleRequest:
     """Build the search request. `state` is a PersonState number from the page's drop-down list."""
     wanted = console.FindPeopleRequest(text=typed_search(text.strip()), group=group, page_size=SHOWN)
+    wanted.group_source = source if group else ""
     if state.isdecimal() and int(state[:3]) in STATES:
         wanted.states.append(console.PersonState.ValueType(int(state[:3])))
     return wanted

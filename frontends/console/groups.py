@@ -1,0 +1,87 @@
+"""The pages of groups, with their members, rules and enrollment progress. Bulk actions change the members."""
+
+import asyncio
+from dataclasses import dataclass
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from frontends.console import rule_texts
+from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.rules import WORDS
+from frontends.console.user_list import USERS, list_values, request_of
+from frontends.web.languages import said, translated
+from watchword import errors
+from watchword.v1.console_pb2 import PERSON_STATE_NO_FACTOR
+from watchword.v1.groups_pb2 import ListGroupsRequest
+
+GROUPS: Final = "/console/groups"
+GROUP: Final = "/console/group"
+LOCAL: Final = "local"
+SOURCES: Final = {LOCAL: said("Local"), "directory": said("Directory")}
+
+
+def source_label(source: str) -> str:
+    return translated(SOURCES[source]) if source in SOURCES else source
+
+
+@dataclass(frozen=True, slots=True)
+class GroupPages:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *self.console.route(GROUPS, self.console_groups),
+            *self.console.route(GROUP, self.console_group),
+            *self.console.route(f"{GROUP}/add", self.console_members_form),
+        )
+
+    @signed_in
+    async def console_groups(self, request: Request, staff: Staff) -> Response:
+        text, page = (request.query_params.get(each, "").strip() for each in ("text", "page"))
+        try:
+            found = await staff.client.list_groups(ListGroupsRequest(text=text, page_token=page))
+        except errors.InvalidArgument:
+            return self.console.back(staff.visit.but(next=GROUPS), "check_input")
+        following = address(GROUPS, text=text, page=found.next_page_token) if found.next_page_token else ""
+        return self.console.page(
+            "groups", staff, groups=found.groups, text=text, following=following, source_label=source_label
+        )
+
+    @signed_in
+    async def console_group(self, request: Request, staff: Staff) -> Response:
+        name, source = request.query_params.get("name", ""), request.query_params.get("source", LOCAL)
+        wanted = request_of("", name, "", source)
+        wanted.page_token = request.query_params.get("page", "")
+        try:
+            named = list((await staff.client.list_groups(ListGroupsRequest(name=name))).groups) if name else []
+            found = await staff.client.find_people(wanted)
+        except errors.InvalidArgument:
+            return self.console.back(staff.visit.but(next=GROUPS), "check_input")
+        group = next((each for each in named if each.source == source), None)
+        if group is None:
+            return self.console.go(GROUPS, staff.visit.but(next="", notice="no_such_group"))
+        wanted.group = group.name
+        rules = await asyncio.to_thread(rule_texts.rules_in, (await staff.client.get_rules()).file)
+        token = found.next_page_token
+        return self.console.page(
+            "group",
+            staff,
+            summary=group,
+            namesakes=[each for each in named if each.source != source],
+            rules=[(number, each) for number, each in enumerate(rules, 1) if rule_texts.names_group(each, name)],
+            words=WORDS,
+            source_label=source_label,
+            unenrolled=address(USERS, group=group.name, source=source, state=PERSON_STATE_NO_FACTOR),
+            following=address(GROUP, name=name, source=source, page=token) if token else "",
+            **list_values(wanted, found),
+        )
+
+    @signed_in
+    async def console_members_form(self, request: Request, staff: Staff) -> Response:
+        if not staff.is_operator:
+            return self.console.back(staff.visit.but(next=GROUPS), "not_allowed")
+        query = request.query_params
+        return self.console.page("group-add", staff, name=query.get("name", ""), user=query.get("user", ""))
