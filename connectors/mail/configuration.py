@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from email.headerregistry import Address
 from ipaddress import ip_address
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 from connectors.configuration import errors_in, load_options, read_secret, trusting
 from connectors.errors import ConfigurationError
@@ -88,7 +89,10 @@ def load_configuration(path: Path) -> Configuration:
         look = look_of(options, base)
         logo = look.logo if look.logo and look.logo.media_type != SVG else None  # Gmail and Outlook show no SVG
         templates = Templates.load(
-            own, options.language, _known(look, options.enrolment.url, has_logo=logo is not None)
+            own,
+            options.language,
+            _known(look, options.enrolment.url, has_logo=logo is not None),
+            _zone(options.time_zone),
         )
         url = _enrollment_url(options.enrolment)
         notices = _unused(base)
@@ -111,6 +115,13 @@ def _unused(base: Path) -> tuple[str, ...]:
     """Warn about a folder of templates that the configuration does not name."""
     there = (base / "templates").is_dir()
     return (f'{base / "templates"} is not used: write templates = "templates" at the top of the file',) if there else ()
+
+
+def _zone(name: str) -> ZoneInfo | None:
+    try:
+        return ZoneInfo(name) if name else None
+    except (KeyError, OSError, ValueError):
+        raise ConfigurationError(f"time_zone: {name} is unknown", advice="write it like Europe/Berlin") from None
 
 
 def _known(look: Look, enrollment_url: str, *, has_logo: bool) -> dict[str, str]:

@@ -61,6 +61,7 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
     enrolment: EnrollmentOptions = field(default_factory=EnrollmentOptions)
     reply_to: Line = ""
     language: Language = "en"
+    time_zone: Line = ""
     templates: str = ""
     organisation: Line = ""
     contact: Line = ""

@@ -8,7 +8,7 @@ A language's folder has a `.txt` file for each kind of email in KINDS, whose fir
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from difflib import get_close_matches
 from functools import lru_cache, partial
 from itertools import product
@@ -112,7 +112,12 @@ class Templates:
     """
 
     def __init__(
-        self, found: Mapping[tuple[str, str], _Parts], language: str, known: Mapping[str, str], files: set[Path]
+        self,
+        found: Mapping[tuple[str, str], _Parts],
+        language: str,
+        known: Mapping[str, str],
+        files: set[Path],
+        zone: tzinfo | None,
     ) -> None:
         self.files = files
         self.warnings: dict[str, None] = {}  # an ordered set
@@ -120,9 +125,10 @@ class Templates:
         self._found = found
         self._language = language
         self._known = known
+        self._zone = zone
 
     @classmethod
-    def load(cls, own: Path | None, language: str, known: Mapping[str, str]) -> "Templates":
+    def load(cls, own: Path | None, language: str, known: Mapping[str, str], zone: tzinfo | None = None) -> "Templates":
         """Read the built-in templates and those in the operator's directory `own`, which take precedence.
 
         Raises:
@@ -168,8 +174,8 @@ class Templates:
         ours = read(built_in(FOLDER).items())
         theirs = [] if own is None else sorted(own.glob("*"))
         found = ours | read((each.name.lower().replace("_", "-"), each) for each in theirs)
-        templates = cls(found, language, known, files)
-        templates.built_in = cls(ours, language, known, set())
+        templates = cls(found, language, known, files, zone)
+        templates.built_in = cls(ours, language, known, set(), zone)
         for (tag, kind), parts in found.items():
             templates.check(tag, kind)
             path = Path(parts.plain.filename or "")
@@ -225,18 +231,21 @@ class Templates:
         tag = next(tag for tag in tags if (tag, kind) in self._found)
         parts = self._found[tag, kind]
         given = {**DEFAULTS, "display_name": values.get("user", ""), **self._known, **values}
-        given |= {name: _written(value, tag) for name, value in given.items() if isinstance(value, datetime)}
+        given |= {
+            name: _written(value.astimezone(self._zone), tag)
+            for name, value in given.items()
+            if isinstance(value, datetime)
+        }
         html = _fill(parts.html, given) if parts.html is not None else ""
         return Text(" ".join(_fill(parts.subject, given).split()), _fill(parts.plain, given).strip() + "\n", html)
 
 
-def _written(time: datetime, tag: str) -> str:
-    """Format a time for a template's language, in this machine's time zone."""
+def _written(local: datetime, tag: str) -> str:
+    """Format a time for a template's language."""
     try:
         locale = Locale.parse(tag, sep="-")
     except (UnknownLocaleError, ValueError):
         locale = Locale(DEFAULT_LANGUAGE)
-    local = time.astimezone()
     return f"{format_date(local, 'long', locale)}, {format_time(local.time(), 'short', locale=locale)} {local.tzname()}"
 
 

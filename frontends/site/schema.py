@@ -39,7 +39,7 @@ LETS_ENCRYPT: Final = "https://acme-v02.api.letsencrypt.org/directory"
 FILES: Final = frozenset(
     {"ca_file", "certificate_file", "certificate", "key", "keys_file", "people_file", "dictionaries", "logo"}
 )
-FOLDERS: Final = frozenset({"templates", "prompts"})
+FOLDERS: Final = frozenset({"templates", "prompts", "translations"})
 # A stored password is bound to these options of its table, and of the tables around it. DESTINATIONS name the servers
 # that get it. ROUTES decide who else could read it: on the network, or because an HTTP request puts it into a message.
 DESTINATIONS: Final = declarations.DESTINATIONS
@@ -125,7 +125,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
         _ADDRESS,
         _CONSOLE_URL,
         *_TLS,
-        *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level"}),
+        *_of(WebOptions, only={"proxies", "posts_per_second", "pins", "log_level", "translations"}),
     ),
     "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD),
     "console": _table(

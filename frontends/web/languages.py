@@ -1,4 +1,6 @@
-"""The languages of all pages: English, and each language that has a file `languages/TAG/pages.po`.
+"""The languages of all pages: English, and each language that has a file `TAG/pages.po`.
+
+The built-in files are in `languages/`. The option `translations` adds a folder, which an upgrade does not replace.
 
 A request's language comes from its cookie, or else from the browser's preferences. The files are read without compiling
 them, so a translator needs only a text editor. Plural forms are not supported, and no text needs them.
@@ -13,6 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from connectors.messages import Message
+from frontends.errors import ConfigurationError
 
 LANGUAGES: Final = Path(__file__).resolve().parents[2] / "languages"
 PAGES: Final = "pages.po"
@@ -21,7 +24,11 @@ ENGLISH: Final = "en"
 COOKIE: Final = "__Host-language"
 NAMES: Final = {"en": "English", "de": "Deutsch", "fr": "Français"}  # other languages are shown by their tag
 HEADER_MAX = 256
+_PLACEHOLDER: Final = re.compile(r"%\(\w+\)s|%")
 
+Catalogs = Mapping[str, Mapping[str, str]]  # the translations of each language, by its tag
+
+_added: dict[str, Mapping[str, str]] = {}
 _current: ContextVar[str] = ContextVar("language", default=ENGLISH)
 
 
@@ -50,8 +57,8 @@ def messages_of(path: Path) -> dict[str, str]:
 
 
 @cache
-def catalogues() -> Mapping[str, Mapping[str, str]]:
-    """The translations of each language, by its tag."""
+def catalogues() -> Catalogs:
+    """The built-in translations."""
     earlier = messages_of(LANGUAGES / REWORDED)
     return {path.parent.name: _catalog(path, earlier) for path in sorted(LANGUAGES.glob(f"*/{PAGES}"))}
 
@@ -62,9 +69,36 @@ def _catalog(path: Path, earlier: Mapping[str, str]) -> dict[str, str]:
     return own | {text: own[former] for text, former in earlier.items() if own.get(former) and not own.get(text)}
 
 
+def read_added(folder: Path) -> Catalogs:
+    """Read and check an operator's translations. Raises ConfigurationError."""
+    earlier, paths = messages_of(LANGUAGES / REWORDED), sorted(folder.glob(f"*/{PAGES}"))
+    if not paths or not all(re.fullmatch("[a-z]{2,3}", each.parent.name) for each in paths):
+        advice = f"name each language's folder by its code in lowercase, as in it/{PAGES}"
+        raise ConfigurationError(f"translations: the folder must have files TAG/{PAGES}", advice=advice)
+    try:
+        found = {each.parent.name: _catalog(each, earlier) for each in paths}
+    except (OSError, ValueError) as error:
+        raise ConfigurationError(f"translations: {error}", advice="correct the file, and save it as UTF-8") from error
+    for tag, texts in found.items():
+        for text, own in texts.items():
+            # Templates take a translation for HTML, also in attributes, and fail on an unknown placeholder.
+            if re.search('[<>"]', own) or not {*_PLACEHOLDER.findall(own)} <= {*_PLACEHOLDER.findall(text)}:
+                raise ConfigurationError(
+                    f"translations: {tag}/{PAGES} has an unusable translation of {text[:60]!r}",
+                    advice="keep its placeholders, use typographic quotation marks, and leave out <, > and other %",
+                )
+    return found
+
+
+def use_added(added: Catalogs) -> None:
+    """Set this process's added translations. They take precedence over the built-in ones."""
+    _added.clear()
+    _added.update(added)
+
+
 def tags() -> tuple[str, ...]:
     """The languages that pages have, English first."""
-    return (ENGLISH, *catalogues())
+    return tuple(dict.fromkeys((ENGLISH, *catalogues(), *_added)))
 
 
 def current() -> str:
@@ -87,7 +121,8 @@ def translated(text: str) -> str:
     if isinstance(text, Message):
         values = {name: translated(each) if isinstance(each, Message) else each for name, each in text.values.items()}
         return translated(text.template) % values
-    return catalogues().get(_current.get(), {}).get(text) or text
+    tag = _current.get()
+    return _added.get(tag, {}).get(text) or catalogues().get(tag, {}).get(text) or text
 
 
 def _preferred(accepted: str) -> list[str]:

@@ -8,6 +8,7 @@ from connectors.look import Look, look_of
 from frontends.addresses import Address, Network, parse_listen, parse_network
 from frontends.errors import ConfigurationError
 from frontends.server_certificate import load_certificate
+from frontends.web.languages import Catalogs, read_added
 from frontends.web_server.options import UNIX, WebOptions
 
 MANUAL = "docs/site-reference.md"
@@ -23,6 +24,7 @@ class Configuration:
     profile: Path
     state_keys: tuple[bytes, ...] = field(repr=False)
     look: Look
+    translations: Catalogs = field(repr=False)
     proxies: tuple[Network, ...] = ()
     certificate: Path | None = None
     key: Path | None = None
@@ -53,6 +55,7 @@ def _resolved(options: WebOptions, base: Path) -> Configuration:
         profile=base / options.profile,
         state_keys=tuple(read_secret_bytes(each, base, "state_keys") for each in options.state_keys),
         look=look_of(options, base),
+        translations=read_added(base / options.translations) if options.translations else {},
         proxies=tuple(parse_network(each, "proxies") for each in options.proxies),
         certificate=certificate,
         key=key,

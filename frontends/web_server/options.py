@@ -37,6 +37,7 @@ class WebOptions(Struct, frozen=True, forbid_unknown_fields=True):
     logo_has_name: bool = False
     accent_color: Accent = ""
     help_url: HelpUrl = ""
+    translations: str = ""
     pins: bool = False
     portal_elsewhere: bool = False  # another program serves the portal under `base`
     log_level: Literal["debug", "info", "warning", "error"] = "info"

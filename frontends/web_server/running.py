@@ -15,6 +15,7 @@ from connectors.reporting import reporting
 from frontends.addresses import listen
 from frontends.connection_limits import CONNECTIONS_MAX
 from frontends.errors import ConfigurationError
+from frontends.web import languages
 from frontends.web.forms import FormSealer
 from frontends.web.limits import ConnectionLimit
 from frontends.web.look import template_values
@@ -109,6 +110,7 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
 
 
 def pages_of(configuration: Configuration) -> Pages:
+    languages.use_added(configuration.translations)
     options = configuration.options
     has_home, has_portal = options.app is not None, options.portal is not None or options.portal_elsewhere
     return Pages(**template_values(configuration.look), pins=options.pins, has_home=has_home, has_portal=has_portal)

@@ -5,12 +5,17 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import msgspec
 import pytest
 
+from frontends.errors import ConfigurationError
 from frontends.web import languages
 from frontends.web.languages import LANGUAGES, catalogues, messages_of
+from tests.console.fake import FakeConsoleCluster
+from tests.site import documents
+from tests.web.in_process import web
 from tools.generate_reference.languages import template
-from tools.web.languages import missing
+from tools.web.languages import missing, missing_pages
 
 
 def test_no_language_lacks_anything() -> None:
@@ -50,6 +55,34 @@ def test_a_catalog_of_an_earlier_release_translates_reworded_texts(
     (tmp_path / "it" / "pages.po").write_text('msgid "Your app asks you now"\nmsgstr "Controlla il telefono"\n')
     monkeypatch.setattr(languages, "LANGUAGES", tmp_path)
     assert catalogues.__wrapped__()["it"]["Check your phone"] == "Controlla il telefono"
+
+
+def test_an_added_language_lives_outside_the_installation(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(languages, "_added", {})
+    file = tmp_path / "own" / "it" / "pages.po"
+    file.parent.mkdir(parents=True)
+    file.write_text('msgid "Language"\nmsgstr "Lingua"\n')
+    site = web(tmp_path, 'translations = "own"\n[console]\n', FakeConsoleCluster())
+    page = site.client.get("/console/sign-in", headers={"accept-language": "it-CH"}).text
+    assert ('<html lang="it">' in page, "Lingua" in page, "User name" in page) == (True, True, True)
+    assert {"pages.po: Language", "pages.po: Sign in"} - {*missing_pages(tmp_path / "own")["it"]} == {
+        "pages.po: Language"
+    }
+    for wrong in ('"<b>Lingua"', r'"a\" b"', '"%(name)s"', '"100%"', "Lingua"):
+        file.write_text(f'msgid "Language"\nmsgstr {wrong}\n')
+        with pytest.raises(ConfigurationError, match="translations: "):
+            languages.read_added(tmp_path / "own")
+
+
+def test_the_site_file_delivers_added_languages(tmp_path: Path) -> None:
+    folder = msgspec.msgpack.encode({"it/pages.po": b'msgid "Language"\nmsgstr "Lingua"\n'})
+    site = documents.changed({"web.translations": "secret:own"})
+    (plan,) = documents.plans(documents.delivery(site, ["portal"], own=folder)).values()
+    assert documents.loaded(plan, tmp_path).translations["it"]["Language"] == "Lingua"
+
+
+def test_the_built_in_languages_pass_the_checks_for_added_ones() -> None:
+    assert languages.read_added(LANGUAGES) == catalogues()
 
 
 def test_a_translators_file(tmp_path: Path) -> None:

@@ -314,7 +314,7 @@ class _Site:
                 self.tables["app"] |= {"certificate_file": "", "key": ""}
             options.pop("pins", None)
             if "web" in self.tables:
-                self._put("web", options, only=("proxies", *HARMLESS))
+                self._put("web", options, only=("proxies", "translations", *HARMLESS))
             elif "proxies" in options:
                 advice = "import it together with the file of your web pages, or add [web] to the site first"
                 raise SiteError(f"{self._file}: proxies belongs to [web], which the site lacks", advice=advice)

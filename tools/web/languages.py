@@ -18,6 +18,10 @@ def languages(
     tag: Annotated[
         str, typer.Argument(metavar="[TAG]", help="A new language to include, such as it.", show_default=False)
     ] = "",
+    translations: Annotated[
+        Path | None,
+        typer.Option(metavar="FOLDER", help="Check only the pages in your own folder.", show_default=False),
+    ] = None,
 ) -> ExitCode:
     """List the languages and their missing translations.
 
@@ -29,7 +33,7 @@ def languages(
     """
     if tag and not TAG.fullmatch(tag):
         raise InvalidArgument(f"{tag} is no language", advice="write its code in small letters, such as it or pt")
-    found = missing(tag)
+    found = missing(tag) if translations is None else missing_pages(translations)
     lines = [f"{tag}: {f'lacks {len(lacks)}' if lacks else 'complete'}" for tag, lacks in found.items()]
     details = [f"  {tag}  {each}" for tag, lacks in found.items() for each in lacks]
     session.output.answer({"languages": found}, *lines, *details)
@@ -51,6 +55,22 @@ def missing(further: str = "") -> dict[str, list[str]]:
             *sorted(english - _files(LANGUAGES / tag)),
         ]
         for tag in sorted(tags)
+    }
+
+
+def missing_pages(folder: Path) -> dict[str, list[str]]:
+    """Return the page texts that an operator's translations leave in English. Raises InvalidArgument."""
+    from frontends.errors import ConfigurationError
+    from frontends.web.languages import ENGLISH, LANGUAGES, PAGES, catalogues, messages_of, read_added
+
+    try:
+        added = read_added(folder)
+    except ConfigurationError as error:
+        raise InvalidArgument(error.problem, advice=error.advice) from error
+    pages, complete = messages_of(LANGUAGES / "pages.pot"), {ENGLISH, *catalogues()}
+    return {
+        tag: [f"{PAGES}: {text}" for text in pages if tag not in complete and not own.get(text)]
+        for tag, own in added.items()
     }
 
 

@@ -424,3 +424,13 @@ def test_the_notice_of_a_change_links_to_the_portal(language: str) -> None:
     text = templates.fill("updated-user", language, {"user": "anna", "display_name": "Anna", "changed": ["pin"]})
     assert ": https://mfa.example.org/\n" in text.plain
     assert 'href="https://mfa.example.org/"' in text.html
+
+
+def test_times_are_in_the_configured_time_zone(tmp_path: Path) -> None:
+    options = 'profile = "client.toml"\nsender = "mfa@example.org"\nserver.host = "127.0.0.1"\ntime_zone = '
+    templates = load_configuration(write(tmp_path, "mail.toml", f'{options}"Asia/Tokyo"')).templates
+    values = {**NEW, "changed": ["pin"], "changed_at": datetime(2030, 3, 15, 20, tzinfo=UTC)}
+    assert "16. März 2030, 05:00 JST" in templates.fill("updated-user", "de", values).plain
+    for wrong in ("Tokyo", "Asia", "../x"):
+        with pytest.raises(ConfigurationError, match="time_zone"):
+            load_configuration(write(tmp_path, "mail.toml", f'{options}"{wrong}"'))
