@@ -126,8 +126,8 @@ def _entered(form: Mapping[str, str], uploaded: bytes) -> tuple[ChangeBrandingRe
         objections["logo"] = OBJECTIONS["logo"]
     wanted = ChangeBrandingRequest(
         replaces=number_in(form, "revision"),
-        name=form.get("name"),
-        contact=form.get("contact"),
+        name=form.get("name", ""),
+        contact=form.get("contact", ""),
         accent_color="" if color == DEFAULT_ACCENT else color,
         logo_has_name="logo_has_name" in form,
         issuer=form.get("issuer") or issuer_for(form.get("name", "")),

@@ -32,6 +32,7 @@ FURTHER_PAGES = {
     "fixed-application": "/application?name=entra",
     "replace-secret": "/application/confirm?name=dev&do=secret",
     "rule-form": "/rules/edit",
+    "delete-user": "/person/delete?user=anna",
     "servers": "/servers",
     "factors": "/reports",
 }
@@ -136,13 +137,13 @@ def radclient(server: str, secret: str, user: str, code: str) -> str:
     return "".join(re.findall(r"Received (Access-\w+)", said))
 
 
-def as_administrator(office: Office) -> Page:
+def as_administrator(office: Office, name: str = "ada") -> Page:
     """The console of a new operator, who has enrolled a passkey from the welcome email."""
-    change = people.PersonChange(user_id="ada", person=people.Person(mail="ada@example.org"), welcome=True)
+    change = people.PersonChange(user_id=name, person=people.Person(mail=f"{name}@example.org"), welcome=True)
     office.call("put_people", [change])
-    office.call("set_user_role", "ada", ROLE_OPERATOR)
+    office.call("set_user_role", name, ROLE_OPERATOR)
     page = office.page()
-    page.goto(office.link_to(page, "ada@example.org"))
+    page.goto(office.link_to(page, f"{name}@example.org"))
     press(page, "Get started")
     press(page, "Create a passkey")
     sees(page, "Add a backup method")
@@ -250,3 +251,44 @@ def looks_at_the_other_pages(office: Office, page: Page) -> None:
     page.get_by_role("status").wait_for()
     seen(page, "import-done")
     assert office.call("get_user", "bert").user.person.display_name == "Bert Berg"
+
+
+def test_an_administrator_brands_the_pages_and_imports_tokens(office: Office) -> None:
+    page = as_administrator(office, "ida")
+    wordmark = office.page()
+    wordmark.set_content('<b style="font: bold 64px serif; color: #7a1f5c">Nordlicht</b>')
+    logo = {"name": "logo.png", "mimeType": "image/png", "buffer": wordmark.locator("b").screenshot()}
+    go_on(page, "Branding")
+    page.get_by_label("Organization name").fill("Nordlicht")
+    page.set_input_files("#logo", logo)
+    page.get_by_label("The logo already shows the name").check()
+    page.get_by_label("Accent color").fill("#7a1f5c")
+    press(page, "Preview")
+    expect(page.locator(".preview .action")).to_have_css("background-color", "rgb(122, 31, 92)")
+    seen(page, "branding")
+    press(page, "Save")
+    page.get_by_text("The branding was saved.").wait_for()
+
+    def is_taken() -> bool:
+        found = office.call("list_machines")
+        return all(each.report.revision == found.revision for each in found.machines)
+
+    wait_for(is_taken, "the restart of the pages")
+    wordmark.goto(office.url)
+    assert wordmark.get_by_role("img", name="Nordlicht").evaluate("logo => logo.naturalWidth")
+    assert "Nordlicht" not in wordmark.locator("header").inner_text()
+    assert "issuer=Nordlicht" in office.call("add_token", "ida", TOKEN_TYPE_TOTP).uri
+    page.goto(f"{office.url}/console/tokens")
+    go_on(page, "Import tokens")
+    seen(page, "token-import")
+    file = b"serial,secret\nGALT2001,0f1e2d3c4b5a69788796a5b4c3d2e1f00f1e2d3c\nGALT2002,\n"
+    page.set_input_files("#file", {"name": "box.csv", "mimeType": "text/csv", "buffer": file})
+    press(page, "Preview")
+    sees(page, "Review the import")
+    seen(page, "token-import-preview")
+    press(page, "Import the valid rows")
+    page.get_by_text("Rows imported: 1 of 2").wait_for()
+    page.goto(f"{office.url}/console?language=de")
+    for path in ("application/edit?kind=entra", "application/edit?kind=saml", "settings?group=security", "staff"):
+        assert page.goto(f"{office.url}/console/{path}").url.endswith(path)
+        seen(page, path.rpartition("=")[2])

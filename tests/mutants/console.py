@@ -1,11 +1,14 @@
 """Mutants for what staff may do in the console: change applications, and verify callers."""
 
 from cluster.services.core.gate import Gate
+from cluster.services.site import console_changes
 from cluster.services.site import site as site_service
 from cluster.state.challenges import challenges
 from cluster.state.rules import revisions
-from cluster.state.site import applications, peers, writing
+from cluster.state.site import applications, branding, peers, writing
 from cluster.state.staff import console
+from cluster.state.users import resolver
+from frontends.ldap_proxy.second_factor import SecondFactor
 from frontends.site import editable
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -35,7 +38,41 @@ def _always(function, condition):
     return editing(function, condition, "True")
 
 
+_STATE, _PAGES = "state/test_console_changes", "console/test_configuration"
+_detailed = applications.change_detailed_application
+# By the test, its complaint and its file.
+_FURTHER = {
+    ("branding_takes_only_text_colors_and_raster_images", "it was stored", _STATE): {
+        "take_any_image": _always(branding._replace_logo, "image.startswith(_RASTER_IMAGES)"),
+        "take_a_large_image": _never(branding._replace_logo, "len(image) > LOGO_BYTES_MAX"),
+        "publish_a_secret": _never(branding._replace_logo, "transaction.packed(UPLOADS, each) is None"),
+        "store_a_logo_over_a_secret": _never(branding._replace_logo, "stored.uses != LOGO_USES"),
+        "take_any_color": _always(branding._check, "COLOR.fullmatch(branding.accent_color)"),
+    },
+    ("a_console_changes_no_return_url_or_tenant_and_destroys_no_saml_key", "were redirected", _STATE): {
+        "change_return_urls": _never(applications._check_console, "wanted.peers != before.application.peers"),
+        "remove_a_saml_key": _never(applications._check_console, "before.application.kind in KINDS_WITHOUT_REMOVAL"),
+        "add_a_removed_name": editing(applications._check_console, "LOGO, *removed,", "LOGO,"),
+        "add_a_second_tenant": _never(applications._is_offered, 'wanted.kind == "entra"'),
+    },
+    ("a_console_takes_over_no_name_account_or_address", "it was taken", _STATE): {
+        "take_a_display_name": _never(_detailed, "details.display_name != former.display_name"),
+        "list_a_user": _never(_detailed, "resolver.may_be_user(transaction, folded(each))"),
+        "take_an_ldap_address": editing(applications._check_peers, "index.extended.ldap_addresses", "()"),
+    },
+    ("a_checked_service_account_is_exempt_only_while_it_is_no_user", "a user was exempt", "ldap_proxy/test_proxy"): {
+        "exempt_a_user": editing(SecondFactor.is_service_account, "return await", "return True or await"),
+        "exempt_a_deleted_user": _never(resolver.may_be_user, "was_deleted(reads, name, other_names)"),
+    },
+    ("refusals_of_the_cluster_are_shown_at_their_fields", "could pose", _PAGES): {
+        "swap_a_groups_source": _never(console_changes.details_in, "certified.get(name, own) != own"),
+    },
+    ("the_last_revision_of_a_certificate_is_restored_after_every_kind_of_change", "be undone", _PAGES): {
+        "lose_the_logo": _never(branding._replace_logo, "kept.before_secret_changes(transaction, LOGO, context)"),
+    },
+}
 CONSOLE = (
+    *(_row(name, LIMITED, patch, *test) for test, patches in _FURTHER.items() for name, patch in patches.items()),
     _row(
         "take_a_code",
         PASSKEY,

@@ -148,6 +148,7 @@ def test_a_helpdesk_sees_no_secrets_and_an_auditor_changes_nothing() -> None:
     assert Role.HELPDESK not in roles.ALLOWED["/watchword.v1.Administration/AddToken"]
     assert {method for method, allowed in roles.ALLOWED.items() if not allowed} <= roles.FOR_INVITED | roles.FOR_NODES
     assert {method for method, allowed in roles.ALLOWED.items() if Role.FRONTEND in allowed} == {
+        "/watchword.v1.Site/CheckServiceAccount",
         "/watchword.v1.Authentication/Verify",
         "/watchword.v1.Authentication/VerifyMsChap",
         "/watchword.v1.Challenges/Assess",
@@ -225,6 +226,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         *("GetSite", "ListSecrets", "ListMachines", "Follow", "ListProblems", "ReportProblems"),
     }
     without = {method for method, request in every_rpc() if "request_id" not in request.DESCRIPTOR.fields_by_name}
+    reads |= {"CheckServiceAccount", "ListApplications"}
     assert {method.rpartition("/")[2] for method in without} == {*reads, "VerifyStream", "Stream"}, (
         "a stream has one in each of its requests"
     )

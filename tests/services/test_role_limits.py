@@ -13,10 +13,7 @@ def methods_of(role):
 @pytest.mark.parametrize(
     "method",
     [
-        *(
-            f"Administration/{each}"
-            for each in ("AddToken", "PutTokens", "SetPin", "ImportPin", "IssueRecoveryCodes", "ShowLink")
-        ),
+        *(f"Administration/{each}" for each in ("AddToken", "SetPin", "ImportPin", "IssueRecoveryCodes", "ShowLink")),
         *(f"Administration/{each}" for each in ("AddClient", "RevokeClient", "ApproveDevices", "DecideChange")),
         *(f"Cluster/{each}" for each in ("Invite", "RemoveMember", "RotateKeys")),
         *("Administration/SetSettings", "Backup/Create", "Backup/ExportTokens", "Console/SetUserRole"),
@@ -44,3 +41,8 @@ def test_connectors_for_phones_and_email_start_no_sign_in_and_edit_no_user():
     common |= {"Cluster/ReportFailedServers", "Calls/Stream"}
     assert methods_of(Role.CALLER) - common == {"Errands/Attend", "Errands/Report"}
     assert methods_of(Role.MAILER) - common == {"People/TakeMail", "People/FinishMail", "People/ListMail"}
+
+
+def test_only_an_operator_imports_tokens_and_needs_a_passkey_in_the_console() -> None:
+    for method in ("/watchword.v1.Administration/PutTokens", "/watchword.v1.Administration/CheckTokens"):
+        assert (roles.ALLOWED[method], method in roles.WITH_PASSKEY) == ({Role.OPERATOR}, True)

@@ -24,6 +24,7 @@ from connectors.imports.tables.encodings import (
 )
 from connectors.messages import worded
 from watchword.errors import InvalidArgument
+from watchword.linux import memfd_create
 
 FILE_BYTES_MAX: Final = 4 << 30
 LINE_CHARACTERS_MAX: Final = 64 * 1024
@@ -44,7 +45,7 @@ OTHERS: Final = {
 def _opened(path: Path, data: bytes | None) -> int:
     if data is None:
         return os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
-    descriptor = os.memfd_create(path.name)
+    descriptor = memfd_create(path.name)
     os.pwrite(descriptor, data, 0)
     return descriptor
 
