@@ -10,6 +10,7 @@ from frontends.addresses import parse_network
 from frontends.console.applications import ApplicationPages
 from frontends.console.branding import BRANDING, BrandingPages
 from frontends.console.callers import CallerPages
+from frontends.console.checklist import Checklist
 from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
 from frontends.console.groups import GroupPages
@@ -45,6 +46,7 @@ PARTS: Final = (
     UserForms,
     UserListPages,
     GroupPages,
+    Checklist,
     ChoiceLists,
     SignInPages,
     Reports,

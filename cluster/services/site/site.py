@@ -44,6 +44,7 @@ from cluster.state.site.commands import (
     RemoveMachine,
     RemoveSecret,
     RequestCheck,
+    RequestCheckByStaff,
     RevertSite,
     SetMachine,
     SetSecret,
@@ -252,7 +253,9 @@ class SiteService(AgentCalls):
     async def RequestCheck(
         self, request: messages.RequestCheckRequest, context: Context
     ) -> messages.RequestCheckResponse:
-        result = await self._gateway.change(RequestCheck(), request.request_id, context)
+        is_upgraded = self._gateway.state.identity.command_version >= RequestCheckByStaff.SINCE
+        command = RequestCheckByStaff() if is_upgraded else RequestCheck()
+        result = await self._gateway.change(command, request.request_id, context)
         return messages.RequestCheckResponse(check_ms=RequestCheck.ANSWER.of(result))
 
     async def RecordKit(self, request: messages.RecordKitRequest, context: Context) -> messages.RecordKitResponse:

@@ -14,7 +14,7 @@ from cluster.state.users.reads import get_details
 from cluster.state.users.records import FRAUD_REPORTS
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as messages
-from watchword.v1.problems_pb2 import SEVERITY_CRITICAL, SiteProblem
+from watchword.v1.problems_pb2 import SEVERITY_CRITICAL, SEVERITY_NOTICE, SiteProblem
 
 FRAUD_REPORTS_MAX: Final = 20
 APPLICATIONS_MAX: Final = 20  # per hour
@@ -26,6 +26,7 @@ def problems(found: Iterable[SiteProblem]) -> list[messages.OverviewProblem]:
         messages.OverviewProblem(
             name=each.name,
             urgent=each.severity == SEVERITY_CRITICAL,
+            notice=each.severity == SEVERITY_NOTICE,
             since_ms=each.since_ms,
             until_ms=each.until_ms,
             subject=each.subject or each.machine,

@@ -206,6 +206,14 @@ class RequestCheck(Command, frozen=True):
     ANSWER = answers.NUMBER
 
 
+class RequestCheckByStaff(RequestCheck, frozen=True):
+    """As RequestCheck, but also allowed in the console. It names no server, so it can't redirect a password."""
+
+    KIND = 801
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR, console=True, effect=Effect.NONE)
+
+
 class RecordKit(Command, frozen=True):
     """Records a new recovery kit, or that the stored copy of the present one was opened."""
 

@@ -23,6 +23,7 @@ from cluster.state.site.commands import (
     RecordOffsiteDrill,
     RemoveSecret,
     RequestCheck,
+    RequestCheckByStaff,
     SetSecret,
 )
 from cluster.state.site.declarations import services_at
@@ -88,7 +89,7 @@ def note_change(transaction: Transaction, context: Context, revision: int = 0) -
         transaction.write(HEAD, SINGLE, replace(head, revision=revision or head.revision, changed_ms=changed_ms))
 
 
-@handles(RequestCheck)
+@handles(RequestCheck, RequestCheckByStaff)
 def request_check(transaction: Transaction, _: RequestCheck, context: Context) -> Result:
     head = head_of(transaction)
     check_ms = max(context.now_ms, head.check_ms + 1)

@@ -1,0 +1,99 @@
+"""The checklist that leads from `watchword setup` to a finished rollout. It tests connections, and changes none."""
+
+import asyncio
+from collections.abc import Awaitable, Sequence
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from frontends.console import problems
+from frontends.console.checklist_steps import TOPICS, Enrollment, Facts, State, is_finished, is_testing, steps_of
+from frontends.console.pages import Console, Staff, address, number_in, signed_in
+from frontends.console.user_list import USERS
+from frontends.web.languages import said
+from watchword import errors
+from watchword.v1 import console_pb2 as console
+
+T = TypeVar("T")
+
+CHECKLIST: Final = "/console/checklist"
+TEST_S: Final = 120  # agents ignore an older request
+STATES: Final = {
+    State.DONE: said("Completed"),
+    State.TO_DO: said("To do"),
+    State.PROBLEM: said("Needs attention"),
+    State.UNKNOWN: said("Unknown"),
+}
+
+
+async def _answer(call: Awaitable[T]) -> T | None:
+    """Return the answer, or None if there is none. The end of the session is still an error."""
+    try:
+        return await call
+    except errors.WatchwordError as error:
+        if error.reason in {"SESSION_OVER", "PASSWORD_NEEDED"}:
+            raise
+        return None
+
+
+async def _enrollment(staff: Staff) -> Enrollment:
+    async def enabled(*states: console.PersonState.ValueType) -> int:
+        request = console.FindPeopleRequest(states=states, page_size=1)
+        total = (await staff.client.find_people(request)).total
+        request.states.append(console.PERSON_STATE_DISABLED)
+        return total - (await staff.client.find_people(request)).total
+
+    return Enrollment(
+        await enabled(), await enabled(console.PERSON_STATE_NO_FACTOR), await enabled(console.PERSON_STATE_STAFF)
+    )
+
+
+async def is_unfinished(staff: Staff, found: Sequence[console.OverviewProblem]) -> bool:
+    """Whether the dashboard links to the checklist. Users are counted only if nothing else is left to do."""
+    status, site = await asyncio.gather(_answer(staff.client.get_status()), _answer(staff.client.list_machines()))
+    steps = steps_of(Facts(status, site, found, None))
+    del steps["enrollment"]
+    if not is_finished(steps):
+        return True
+    return not is_finished(steps_of(Facts(status, site, found, await _answer(_enrollment(staff)))))
+
+
+@dataclass(frozen=True, slots=True)
+class Checklist:
+    console: Console
+
+    def routes(self) -> tuple[Route, ...]:
+        return self.console.route(CHECKLIST, self.console_checklist, self.console_checklist_tested)
+
+    @signed_in
+    async def console_checklist(self, request: Request, staff: Staff) -> Response:
+        status, site, overview, enrollment = await asyncio.gather(
+            _answer(staff.client.get_status()),
+            _answer(staff.client.list_machines()),
+            _answer(staff.client.get_overview()),
+            _answer(_enrollment(staff)),
+        )
+        steps = steps_of(Facts(status, site, None if overview is None else overview.problems, enrollment))
+        check_ms = number_in(request.query_params, "test")
+        is_recent = self.console.site.now_s() < check_ms / 1000 + TEST_S
+        return self.console.page(
+            "checklist",
+            staff,
+            topics=TOPICS,
+            steps=steps,
+            states=STATES,
+            completed=sum(each.state is State.DONE for each in steps.values()),
+            is_finished=is_finished(steps),
+            is_testing=is_recent and site is not None and is_testing(site, check_ms),
+            enrollment=enrollment,
+            unenrolled=address(USERS, state=console.PERSON_STATE_NO_FACTOR),
+            shown=problems.shown,
+        )
+
+    @signed_in
+    async def console_checklist_tested(self, _: Request, staff: Staff) -> Response:
+        check_ms = await staff.client.request_site_check()
+        return self.console.go(address(CHECKLIST, test=check_ms), staff.visit.but(next=""))
