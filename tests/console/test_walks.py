@@ -180,6 +180,7 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     assert radclient(server, secret, "hugo", office.apps["hugo"].now()) == "Access-Accept"
     go_on(page, "Limit to groups…")
     page.get_by_label("Groups").fill("VPN")
+    page.get_by_role("option", name="VPN Local").click()
     seen(page, "limit")
     press(page, "Review changes…")
     seen(page, "rules-preview")

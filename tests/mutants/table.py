@@ -17,6 +17,7 @@ from tests.mutants import (
     failover,
     first_factor,
     gateways,
+    groups,
     hazards,
     histories,
     joining,
@@ -75,5 +76,6 @@ MUTANTS: tuple[Mutant, ...] = (
     *authority.MUTANTS,
     *alerts.MUTANTS,
     *directory.MUTANTS,
+    *groups.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

@@ -36,6 +36,7 @@ from tools.users.user_view import (
     attempt_document,
     attempt_row,
     detail_lines,
+    groups_of,
     user_document,
     user_row,
 )
@@ -203,6 +204,7 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
         is_required = (await client.get_settings()).oath_pin == settings_pb2.OATH_PIN_REQUIRED
         summary = [] if session.output.as_json else await _problem_lines(client, user)
     document = user_document(found.user)
+    document["groups"] = groups_of(found.user)
     document["tokens"] = [token_view.token_document(token) for token in found.tokens]
     document["attempts"] = [attempt_document(attempt) for attempt in found.attempts]
     if session.output.as_json:
