@@ -200,6 +200,7 @@ class OidcPages:
             key=client.application_key or client.id,
             needs_factor=wanted.essential,
             max_age_s=0 if needs_passkey else wanted.max_age_s,
+            permanent_id=await self._site.cluster.get_permanent_id(user) if user and wanted.claims else "",
         )
         if not await self._flow.prompt.is_answerable(question):
             return self._refuse(wanted, UNMET, "none of the methods that this request allows is available")
@@ -214,11 +215,15 @@ class OidcPages:
     async def _finish(self, _request: Request, answered: AnsweredQuestion) -> Response:
         question = answered.question
         wanted = msgspec.msgpack.decode(question.context, type=Asked)
+        client = self._clients.get(wanted.client)
+        if client is None or not client.may_redirect_to(wanted.redirect_uri):
+            return expired(self._site)
         if not answered.accepted:
             return self._back(wanted, error="access_denied")
-        if wanted.client not in self._clients or self._has_first_factor(wanted) != (question.first is not None):
+        is_allowed = answered.is_allowed(methods_of(client.options.methods), passwordless=client.options.passwordless)
+        if not is_allowed or self._has_first_factor(wanted) != (question.first is not None):
             return expired(self._site)  # the application was changed during the sign-in
-        if question.first is not None and self._clients[wanted.client].options.subject == "permanent_id":
+        if question.first is not None and client.options.subject == "permanent_id":
             wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
         if not await self._is_wanted_user(wanted, question):
             return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
@@ -230,8 +235,7 @@ class OidcPages:
             return self._refuse(wanted, UNMET, "the user's method does not earn this acr")
         claims: user_claims.UserClaims = {"amr": tuple(amr_of(answered))} if question.first else {}
         if wanted.claims:
-            named = msgspec.structs.replace(question, permanent_id=question.permanent_id or wanted.permanent_id)
-            found = await claims_of(self._site, named, self._clients[wanted.client].options.groups)
+            found = await claims_of(self._site, question, client.options.groups)
             if isinstance(found, Response):
                 return found
             claims |= user_claims.released(found, wanted.claims)

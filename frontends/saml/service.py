@@ -181,6 +181,8 @@ class SamlPages:
 
     async def _accept(self, provider: Provider, asked: Asked, answered: Answered) -> Response:
         options, proofs = provider.options, contexts.proofs_of(answered)
+        if not answered.is_allowed(methods_of(options.methods), passwordless=options.passwordless):
+            return expired(self._site)
         if (context_class := contexts.earned(asked.classes, proofs)) is None:
             return self._refuse(provider, asked, "NoAuthnContext", "the sign-in earns no requested class")
         claims = await claims_of(self._site, answered.question, options.groups)

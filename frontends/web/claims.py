@@ -52,7 +52,7 @@ async def claims_of(site: Site, question: Question, groups: Sequence[str]) -> Cl
     An application takes a missing group for "not a member", so an unknown membership ends the sign-in.
     """
     found = await site.cluster.get_claims(question.user, groups)
-    if not found.signed_in or question.permanent_id not in {"", found.permanent_id}:
+    if not found.signed_in or question.permanent_id != found.permanent_id:
         site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
         return expired(site)
     if found.unknown_groups:

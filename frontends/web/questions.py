@@ -48,7 +48,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     - `needs_factor`: the application takes every acceptance as proof of a second factor, so no rule exempts the user.
     - `max_age_s`: a remembered browser counts only if its second factor is more recent than this.
     - `asked_s`: when the request arrived, with its proof of the password. Pages of release 0.3.0 lack it.
-    - `first` and the user's `permanent_id`: set only by `SignInFlow`.
+    - `first`: set only by `SignInFlow`. `permanent_id` is the user's before the second factor; claims need it.
     """
 
     user: str
@@ -115,6 +115,12 @@ class Answered:
     visit: bytes = field(default=b"", repr=False)
     proved_ms: int = 0
     first_stands: bool = False
+
+    def is_allowed(self, methods: frozenset[str], *, passwordless: bool) -> bool:
+        """Whether the application's present options allow this sign-in. The question has those of its beginning."""
+        first = self.question.first
+        skips_password = first is not None and first.proof is FirstProof.PASSKEY and bool(first.directory_id)
+        return self.method in {"", *methods} and (passwordless or not skips_password)
 
     @property
     def password_checked(self) -> bool:

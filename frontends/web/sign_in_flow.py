@@ -31,7 +31,9 @@ from watchword.methods import CODE, FALLBACKS, PASSKEY
 from watchword.names import is_visible, normalised_name
 
 NAME_BYTES_MAX: Final = 256
-REFUSED_AFTER_S = 2.0  # every refusal of a password takes this long, so that timing doesn't reveal who exists
+REFUSED_AFTER_S = 2.0  # no password is refused sooner, so that timing doesn't reveal who exists
+_SLOW_KEPT_S: Final = 15 * 60
+_SLOW_S_MAX: Final = 20.0
 _NONCE_BYTES: Final = 16
 
 WRONG: Final = said(
@@ -69,6 +71,20 @@ class _Account(NamedTuple):
     permanent_id: str
 
 
+class _Pace:
+    """Makes each refusal as slow as the slowest recent one, since only names that exist have to wait for a bind."""
+
+    def __init__(self) -> None:
+        self._slowest_s = self._until_s = 0.0
+
+    async def wait(self, began_s: float) -> None:
+        now_s = asyncio.get_running_loop().time()
+        taken_s = min(now_s - began_s, _SLOW_S_MAX)
+        if taken_s >= self._slowest_s or now_s >= self._until_s:
+            self._slowest_s, self._until_s = taken_s, now_s + _SLOW_KEPT_S
+        await asyncio.sleep(max(REFUSED_AFTER_S, self._slowest_s) - taken_s)
+
+
 class SignInFlow:
     """Signs a user in from the start. The arguments are as for `SignInPage`. Raises ConfigurationError.
 
@@ -85,6 +101,7 @@ class SignInFlow:
         self._domains = domains
         self._directories = Directories(tables_of(ldap), ldap_accesses(ldap, site.directory), site.log)
         self._passkey_domain = PasskeyDomain(site.cluster.begin_passkey)
+        self._pace = _Pace()
         self.prompt = SignInPage(site, purpose, action, self._finished)
 
     async def start(self, question: Question, _request: Request, *, passwordless: bool = False) -> Response:
@@ -127,11 +144,14 @@ class SignInFlow:
         return await self._by_password(page, name, form.get("password", ""), request)
 
     async def _by_password(self, page: _Page, name: str, password: str, request: Request) -> Response:
-        loop = asyncio.get_running_loop()
-        refused_s = loop.time() + REFUSED_AFTER_S
-        found = await self._check(page.question, name, password, trusted_address_of(request))
+        began_s = asyncio.get_running_loop().time()
+        try:
+            found = await self._check(page.question, name, password, trusted_address_of(request))
+        except (NoDecision, errors.WatchwordError):
+            await self._pace.wait(began_s)
+            raise
         if isinstance(found, RefusedPassword):
-            await asyncio.sleep(refused_s - loop.time())
+            await self._pace.wait(began_s)
             problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else WRONG
             return await self._refuse(page, found.because, problem)
         question = await self._question(page, found.user, FirstProof.PASSWORD, found.directory_id, found.permanent_id)
@@ -163,6 +183,11 @@ class SignInFlow:
             found = await self._directories.check(name, password, question.shown, before_bind=reserve)
         except AmbiguousName:
             found = RefusedPassword("ambiguous_name")
+        except NoDecision as error:
+            if not reserved or question.user:
+                raise
+            self._site.log.warning("no_directory", why=str(error))
+            found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
         if isinstance(found, RightPassword):
             return _Account(user, found.directory_id, await cluster.release_password_try(user, reserved, accepted=True))
         if found.is_expired:

@@ -1,5 +1,6 @@
 """The complete sign-in, with the real state and a real OpenLDAP server."""
 
+import asyncio
 import re
 import time
 from contextlib import closing
@@ -61,6 +62,8 @@ def binds(monkeypatch):
 
     async def recording(session, name, password):
         sent.extend([name] if name.startswith("uid=") else [])
+        if password == "slow":
+            await asyncio.sleep(0.5)
         if password == "lost":
             raise TimeoutError
         await bind(session, name, password)
@@ -86,7 +89,7 @@ async def test_strangers_get_two_binds_and_the_owner_signs_in(org, wiki, binds):
 
 
 async def test_an_unanswered_bind_counts_at_each_server(wiki, binds):
-    assert says(await wiki.password("alice", "lost"), pages.NO_ANSWER)
+    assert says(await wiki.password("alice", "lost"), pages.WRONG), LET_IN  # as for a name that nobody has
     assert says(await wiki.password("alice", PASSWORD), pages.WRONG), LET_IN
     assert len(binds) == 2
 
@@ -138,7 +141,23 @@ async def test_refusals_do_not_reveal_who_exists(wiki, monkeypatch):
     page = await wiki.arrive()
     monkeypatch.setattr(Client, "_call", AsyncMock(side_effect=Unavailable("no quorum")))
     for name in ("alice", "nobody"):
+        began_s = time.monotonic()
         assert says(await wiki.send(page, user=name, password="guess"), pages.NO_ANSWER), LET_IN
+        assert time.monotonic() - began_s >= 0.2, LET_IN
+
+
+async def test_a_slow_bind_slows_the_refusal_of_unknown_names_too(wiki, binds):
+    for name in ("alice", "nobody"):
+        began_s = time.monotonic()
+        assert says(await wiki.password(name, "slow"), pages.WRONG)
+        assert time.monotonic() - began_s >= 0.5, LET_IN
+    assert len(binds) == 1
+
+
+async def test_only_a_user_whom_a_passkey_has_identified_is_told_of_an_unanswered_bind(org, wiki, binds):
+    page = await wiki.passkey(await passkey_of(org, "alice"), "wiki")
+    assert says(await wiki.send(page, password="lost"), pages.NO_ANSWER)
+    assert binds
 
 
 async def test_an_expired_password_is_explained_and_costs_no_try(wiki):

@@ -46,8 +46,8 @@ class Wiki:
         transport = httpx.ASGITransport(self.app, client=(self.address, 1))
         return await httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN).request(method, path, **more)
 
-    async def arrive(self, client: str = "wiki") -> httpx.Response:
-        asked = flow.Flow(None).question | {"client_id": client, "login_hint": ""}
+    async def arrive(self, client: str = "wiki", hint: str = "") -> httpx.Response:
+        asked = flow.Flow(None).question | {"client_id": client, "login_hint": hint}
         return await self._request("GET", "/oidc/authorize", params=asked)
 
     async def send(self, page: httpx.Response, **typed: str) -> httpx.Response:

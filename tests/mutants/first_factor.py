@@ -6,10 +6,14 @@ from cluster.state.rules import requirements
 from cluster.state.sessions import portal_sign_ins
 from cluster.state.sign_in import failure_budget
 from cluster.state.site import upgrades
+from frontends.oidc.service import OidcPages
 from frontends.password.directory import Directory
 from frontends.portal.password import Passwords
+from frontends.web import claims
+from frontends.web.questions import Answered
 from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_flow import SignInFlow as Flow
+from frontends.web.sign_in_flow import _Pace
 from frontends.web.sign_in_page import SignInPage
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -18,6 +22,7 @@ from tools.site import changes
 _GUARDS = {
     "flow": "a complete sign-in rests on two proofs of one user",
     "allowance": "strangers can neither lock a directory account nor keep out its owner",
+    "protocols": "a result follows the application and the user as they are now",
     "site": "no machine gets an option that it doesn't know",
 }
 
@@ -39,6 +44,10 @@ _METHOD = "flow", "a_passkey_that_is_not_allowed_here_earns_only_a_try"
 _EXISTS = "flow", "refusals_do_not_reveal_who_exists"
 _CALL = "flow", "two_browsers_with_the_same_request_do_not_share_a_call"
 _OWN = "flow", "the_portal_binds_only_to_the_users_own_account_and_within_the_allowance"
+_SLOW = "flow", "a_slow_bind_slows_the_refusal_of_unknown_names_too"
+_LOST = "flow", "an_unanswered_bind_counts_at_each_server"
+_OPEN = "protocols", "an_open_page_follows_the_present_options_of_its_application"
+_CLAIMS = "protocols", "claims_are_those_of_the_user_who_was_asked_even_without_a_first_factor"
 _PARTS = "allowance", "each_source_keeps_its_part"
 _SEQUENCE = "allowance", "no_sequence_of_tries_reaches_the_threshold"
 _MISTAKES = "allowance", "only_an_accepted_password_ends_the_users_earlier_mistakes"
@@ -66,7 +75,14 @@ MUTANTS = (
     _row("any_method", Flow._by_passkey, "PASSKEY in page.question.methods", "True", _METHOD),
     _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),
     _row("outage_reveals_names", Flow._check, "elif not reserved", "elif False", _EXISTS),
-    _row("time_reveals_names", Flow._by_password, "+ REFUSED_AFTER_S", "", _EXISTS),
+    _row("time_reveals_names", _Pace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
+    _row("outage_is_quick", Flow._by_password, "(NoDecision, errors.WatchwordError)", "()", _EXISTS),
+    _row("slow_bind_reveals_names", _Pace.wait, "self._slowest_s) -", "0) -", _SLOW),
+    _row("lost_bind_reveals_names", Flow._check, "not reserved or question.user", "True", _LOST),
+    _row("stays_passwordless", Answered.is_allowed, "not skips_password", "True", _OPEN),
+    _row("keeps_its_methods", Answered.is_allowed, "*methods", "*ALL", _OPEN),
+    _row("keeps_its_redirect", OidcPages._finish, "client.may_redirect_to(wanted.redirect_uri)", "True", _OPEN),
+    _row("claims_of_the_next_user", claims.claims_of, "!= found.permanent_id", "is None", _CLAIMS),
     _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
     _row("reaches_threshold", allowance.reserve, "threshold - 1", "threshold", _SEQUENCE),
     _row("trickle", allowance.reserve, "tries[-1]", "tries[0]", _SEQUENCE),

@@ -69,7 +69,7 @@ class Provider:
 
     def finish(self, method=CODE, proof=FirstProof.PASSWORD, *, user="anna", accepted=True, **more):
         first = replace(FirstFactor(b"nonce", True), proof=proof)
-        question = replace(self.question, user=user, first=first)
+        question = replace(self.question, user=user, first=first, permanent_id="0123")
         self.answered = Answered(accepted, question, int(time.time()), method, **more)
         return self.web.post(service.ANSWER, {})
 
