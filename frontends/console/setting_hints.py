@@ -72,6 +72,10 @@ HINTS: Final = {
     "lenient_unknown_address": said("If it is on, users can avoid a rule by hiding their IP address."),
     "protected_groups": said("Use it for administrators, whose methods the helpdesk must not reset."),
     "pages_without_console": said("Such a machine could take over staff sessions."),
+    "passwords_by_name": said(
+        "Leave it on only if one directory supplies the users and another checks their passwords."
+    ),
+    "subject_by_name": said("This applies to the command line. The console always uses the permanent ID."),
     "directory_lockout_threshold": said(
         "Enter your directory’s value. Watchword’s pages try fewer passwords, so that they don’t lock accounts."
     ),

@@ -68,5 +68,5 @@ class Passwords:
 
 
 def _is_name(wanted: str, found: str) -> bool:
-    """Whether the directory found the same user. Another user may have this name as an email address."""
+    """Whether the directory found this name, and not someone's email address. The cluster compares the account."""
     return not found or normalised_name(found) == normalised_name(wanted)

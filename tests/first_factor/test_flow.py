@@ -240,9 +240,24 @@ async def test_two_browsers_with_the_same_request_do_not_share_a_call(org, wiki,
     assert len({each.args[1] for each in begin.call_args_list}) == 2, LET_IN
 
 
-async def test_the_portal_binds_only_to_the_users_own_account_and_within_the_allowance(org, wiki, ldap, binds):
+@pytest.fixture
+async def passwords(org, ldap):
     options = LdapOptions((ldap.tls,), bind_name="cn=service,dc=example", base="dc=example", timeout_s=30)
-    passwords = Passwords(Directories([options], [LdapAccess(ldap.ca_file, SERVICE_PASSWORD)]), org.role("portal"))
+    return Passwords(Directories([options], [LdapAccess(ldap.ca_file, SERVICE_PASSWORD)]), org.role("portal"))
+
+
+async def test_the_portal_refuses_the_password_of_a_new_account_with_the_users_name(org, connector, passwords):
+    await connector.put("thomas", id_of("a former employee"))
+    await connector.put("alice", id_of("alice"))
+    await org.operator.set_settings(Settings(passwords_by_name=False))
+    assert await passwords.refusal("alice", PASSWORD, session=await org.session_by_link("alice")) is None
+    session = await org.session_by_link("thomas")
+    assert await passwords.refusal("thomas", PASSWORD, session=session), LET_IN
+    await org.operator.set_settings(Settings(passwords_by_name=True))
+    assert await passwords.refusal("thomas", PASSWORD, session=session) is None
+
+
+async def test_the_portal_binds_only_to_the_users_own_account_and_within_the_allowance(org, wiki, passwords, binds):
     await org.add("alice@example.test", token=False)  # the email address of asmith
     await wiki.password("asmith", "guess")
     for user, total in (("alice@example.test", 1), ("asmith", 4)):

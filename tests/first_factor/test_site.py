@@ -5,13 +5,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from cluster.services.site.new_options import new_options
 from cluster.state.site.upgrades import takes_new_options
 from frontends.site import reading, services
-from frontends.site.new_options import new_options
 from tests.first_factor.wiki import LET_IN
 from tools.site import changes
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.settings_pb2 import Settings
 from watchword.v1.site_pb2 import MachineReport
 from watchword.version import __version__
 
@@ -33,6 +34,19 @@ async def test_commands_and_status_warn_until_a_password_is_checked(org, tmp_pat
         assert any(WARNING in each.text for each in await org.operator.list_problems()) == (not line)
 
 
+async def test_new_applications_get_the_permanent_id_unless_the_cluster_keeps_names(org):
+    await changes.activate(org.operator, WEB, 0)
+    for name, by_name, options, subject in (
+        ("upgraded", True, (), None),
+        ("complete", True, ("--first-factor", "directory"), "permanent_id"),
+        ("new", False, (), "permanent_id"),
+        ("told", False, ("--subject", "name"), "name"),
+    ):
+        await org.operator.set_settings(Settings(subject_by_name=by_name))
+        assert await org.command("application", "add", name, *ADD[3:], *options) == 0
+        assert reading.parsed((await org.operator.get_site()).file)["applications"][name].get("subject") == subject
+
+
 async def test_new_options_wait_for_every_machine(org, capsys):
     await changes.activate(org.operator, WEB, 0)
     agent = org.client(await org.machine("dmz"))
@@ -40,6 +54,9 @@ async def test_new_options_wait_for_every_machine(org, capsys):
     assert not takes_new_options(org.node.state), LET_IN
     (refusal,) = await asyncio.gather(changes.activate(org.operator, COMPLETE, 1), return_exceptions=True)
     assert "applications.wiki.first_factor" in str(refusal), LET_IN
+    for text in (COMPLETE, "applications = 1", "directories.a = 1"):  # without the checks of the commands
+        (refusal,) = await asyncio.gather(org.manage(text), return_exceptions=True)
+        assert "previous release" in str(refusal), LET_IN
     assert await org.command(*ADD, "--passwordless") != 0
     assert "dmz" in capsys.readouterr().err
     assert "wiki" not in str(await org.operator.list_secrets())

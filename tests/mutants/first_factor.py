@@ -1,5 +1,6 @@
 """Mutants for the guards of the complete sign-in, of the allowance of password tries, and of new options."""
 
+from cluster.services.site import site
 from cluster.state.browsers import remembering
 from cluster.state.first_factor import allowance, deciding
 from cluster.state.rules import requirements
@@ -48,6 +49,7 @@ _SLOW = "flow", "a_slow_bind_slows_the_refusal_of_unknown_names_too"
 _LOST = "flow", "an_unanswered_bind_counts_at_each_server"
 _OPEN = "protocols", "an_open_page_follows_the_present_options_of_its_application"
 _CLAIMS = "protocols", "claims_are_those_of_the_user_who_was_asked_even_without_a_first_factor"
+_NAMESAKE = "flow", "the_portal_refuses_the_password_of_a_new_account_with_the_users_name"
 _PARTS = "allowance", "each_source_keeps_its_part"
 _SEQUENCE = "allowance", "no_sequence_of_tries_reaches_the_threshold"
 _MISTAKES = "allowance", "only_an_accepted_password_ends_the_users_earlier_mistakes"
@@ -60,6 +62,8 @@ MUTANTS = (
     _row("repeated_form_is_free", Flow._check, "uuid4().hex", "password.encode().hex()", _BINDS),
     _row("repeated_portal_form_is_free", Passwords.refusal, "uuid4().hex", "user", _OWN),
     _row("portal_binds_to_others", Passwords.refusal, "_is_name(user, account.name)", "True", _OWN),
+    _row("portal_takes_namesake", portal_sign_ins._is_other_account, "return is_compared", "return False", _NAMESAKE),
+    _row("node_takes_new_options", site._packed_facts, "upgrades.takes_new_options(state)", "True", _WAIT),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
     _row("passes_with_the_name", Flow._finished, "if not stands", "if False", _NAME),
     _row("enrolls_the_next_user", SignInPage._set_up, "await self.first_factor_stands(step.question)", "True", _NAME),

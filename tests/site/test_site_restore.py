@@ -166,7 +166,7 @@ def configure(site, outside, tmp_path, ldap, mail):
     )
     assert applied.returncode == 0, applied.stderr
     outside.vpn = site.run("application", "add", "vpn", "--radius", "127.0.0.1")["secret"]
-    outside.wiki = site.run("application", "add", "wiki", "--oidc", BACK)["secret"]
+    outside.wiki = site.run("application", "add", "wiki", "--oidc", BACK, "--subject", "name")["secret"]
 
 
 def readable(site, *more):

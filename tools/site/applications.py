@@ -29,7 +29,7 @@ PEERS: Final = {
     "ldap": "addresses",
     "saml": "entity_ids",
 }
-SUBJECT_HELP: Final = "With --oidc: what identifies users. With --first-factor, the default is permanent_id."
+SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
 LABELS: Final = {
     "servers": "{} servers",
     "certificate_name": "Name in the certificate",
@@ -112,7 +112,7 @@ async def add(
         raise InvalidArgument("an application has one kind", advice=advice)
     if service_account and not ldap:
         raise InvalidArgument("--service-account is for LDAP applications", advice="add --ldap, or remove it")
-    further = _sign_in_options(first_factor, subject, passwordless=passwordless, is_oidc=bool(oidc))
+    further = _sign_in_options(first_factor, subject, passwordless=passwordless)
     further |= {"service_accounts": service_account} if service_account else {}
     further |= _saml_options(saml or [], acs_url or []) | ({"groups": group} if group else {})
     ((kind, peers),) = given.items()
@@ -134,6 +134,8 @@ async def add(
         return text
 
     async with session.client() as client:
+        if oidc and not subject and ("first_factor" in further or not await _keeps_names(client)):
+            further["subject"] = Subject.PERMANENT_ID.value
         return await _report_added(session, client, name, await _changed(client, add_to), secret)
 
 
@@ -156,13 +158,17 @@ async def _report_added(session: Session, client: "Client", name: str, text: str
 
 
 def _sign_in_options(
-    first_factor: FirstFactor | None, subject: Subject | None, *, passwordless: bool, is_oidc: bool
+    first_factor: FirstFactor | None, subject: Subject | None, *, passwordless: bool
 ) -> dict[str, Any]:
-    """Without a first factor, `sub` stays the name: such an application compares it with its own user's."""
     options = {"first_factor": "directory", "passwordless": True} if passwordless else {}
     options |= {"first_factor": first_factor.value} if first_factor else {}
-    subject = subject or (Subject.PERMANENT_ID if is_oidc and options else None)
     return options | ({"subject": subject.value} if subject else {})
+
+
+async def _keeps_names(client: "Client") -> bool:
+    """Whether `sub` stays the name, as scripts for release 0.3.0 expect. Its nodes don't have the setting."""
+    settings = await client.get_settings()
+    return settings.subject_by_name or not settings.HasField("subject_by_name")
 
 
 def _saml_options(given: list[str], acs_urls: list[str]) -> dict[str, Any]:

@@ -10,12 +10,12 @@ from urllib.parse import urlsplit
 import msgspec
 
 from cluster.services.problems.applications import without_password
+from cluster.services.site.new_options import new_options
 from cluster.services.site.secret_values import generated_value
 from cluster.state.site import directories, upgrades
 from cluster.state.site.records import APPLICATION_INDEX, GENERATED, ApplicationIndex
 from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
-from frontends.site.new_options import new_options
 from frontends.site.reading import SiteError, Tables, parsed
 from tools.cluster import settings as setting_words
 from tools.cluster.services_view import is_pending, is_silent, problems_of

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from functools import lru_cache
 from typing import Any, Final
 
+from cluster.services.site.new_options import new_options
 from cluster.state.core.names import SOURCED_GROUP
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.declarations import DESTINATIONS, ENTRA_NAME
@@ -28,6 +29,11 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
     url = web.get("console_url", "") if isinstance(web := tables.get("web"), dict) else ""
     added, removed = (tuple(_shown(*each) for each in sorted(changed)) for changed in (new - old, old - new))
     return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))
+
+
+def adds_new_options(before: bytes, after: bytes) -> bool:
+    """Whether `after` adds something that the previous release doesn't know."""
+    return not set(new_options(_tables(after))) <= set(new_options(_tables(before)))
 
 
 def applications_in(file: bytes) -> dict[str, dict[str, Any]]:

@@ -18,7 +18,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules.current_file import with_names
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, details_in
-from cluster.services.site.file_facts import display_names_in, facts_of
+from cluster.services.site.file_facts import adds_new_options, display_names_in, facts_of
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
@@ -30,7 +30,7 @@ from cluster.state.members.commands import SetLocation
 from cluster.state.rules import named_users
 from cluster.state.rules.records import RULE_LISTS
 from cluster.state.rules.requirements import OTHER_NAMES_MAX
-from cluster.state.site import applications, console_origin, kept, machines, revisions
+from cluster.state.site import applications, console_origin, kept, machines, revisions, upgrades
 from cluster.state.site.commands import (
     ActivateSite,
     ChangeApplication,
@@ -315,6 +315,10 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
             await asyncio.to_thread(check_repaired, after)
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
+    if not upgrades.takes_new_options(state) and await asyncio.to_thread(adds_new_options, before, after):
+        refuse_newer(state, upgrades.SINCE)
+        problem = "the site file adds an option that a machine with the previous release can't read"
+        raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="finish the upgrade of all machines first")
     facts = await asyncio.to_thread(facts_of, before, after)
     if facts.console_url or facts.groups:
         refuse_newer(state, GUARDED_SINCE)

@@ -22,7 +22,7 @@ from cluster.state.core import expiring
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
-from cluster.state.core.store import Transaction
+from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor import allowance
 from cluster.state.first_factor.records import Source
@@ -41,12 +41,14 @@ from cluster.state.sessions.commands import (
     PasswordStep,
 )
 from cluster.state.sessions.records import PASSWORD_TRIES, SESSIONS, Proof, Session
+from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import authentication, failure_budget, pins, working_factors
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.staff import console as staff_console
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.tokens import device_trust, passkeys, provenance
 from cluster.state.tokens.records import TOKENS
+from cluster.state.users import resolver
 from cluster.state.users.records import Method
 
 _REFUSED: Final = Result(Code.OK, Reason.EXPIRED)
@@ -208,6 +210,8 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
     directory_id = command.directory_id if isinstance(command, CountAccountPassword) else ""
     holder = allowance.holder_of(transaction, user_id, directory_id)
     if command.step is PasswordStep.COUNT:
+        if _is_other_account(transaction, user_id, directory_id):
+            return Result(Code.OK, Reason.LIMITED)
         is_allowed = _reserve_password(transaction, user_id, holder, session, context)
         return Result(Code.OK, Reason.ACCEPTED if is_allowed else Reason.LIMITED)
     begun, is_right = _short(command.begun), command.step is PasswordStep.RIGHT
@@ -220,6 +224,14 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
     if is_right and session is not None:
         sessions.confirm(transaction, command.session, session)
     return Result(Code.OK)
+
+
+def _is_other_account(transaction: Transaction, user_id: str, directory_id: str) -> bool:
+    """Whether the account has only the user's name. A page without a service account doesn't know its ID."""
+    settings = transaction.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    is_compared = bool(directory_id) and not settings.passwords_by_name
+    return is_compared and resolver.bound_account(transaction, user_id) not in ("", directory_id)
 
 
 def _reserve_password(

@@ -645,6 +645,33 @@ class Settings(Record, frozen=True):
         since=8,
         initial=5,
     )
+    passwords_by_name: int = _declare(
+        1,
+        SWITCH,
+        Group.SECURITY,
+        said("The portal and the console accept the password of any account with the user’s name"),
+        meaning="Whether the portal and the console accept the password of another account than the one from which the"
+        " user is synchronized, if it has the same name. This is needed if one directory supplies the users and"
+        " another checks their passwords. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
+        since=8,
+        initial=0,
+        risk=said(
+            "in the portal and the console, the password of a new account with a user’s name counts for that user"
+        ),
+        needs_certificate=True,
+    )
+    subject_by_name: int = _declare(
+        1,
+        SWITCH,
+        Group.SECURITY,
+        said("New OpenID Connect applications identify users by name"),
+        meaning="Whether `application add --oidc` without `--first-factor` or `--subject` makes the user's name"
+        " [the subject](oidc-reference.md#the-subject). Existing applications don't change. It is on in a cluster that"
+        " was upgraded from 0.3.0 or earlier.",
+        since=8,
+        initial=0,
+        risk=said("new OpenID Connect applications may take a user for a former one with the same name"),
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:

@@ -1,7 +1,7 @@
 """Decides whether the site file may have options that the previous release doesn't know.
 
 An agent reads the whole file, whichever services it runs, and refuses it if one option is unknown. It then holds back
-the other machines too. So new options wait for all nodes and all agents. `frontends.site.new_options` finds them.
+the other machines too. So new options wait for all nodes and all agents. `services.site.new_options` finds them.
 """
 
 from collections.abc import Mapping

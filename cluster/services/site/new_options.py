@@ -4,25 +4,24 @@ The file is compared with a recording of that release's schema, so a new option 
 """
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Final
-
-from frontends.site.reading import Tables
+from typing import Any, Final
 
 _KNOWN: Final[frozenset[str]] = frozenset(json.loads(Path(__file__).with_name("previous_options.json").read_bytes()))
 _TABLES: Final = frozenset(each.rpartition(".")[0] for each in _KNOWN)  # others, such as a JSON body, hold anything
 _WITH_FIXED_VALUES: Final = frozenset(each.partition("=")[0] for each in _KNOWN if "=" in each)
 
 
-def new_options(written: Tables) -> Iterator[str]:
-    """Yield each new table, kind of application, option and value in the tables of a valid file, as it is written."""
+def new_options(written: Mapping[str, Any]) -> Iterator[str]:
+    """Yield each new table, kind of application, option and value in the tables of a file, as it is written."""
     for name, table in written.items():
-        if name == "applications":
+        has_tables = isinstance(table, dict) and all(isinstance(each, dict) for each in table.values())
+        if name == "applications" and has_tables:
             for key, each in table.items():
                 options = {option: value for option, value in each.items() if option != "kind"}
                 yield from _new_in(options, f"{name}.{each.get('kind')}", f"{name}.{key}")
-        elif name == "directories":
+        elif name == "directories" and has_tables:
             for key, each in table.items():
                 yield from _new_in(each, "directory", f"{name}.{key}")
         else:
