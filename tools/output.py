@@ -166,7 +166,7 @@ def wrapped(line: str, stream: TextIO | None) -> str:
     """Word-wrap a line if `stream` is a terminal that is too narrow for it.
 
     Commands are never wrapped, so that they can be copied. A command is either an indented line, or follows `, run: `
-    at the end of a line, in which case it moves to a line of its own.
+    at the end of a line, in which case it moves to a line of its own. One in backticks is kept together if it fits.
     """
     if stream is None or not stream.isatty() or line.startswith(" "):
         return line
@@ -174,8 +174,9 @@ def wrapped(line: str, stream: TextIO | None) -> str:
     if len(line) <= width:
         return line
     text, _, command = line.partition(BEFORE_COMMAND)
+    text = re.sub(r"`[^`]*`\S*", lambda each: each[0].replace(" ", "\0") if len(each[0]) < width else each[0], text)
     lines = textwrap.wrap(text + BEFORE_COMMAND * bool(command), width, break_long_words=False, break_on_hyphens=False)
-    return "\n".join([*lines, f"  {command}"] if command else lines)
+    return "\n".join([*lines, f"  {command}"] if command else lines).replace("\0", " ")
 
 
 def indented(text: str) -> list[str]:

@@ -29,6 +29,8 @@ async def test_import_errors_are_translated_and_headings_stay_text(desk):
     assert "<b>" not in page.text
     assert "ist eine PDF-Datei: speichern Sie" in text_of(await desk.upload(b"%PDF-1.7"))
     assert "scheint das Feld" in text_of(await desk.upload(b"user,xyz\nbert,+491701234567\ncarl,+491701234568\n"))
+    tokens = {"file": ("tokens.csv", b"serial,secret,user\nA1," + b"a9" * 20 + b",nobody\n")}
+    assert "der Benutzer existiert nicht" in text_of(await desk.browser.post("/console/tokens/import", files=tokens))
 
 
 async def test_a_lost_phone_asks_where_a_passkey_is(desk, monkeypatch):

@@ -8,6 +8,7 @@ import pytest
 
 from tests.tools.test_process import watchword
 from tools.main import run
+from tools.output import indented, wrapped
 from watchword.version import __version__
 
 
@@ -45,6 +46,15 @@ def test_the_help_begins_with_the_first_steps(capsys: pytest.CaptureFixture[str]
 def test_a_command_is_suggested(typed: str, meant: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(typed.split()) == 2
     assert f"did you mean {meant}?" in capsys.readouterr().err
+
+
+def test_advice_fits_the_terminal_and_its_command_can_be_copied(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "30")
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+    assert (
+        wrapped("it is off: run `watchword setup backups`", sys.stdout) == "it is off: run\n`watchword setup backups`"
+    )
+    assert indented("the entry does not match its filter") == ["  the entry does not match its", "    filter"]
 
 
 def test_a_program_without_a_command_gets_an_error_and_no_help() -> None:

@@ -23,6 +23,7 @@ from connectors.imports.tokens.model import (
     settings_of,
     valid,
 )
+from connectors.messages import worded
 from watchword.names import normalised_name
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
@@ -30,10 +31,11 @@ PERIODS_S: Final = range(15, 301)
 SECRET_BYTES: Final = range(10, 129)
 COUNTERS: Final = range(2**63)
 SERIAL: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")
-NO_COUNTER: Final = "no counter is given, so 0 is used; tokens that were in use need `watchword token resync`"
-NO_INTERVAL: Final = (
-    f"no time interval is given, so {PERIOD_S} s is used; for tokens with 60 s add --interval 60, "
-    "and for tokens whose code changes at the press of a button, --type hotp"
+NO_COUNTER: Final = worded("no counter is given, so 0 is used; tokens that were in use need `watchword token resync`")
+NO_INTERVAL: Final = worded(
+    "no time interval is given, so %(seconds)s s is used; for tokens with 60 s add --interval 60, and "
+    "for tokens whose code changes at the press of a button, --type hotp",
+    seconds=PERIOD_S,
 )
 
 Rows = list[FoundToken | Problem]
@@ -50,7 +52,14 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
     for token in tokens if options else ():
         for name, value in settings_of(token).items():
             if value and options.get(name, value.casefold()) != value.casefold():
-                notes.add(token.line, f"the file gives {name} {value}, so --{name} does not apply to these tokens")
+                notes.add(
+                    token.line,
+                    worded(
+                        "the file gives %(name)s %(value)s, so --%(name)s does not apply to these tokens",
+                        name=name,
+                        value=value,
+                    ),
+                )
     file.notes += notes.texts()
     file.warnings += _warnings(tokens)
     return file
@@ -59,27 +68,39 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
 def limit_errors(token: FoundToken) -> Iterator[str]:
     """Yield the reasons why the cluster would refuse a token's values."""
     if token.digits not in DIGITS:
-        yield f"its codes have {token.digits} digits instead of 6 or 8"
+        yield worded("its codes have %(digits)s digits instead of 6 or 8", digits=token.digits)
     if token.type == TOKEN_TYPE_TOTP and token.period_s not in PERIODS_S:
-        yield f"its interval is {token.period_s} s instead of {PERIODS_S[0]} to {PERIODS_S[-1]} s"
+        yield worded(
+            "its interval is %(period_s)s s instead of %(least)s to %(most)s s",
+            period_s=token.period_s,
+            least=PERIODS_S[0],
+            most=PERIODS_S[-1],
+        )
     if token.counter not in COUNTERS:
-        yield "its counter is out of range"
+        yield worded("its counter is out of range")
     if len(token.secret) not in SECRET_BYTES:
-        yield f"its secret has {len(token.secret)} bytes instead of {SECRET_BYTES[0]} to {SECRET_BYTES[-1]}"
+        yield worded(
+            "its secret has %(count)s bytes instead of %(least)s to %(most)s",
+            count=len(token.secret),
+            least=SECRET_BYTES[0],
+            most=SECRET_BYTES[-1],
+        )
     if token.serial.startswith("#"):
-        yield "its serial number begins with #; remove the row if it is a comment, and otherwise the #"
+        yield worded("its serial number begins with #; remove the row if it is a comment, and otherwise the #")
     elif token.serial and not SERIAL.fullmatch(token.serial):
-        yield "its serial number must have at most 64 letters, digits and the characters . _ : / -"
+        yield worded("its serial number must have at most 64 letters, digits and the characters . _ : / -")
     if not token.user and not token.serial:
-        yield "it has neither a user nor a serial number; add a column user or serial"
+        yield worded("it has neither a user nor a serial number; add a column user or serial")
 
 
 def without_truncated(rows: Rows, *, is_unfinished: bool) -> Rows:
     """Refuse the last token if its line has no line break and its secret is shorter than others."""
     longest = max((len(token.secret) for token in valid(rows)), default=0)
     if is_unfinished and rows and isinstance(last := rows[-1], FoundToken) and len(last.secret) < longest:
-        what = "the last line has no line break and a shorter secret than others, so the file seems to be truncated"
-        return [*rows[:-1], Problem(last.line, f"{what}; if it is complete, add a line break")]
+        what = worded(
+            "the last line has no line break and a shorter secret than others, so the file seems to be truncated"
+        )
+        return [*rows[:-1], Problem(last.line, worded("%(what)s; if it is complete, add a line break", what=what))]
     return rows
 
 
@@ -87,9 +108,11 @@ def without_odd_secrets(rows: Rows) -> Rows:
     """Refuse the secrets of an unusual length, if others have a usual one."""
     if not any(len(token.secret) in USUAL_SECRET_BYTES for token in valid(rows)):
         return rows
-    how = "if it is right, import this token from its own file"
+    how = worded("if it is right, import this token from its own file")
     return [
-        Problem(each.line, f"its secret has {len(each.secret)} bytes, unlike others; {how}")
+        Problem(
+            each.line, worded("its secret has %(count)s bytes, unlike others; %(how)s", count=len(each.secret), how=how)
+        )
         if isinstance(each, FoundToken) and len(each.secret) not in USUAL_SECRET_BYTES
         else each
         for each in rows
@@ -112,7 +135,7 @@ def _without_repetitions(rows: Iterable[FoundToken | Problem], notes: LineList) 
         if isinstance(each, Problem):
             yield each
         elif _contents(each) in seen:
-            notes.add(each.line, "skipped, since an earlier line has the same token")
+            notes.add(each.line, worded("skipped, since an earlier line has the same token"))
         else:
             seen.add(_contents(each))
             yield each
@@ -133,13 +156,21 @@ def _without_contradictions(rows: Rows) -> Rows:
         if isinstance(each, Problem) or not each.serial:
             return each
         if are_rounded and len(each.serial) > EXACT_DIGITS_MAX:
-            return Problem(each.line, "a spreadsheet has rounded its serial number; get the original file")
+            return Problem(each.line, worded("a spreadsheet has rounded its serial number; get the original file"))
         if lines := same_serial.get(each.serial.upper()):
-            how = "keep only the right line, which is the last one if the token was reprogrammed"
-            return Problem(each.line, f"several tokens have this serial number: {lines_in_words(lines)}; {how}")
+            how = worded("keep only the right line, which is the last one if the token was reprogrammed")
+            return Problem(
+                each.line,
+                worded(
+                    "several tokens have this serial number: %(lines)s; %(how)s", lines=lines_in_words(lines), how=how
+                ),
+            )
         if lines := same_secret.get(each.secret):
             return Problem(
-                each.line, f"several tokens have this secret: {lines_in_words(lines)}; get the original file"
+                each.line,
+                worded(
+                    "several tokens have this secret: %(lines)s; get the original file", lines=lines_in_words(lines)
+                ),
             )
         return each
 
@@ -173,11 +204,11 @@ def _warnings(tokens: Sequence[FoundToken]) -> list[str]:
     digits = max((len(each.serial) for each in tokens if each.serial.isdecimal() and each.serial[0] == "0"), default=0)
     for token in tokens:
         if len(token.secret) != usual.get(token.algorithm, len(token.secret)):
-            found.add(token.line, "these secrets are shorter or longer than most; check that they are complete")
+            found.add(token.line, worded("these secrets are shorter or longer than most; check that they are complete"))
         if token.serial.isdecimal() and len(token.serial) < digits:
-            found.add(token.line, "these serial numbers may have lost leading zeros")
+            found.add(token.line, worded("these serial numbers may have lost leading zeros"))
     unnumbered = (token for token in tokens if not token.serial)
     for lines in _shared(unnumbered, lambda each: each.secret, lambda each: normalised_name(each.user)).values():
         for line in lines:
-            found.add(line, "several users get the same token; check that they are one person")
+            found.add(line, worded("several users get the same token; check that they are one person"))
     return found.texts()

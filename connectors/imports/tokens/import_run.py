@@ -17,6 +17,7 @@ from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
 from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, TokenFile, valid
 from connectors.imports.tokens.owners import OwnerCalls, Owners
+from connectors.messages import labeled, message_of, worded
 from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
@@ -24,14 +25,12 @@ from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, TOKEN_TYPE_HOTP,
 
 RUN_BYTES: Final = 12
 ADDED, ASSIGNED, THERE = "added", "assigned", "there already"  # values of "change" in the JSON output
-RESTORES: Final = "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
+RESTORES: Final = worded(
+    "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
+)
 OTHER_SETTINGS: Final = (
     "the cluster has this token with {other}, so its codes may be rejected; if the file is right, delete the token "
     "with `watchword token delete`, and import it again"
-)
-NO_SUCH_USER: Final = (
-    "its user{where} does not exist; add the user or use --create-users, correct the name, or remove a domain with "
-    "--without-domain; a token in stock needs a serial number and no user"
 )
 STILL_WORKS: Final = (
     "these tokens no longer work on the old server, but are active here; disable them with `watchword token disable`"
@@ -127,7 +126,7 @@ class TokenImport:
         for token, stored in checked:
             # The cluster checks each token alone, but the file may have several for one user.
             if token.user and not stored.token_id and stored.user_tokens + new[normalised_name(token.user)] > most:
-                self._report(Problem(token.line, f"its user would have more than {most} tokens"))
+                self._report(Problem(token.line, worded("its user would have more than %(most)s tokens", most=most)))
                 continue
             is_free = token.user and stored.settings and not stored.settings.user_id
             change = ASSIGNED if is_free else THERE if stored.token_id else ADDED
@@ -180,7 +179,7 @@ class TokenImport:
 
 
 def _labeled(problem: Problem, labels: Mapping[int, str]) -> Problem:
-    return replace(problem, what=f"{labels[problem.line]}: {problem.what}") if problem.line in labels else problem
+    return replace(problem, what=labeled(labels[problem.line], problem.what)) if problem.line in labels else problem
 
 
 def _left_behind(file: TokenFile) -> list[str]:
@@ -201,7 +200,7 @@ def _completed(token: FoundToken, assigner: Assigner, domain: str) -> FoundToken
     try:
         token = assigner.assign(token)
     except ValueError as error:
-        return Problem(token.line, str(error))
+        return Problem(token.line, message_of(error))
     token = replace(token, user=_without_domain(token.user, domain))
     errors = "; ".join(limit_errors(token))
     return Problem(token.line, errors) if errors else token
@@ -256,5 +255,10 @@ def _name_of(number: int, names: Mapping[str, int]) -> str:
 def _refusal(token: FoundToken, error: WatchwordError) -> Problem:
     if isinstance(error, NotFound):
         where = f", in line {token.user_line} of the list of users," if token.user_line else ""
-        return Problem(token.line, NO_SUCH_USER.format(where=where))
-    return Problem(token.line, f"the cluster refuses it: {error}")
+        what = worded(
+            "its user%(where)s does not exist; add the user or use --create-users, correct the name, or remove a "
+            "domain with --without-domain; a token in stock needs a serial number and no user",
+            where=where,
+        )
+        return Problem(token.line, what)
+    return Problem(token.line, worded("the cluster refuses it: %(error)s", error=error))

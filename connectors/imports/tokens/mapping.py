@@ -17,6 +17,7 @@ from connectors.imports.tokens.mentions import proposed_settings, with_accepted
 from connectors.imports.tokens.model import TokenDefaults, TokenMapping
 from connectors.imports.tokens.secrets import FORMS, SEED, base32
 from connectors.imports.vocabulary import TOKEN_HEADINGS, USER_HEADINGS, token_words
+from connectors.messages import worded
 
 
 def _headings_of(name: str, words: Sequence[str]) -> list[str]:
@@ -87,7 +88,7 @@ def _find_secrets(found: ColumnMap) -> None:
     for heading in (found.headings[place] for place in found.places("secret")):
         if _says_encrypted(heading) and not _says_plain(heading):
             raise FileRefused(
-                f"the secrets below {quoted(heading)} seem to be encrypted",
+                worded("the secrets below %(heading)s seem to be encrypted", heading=quoted(heading)),
                 advice=f"ask the vendor for PSKC; if they are plain, add --column secret={quoted(heading)}",
             )
 

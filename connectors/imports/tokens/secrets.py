@@ -8,6 +8,7 @@ from string import ascii_lowercase, ascii_uppercase, digits
 from typing import Final
 
 from connectors.imports.errors import FileRefused
+from connectors.messages import worded
 
 SEED: Final = re.compile(r"(?=.*\d)(?:[0-9A-Fa-f]{32,128}|[A-Z2-7]{16,128}=*)")
 _HEX: Final = re.compile(r"(?:0x|\\\\?x)?((?:[0-9A-Fa-f]{2})+)")  # PostgreSQL writes \x before it
@@ -69,7 +70,7 @@ def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") ->
         return "text"
     if 2 * sum(map(_may_be_text, secrets)) > len(secrets) and in_doubt != "base64":
         raise FileRefused(
-            "its secrets could be base64, or the keys themselves, as Keycloak has them",
+            worded("its secrets could be base64, or the keys themselves, as Keycloak has them"),
             advice="use --secrets base64 or --secrets text",
         )
     fitting = {form: sum(bool(decode(each)) for each in secrets) for form, decode in ENCODED.items()}
@@ -79,7 +80,7 @@ def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") ->
                 if in_doubt:
                     return in_doubt
                 raise FileRefused(
-                    "its secrets could be hexadecimal digits or base32",
+                    worded("its secrets could be hexadecimal digits or base32"),
                     advice="ask the vendor, and use --secrets hex or --secrets base32",
                 )
             return form
@@ -87,7 +88,7 @@ def form_of(secrets: Collection[str], named: str = "", *, in_doubt: str = "") ->
     if fitting[best]:
         return best  # the other rows get their own errors
     raise FileRefused(
-        "its secrets are neither hexadecimal digits nor base32 or base64",
+        worded("its secrets are neither hexadecimal digits nor base32 or base64"),
         advice="check which column has them: --column secret=HEADING",
     )
 

@@ -37,6 +37,7 @@ from connectors.imports.tokens.model import (
     algorithm_of,
     valid,
 )
+from connectors.messages import labeled, worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
 ITERATIONS_MAX: Final = 10_000_000
@@ -44,10 +45,10 @@ SHA1_BYTES: Final = 20
 COUNTER_BYTES: Final = 8  # a counter with this many ASCII digits cannot be binary: no token is pressed that often
 IDENTIFIER_CHARACTERS: Final = 12  # a YubiKey may type these before the code, and count them in its length
 OTHER_ROOTS: Final = {
-    "TKNBatch": ("these are RSA SecurID tokens", "ask for OATH tokens"),
-    "Workbook": ("this is a spreadsheet in XML", "open it in Excel, and save it as .xlsx"),
+    "TKNBatch": (worded("these are RSA SecurID tokens"), worded("ask for OATH tokens")),
+    "Workbook": (worded("this is a spreadsheet in XML"), worded("open it in Excel, and save it as .xlsx")),
 }
-_UNCLEAR_COUNTER: Final = (
+_UNCLEAR_COUNTER: Final = worded(
     "encrypted counters are read as digits, but may be higher; if codes are rejected, use `watchword token resync`"
 )
 _HEX: Final = re.compile("(?:[0-9A-Fa-f]{8}){4,}")
@@ -62,7 +63,9 @@ def recognizes(file: SourceFile) -> bool:
 
 def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
     if xml_text.root_of(file).lower() in ("html", "table"):  # some programs call it .xls
-        raise FileRefused(f"{file.name} is a web page", advice="open it in Excel, and save it as .xlsx")
+        raise FileRefused(
+            worded("%(name)s is a web page", name=file.name), advice=worded("open it in Excel, and save it as .xlsx")
+        )
     found, data = TokenFile("XML", []), file.contents(xml_text.FILE_BYTES_MAX)
     found.found += tokens_in_container(
         data, key=mapping.key, password=mapping.password, defaults=mapping.defaults, warn=found.warnings.append
@@ -73,8 +76,10 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
     if not mapping.defaults.algorithm and (
         lines := [each.line for each in sha1 if len(each.secret) in SHA2_SECRET_BYTES]
     ):
-        what = "SHA1 is used, but secrets of this length are usually for SHA256 or SHA512"
-        found.warnings.append(f"{lines_in_words(lines)}: {what}; ask the vendor, and use --algorithm")
+        what = worded("SHA1 is used, but secrets of this length are usually for SHA256 or SHA512")
+        found.warnings.append(
+            labeled(lines_in_words(lines), worded("%(what)s; ask the vendor, and use --algorithm", what=what))
+        )
     return found
 
 
@@ -98,8 +103,8 @@ def tokens_in_container(
         raise FileRefused(what, advice=advice)
     if elements.found["KeyProperties"]:
         raise FileRefused(
-            "its keys share their settings in KeyProperties, as in a draft of PSKC, which is not supported",
-            advice="ask for PSKC as in RFC 6030, or for a CSV file with serial numbers, secrets and settings",
+            worded("its keys share their settings in KeyProperties, as in a draft of PSKC, which is not supported"),
+            advice=worded("ask for PSKC as in RFC 6030, or for a CSV file with serial numbers, secrets and settings"),
         )
     try:
         if b"<!--" in data or b"<?" in data:  # python-pskc parses with lxml, and would end a value at a comment
@@ -108,8 +113,8 @@ def tokens_in_container(
         _unlock(container, elements.found, key, password)
     except (PSKCError, SyntaxError, ValueError, TypeError, LookupError, OverflowError) as error:
         raise FileRefused(
-            f"this XML is not a valid PSKC key container ({type(error).__name__})",
-            advice="ask for PSKC (RFC 6030), or for a CSV file with serial numbers and secrets",
+            worded("this XML is not a valid PSKC key container (%(error)s)", error=type(error).__name__),
+            advice=worded("ask for PSKC (RFC 6030), or for a CSV file with serial numbers and secrets"),
         ) from None
     now = datetime.now(UTC)
     # The device's own PIN is stored like a key, but is not a token.
@@ -136,21 +141,24 @@ def _unlock(container: PSKC, elements: Counter[str], key: bytes | None, password
         return
     if "rsa" in str(encryption.algorithm).rpartition("#")[2]:
         raise FileRefused(
-            "the file is encrypted for a certificate, which is not supported",
-            advice="ask for a file with a password or a shared key",
+            worded("the file is encrypted for a certificate, which is not supported"),
+            advice=worded("ask for a file with a password or a shared key"),
         )
     if str(encryption.algorithm).endswith("-cbc") and elements["ValueMAC"] < elements["EncryptedValue"]:
         raise FileRefused(
-            "its encrypted values have no MAC (RFC 6030, section 6.1.1)",
-            advice="they may have been tampered with; ask for a file with MACs",
+            worded("its encrypted values have no MAC (RFC 6030, section 6.1.1)"),
+            advice=worded("they may have been tampered with; ask for a file with MACs"),
         )
     if key is not None and not (password and encryption.derivation.algorithm):
         encryption.key = key
     elif not password:
-        raise FileRefused("the file is encrypted", advice="give its password with --password, or its key with --key")
+        raise FileRefused(
+            worded("the file is encrypted"), advice="give its password with --password, or its key with --key"
+        )
     elif (encryption.derivation.pbkdf2_iterations or 0) * _blocks(encryption.derivation) > ITERATIONS_MAX:
         raise FileRefused(
-            f"its key needs more than {ITERATIONS_MAX:,} PBKDF2 iterations", advice="ask for a file with fewer"
+            worded("its key needs more than %(limit)s PBKDF2 iterations", limit=format(ITERATIONS_MAX, ",")),
+            advice=worded("ask for a file with fewer"),
         )
     else:
         encryption.derive_key(password)
@@ -165,18 +173,23 @@ def _forbidden(key: Key, now: datetime) -> str:
     """Return why the key's policy forbids its use (RFC 6030, sections 4.3.1 and 5), or ""."""
     policy = key.policy
     if policy.unknown_policy_elements:
-        return "it has conditions of use that are not supported"
+        return worded("it has conditions of use that are not supported")
     if policy.key_usage and "OTP" not in policy.key_usage:
-        return f"it may be used for {', '.join(policy.key_usage)} only, not for one-time codes"
+        return worded(
+            "it may be used for %(key_usage)s only, not for one-time codes", key_usage=", ".join(policy.key_usage)
+        )
     if policy.number_of_transactions is not None:
-        return f"it may be used {policy.number_of_transactions} times only, which Watchword cannot enforce"
+        return worded(
+            "it may be used %(number_of_transactions)s times only, which Watchword cannot enforce",
+            number_of_transactions=policy.number_of_transactions,
+        )
     if policy.pin_usage not in (None, "Local"):
-        return "its codes need the token's own PIN, which is not supported"
+        return worded("its codes need the token's own PIN, which is not supported")
     for start, expiry in ((policy.start_date, policy.expiry_date), (key.start_date, key.expiry_date)):
         if start is not None and now < _in_utc(start):
-            return f"the token is not valid until {start:%Y-%m-%d}"
+            return worded("the token is not valid until %(start)s", start=format(start, "%Y-%m-%d"))
         if expiry is not None and _in_utc(expiry) < now:
-            return f"the token expired on {expiry:%Y-%m-%d}"
+            return worded("the token expired on %(expiry)s", expiry=format(expiry, "%Y-%m-%d"))
     return ""
 
 
@@ -190,18 +203,20 @@ def _token(number: int, key: Key, defaults: TokenDefaults, now: datetime) -> Fou
     name, _, function = ("hotp" if name == "hmac-sha1" else name).partition("-")  # some write totp-sha256
     kind, algorithm = TYPES.get(name), algorithm_of(key.algorithm_suite or function or defaults.algorithm or "sha1")
     if kind is None or algorithm is None or (key.response_encoding or "DECIMAL").upper() != "DECIMAL":
-        return Problem(number, "the token is neither HOTP nor TOTP with decimal codes")
+        return Problem(number, worded("the token is neither HOTP nor TOTP with decimal codes"))
     if key.response_check:
-        return Problem(number, "its codes end with a check digit, which is not supported")
+        return Problem(number, worded("its codes end with a check digit, which is not supported"))
     if forbidden := _forbidden(key, now):
         return Problem(number, forbidden)
     try:
         secret, counter, interval = key.secret, key.counter, key.time_interval
         last_step, drift = key.time_offset or 0, key.time_drift or 0
     except (PSKCError, ValueError, TypeError, OverflowError):
-        return Problem(number, "its secret can't be decrypted: the password or key is wrong, or the file was changed")
+        return Problem(
+            number, worded("its secret can't be decrypted: the password or key is wrong, or the file was changed")
+        )
     if not secret:
-        return Problem(number, "the token has no secret")
+        return Problem(number, worded("the token has no secret"))
     digits = key.response_length or int(defaults.digits or 6)
     found = FoundToken(
         number,

@@ -37,6 +37,7 @@ from connectors.imports.tokens.model import (
     settings_of,
 )
 from connectors.imports.tokens.secrets import ENCODED, FORMS, form_of
+from connectors.messages import message_of, worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP, Algorithm, TokenType
 
 TOKENS_MAX: Final = 1_000_000
@@ -131,7 +132,7 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
         ):
             raise another_header(row.line)
         elif is_remark(row) if table.header_line else _is_comment(row, is_first=not has_tokens):
-            skipped.add(row.line, "skipped, since there is no token")
+            skipped.add(row.line, worded("skipped, since there is no token"))
             if row.line not in titles and not row.all_cells[0].startswith(yubico.LOG_START):
                 lost.add_title(row)
                 mentioned = mentioned_in(" ".join(row.all_cells))
@@ -149,9 +150,9 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
                     _check_mentions(token, row, {**section, **dict(_mentions_in(table, row))}, mapping.defaults)
                 found.append(replace(token, user="") if verdict else token)
             except ValueError as error:
-                found.append(Problem(row.line, str(error)))
+                found.append(Problem(row.line, message_of(error)))
     notes = [*table.notes(mapping.users_sheet), *unused.notes(), *skipped.texts(), *lost.notes()]
-    warnings = [f"{UNFINISHED}; check the last row"] if table.source.is_unfinished else []
+    warnings = [worded("%(what)s; check the last row", what=UNFINISHED)] if table.source.is_unfinished else []
     return TokenFile(table.description, found, notes, warnings, mapping_as_options(table))
 
 
@@ -228,18 +229,23 @@ class _TokenCells:
         for name in self._expected:
             is_known = cells.get(name) or (default_type if name == "type" else getattr(defaults, name))
             if not is_known and (name != "interval" or kind != TOKEN_TYPE_HOTP):
-                raise ValueError(f"its {name} is missing, unlike that of others; fill it in, or use --{name}")
+                raise ValueError(
+                    worded("its %(name)s is missing, unlike that of others; fill it in, or use --%(name)s", name=name)
+                )
         number, counter = cells.get("interval_or_event", ""), cells.get("counter", "")
         if kind is None and counter and not cells.get("interval"):
-            raise ValueError("it has a counter, but no type; use --type hotp or --type totp")
+            raise ValueError(worded("it has a counter, but no type; use --type hotp or --type totp"))
         if kind is None and number and (self._has_counters or not _is_usual_period(number)):
             raise ValueError(
-                "its number may be a counter or an interval; use --type hotp or --type totp, or add a header"
+                worded("its number may be a counter or an interval; use --type hotp or --type totp, or add a header")
             )
         if len(secret) >= LONG_SECRET_BYTES and not (cells.get("algorithm") or defaults.algorithm):
             raise ValueError(
-                f"its secret has {len(secret)} bytes, so it may be for SHA256 or SHA512, or encrypted; "
-                "ask the vendor, and use --algorithm"
+                worded(
+                    "its secret has %(count)s bytes, so it may be for SHA256 or SHA512, or encrypted; ask the vendor, "
+                    "and use --algorithm",
+                    count=len(secret),
+                )
             )
         is_timed = kind != TOKEN_TYPE_HOTP
         if not (is_timed or counter or number):
@@ -265,17 +271,27 @@ class _TokenCells:
         if secret := FORMS[self._form](cell):
             return secret
         if not cell:
-            raise ValueError("it has no secret")
+            raise ValueError(worded("it has no secret"))
         identifier("secret", cell)  # a spreadsheet treats a secret that has only digits as a number
         # The encoding is not guessed for a single row, since a secret with a typo may be valid in another one.
         other = next((form for form, decode in ENCODED.items() if len(decode(cell) or "") in USUAL_SECRET_BYTES), "")
-        advice = other and f"; if it is {other}, import with --partial, then again with --secrets {other}"
-        raise ValueError(f"its secret is not valid {'hexadecimal' if self._form == 'hex' else self._form}{advice}")
+        advice = other and worded(
+            "; if it is %(other)s, import with --partial, then again with --secrets %(other)s", other=other
+        )
+        raise ValueError(
+            worded(
+                "its secret is not valid %(form)s%(advice)s",
+                form="hexadecimal" if self._form == "hex" else self._form,
+                advice=advice,
+            )
+        )
 
     def _period(self, interval: str) -> int:
         before, self._last_period_s = self._last_period_s, integer("interval", interval) if interval else UNKNOWN
         if before > 0 and self._last_period_s == before + 1:
-            raise ValueError("its interval is one more than that above, as if a spreadsheet had filled a series")
+            raise ValueError(
+                worded("its interval is one more than that above, as if a spreadsheet had filled a series")
+            )
         return self._last_period_s
 
     def _in_our_units(self, cells: Mapping[str, str]) -> Mapping[str, str]:
@@ -292,7 +308,7 @@ class _TokenCells:
         if (counter := cells.get("counter")) and (heading := self._headings.get("counter")):
             is_hex = "hex" in heading or counter.startswith("0x")
             if not is_hex and _EIGHT_BYTES.fullmatch(counter) and "dec" not in heading:
-                raise ValueError("its counter may be hexadecimal; add (hex) or (decimal) to the heading")
+                raise ValueError(worded("its counter may be hexadecimal; add (hex) or (decimal) to the heading"))
             is_hex = is_hex and bool(re.fullmatch("(?:0x)?[0-9A-Fa-f]{1,16}", counter))
             number = int(counter, 16) if is_hex else integer("counter", counter)
             converted["counter"] = str(number + bool(_LAST_USED.search(heading)))  # a used code must not count again
@@ -305,7 +321,7 @@ def _last_use(cells: Mapping[str, str]) -> tuple[int | None, int]:
         return None, 0
     step, drift = cells["last_step"], cells.get("drift") or "0"
     if not (re.fullmatch("[0-9]{0,15}", step) and re.fullmatch("-?[0-9]{1,5}", drift)):
-        raise ValueError("last_step or drift is not a number")
+        raise ValueError(worded("last_step or drift is not a number"))
     return int(step) if step else None, int(drift)
 
 
@@ -326,13 +342,13 @@ def _type_and_algorithm(
     stated = mentioned_in(algorithm)
     found = type_of(kind) or type_of(stated.get("type", ""))
     if other := None if found else _NOT_OATH.search(f"{kind} {algorithm}".strip()):
-        raise ValueError(f"its type is {other[0].upper()}, not TOTP or HOTP; remove its row")
+        raise ValueError(worded("its type is %(type)s, not TOTP or HOTP; remove its row", type=other[0].upper()))
     found = found or type_of(default_type)
     if kind and found is None:
-        raise ValueError("its type is not TOTP or HOTP; remove its row or, if it is one of these, use --type")
+        raise ValueError(worded("its type is not TOTP or HOTP; remove its row or, if it is one of these, use --type"))
     name = stated.get("algorithm") or ("" if stated else algorithm) or mentioned_in(kind).get("algorithm")
     if (function := algorithm_of(name or default_algorithm or "sha1")) is None:
-        raise ValueError(f"its algorithm is not one of {', '.join(ALGORITHMS)}")
+        raise ValueError(worded("its algorithm is not one of %(algorithms)s", algorithms=", ".join(ALGORITHMS)))
     return found, function
 
 

@@ -13,6 +13,7 @@ from connectors.imports.errors import FileRefused
 from connectors.imports.tables.code_pages import USUAL
 from connectors.imports.tables.encodings import MARKS, utf_16_order
 from connectors.imports.tables.source import SourceFile
+from connectors.messages import worded
 
 FILE_BYTES_MAX: Final = 32 << 20
 DEPTH_MAX: Final = 32
@@ -40,7 +41,9 @@ class Elements:
         self.found[name.rpartition(":")[2]] += 1
         self._depth += 1
         if self._depth > DEPTH_MAX:
-            raise FileRefused("its XML is nested too deeply", advice="this is not a file of tokens; name another file")
+            raise FileRefused(
+                worded("its XML is nested too deeply"), advice=worded("this is not a file of tokens; name another file")
+            )
 
     def end(self, _name: str) -> None:
         self._depth -= 1
@@ -76,12 +79,13 @@ def _in_utf_8(data: bytes) -> bytes:
         start = _START.match(text)
         if start and "\0" not in text.rstrip("\0"):
             return ("\n" * start[0].count("\n") + text[start.end() :].rstrip("\0\x1a")).encode(errors="replace")
-    raise FileRefused("its XML has an unknown encoding", advice="save it as UTF-8")
+    raise FileRefused(worded("its XML has an unknown encoding"), advice=worded("save it as UTF-8"))
 
 
 def _no_document_type(*_: Any) -> None:
     raise FileRefused(
-        "its XML declares a document type, which key containers don't have", advice="ask its sender for another file"
+        worded("its XML declares a document type, which key containers don't have"),
+        advice=worded("ask its sender for another file"),
     )
 
 
@@ -97,13 +101,15 @@ def checked(data: bytes) -> tuple[bytes, Elements]:
     except expat.ExpatError as error:
         if error.code in _UNFINISHED:
             raise FileRefused(
-                "the file ends before its XML does",
-                advice="close the program that writes it, such as Yubico's, or ask for the file again",
+                worded("the file ends before its XML does"),
+                advice=worded("close the program that writes it, such as Yubico's, or ask for the file again"),
             ) from None
         if expat.errors.messages[error.code] == expat.errors.XML_ERROR_JUNK_AFTER_DOC_ELEMENT:
             raise FileRefused(
-                f"its XML has ended before line {error.lineno}",
-                advice="remove the rest or, if it has further tokens, save it as its own file",
+                worded("its XML has ended before line %(lineno)s", lineno=error.lineno),
+                advice=worded("remove the rest or, if it has further tokens, save it as its own file"),
             ) from None
-        raise FileRefused(f"line {error.lineno} is not valid XML", advice="ask for the file again") from None
+        raise FileRefused(
+            worded("line %(lineno)s is not valid XML", lineno=error.lineno), advice=worded("ask for the file again")
+        ) from None
     return data, elements
