@@ -47,8 +47,9 @@ class Attempt:
         return derived_id(purpose, self.request_id)
 
     def origin(self, purpose: str = "", *, password_checked: bool = False) -> dict[str, Any]:
-        """The arguments that every request to the cluster has. A further request for one packet needs a `purpose`.
+        """The arguments that every request to the cluster has.
 
+        If one packet leads to several requests, each needs its own `purpose`, which gives it a different request ID.
         A release that changes the contents of a request must change its purpose too. Otherwise the cluster refuses it
         if a server of the previous release has received the same packet.
         """
