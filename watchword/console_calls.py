@@ -1,14 +1,23 @@
 """The client's calls for the helpdesk's console, and for reports."""
 
+import asyncio
 import copy
-from collections.abc import Sequence
-from typing import Self
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any, Final, Self, TypeVar
 
+import grpc.aio
+
+from watchword import errors
 from watchword.access import AccessContext
+from watchword.calls import Stubs, newer_call
 from watchword.scopes import ScopeCalls
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 from watchword.verification import describe_client, text
+
+OTHER_NODE_S: Final = 1.0
+_Page = TypeVar("_Page", console.ListSignInsResponse, console.ListChangesResponse)
 
 
 class ConsoleCalls(ScopeCalls):
@@ -93,11 +102,38 @@ class ConsoleCalls(ScopeCalls):
             lambda stubs: stubs.console.ExplainPerson, console.ExplainPersonRequest(user_id=text("user_id", user_id))
         )
 
-    async def get_overview(self) -> console.GetOverviewResponse:
-        return await self._call(lambda stubs: stubs.console.GetOverview, console.GetOverviewRequest())
+    async def get_overview(self, *, since_ms: int = 0) -> console.GetOverviewResponse:
+        return await self._call(lambda stubs: stubs.console.GetOverview, console.GetOverviewRequest(since_ms=since_ms))
 
     async def list_sign_ins(self, request: console.ListSignInsRequest) -> console.ListSignInsResponse:
-        return await self._call(lambda stubs: stubs.console.ListSignIns, request)
+        """Return a page of sign-ins. If the node's trail has a gap there, a more complete node's page is returned."""
+        page = await self._call(lambda stubs: stubs.console.ListSignIns, request)
+        return await self._most_complete(page, lambda stubs: stubs.console.ListSignIns, request)
+
+    async def list_changes(self, request: console.ListChangesRequest) -> console.ListChangesResponse:
+        """Return a page of changes, from the same node as `list_sign_ins` would."""
+        with newer_call():
+            page = await self._call(lambda stubs: stubs.console.ListChanges, request)
+        return await self._most_complete(page, lambda stubs: stubs.console.ListChanges, request)
+
+    async def _most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: object) -> _Page:
+        """If a page has gaps, ask all nodes once, and return the page that lacks the least time."""
+        if not page.coverage.gaps:
+            return page
+
+        async def ask(endpoint: str, stubs: Stubs) -> _Page:
+            with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
+                call = method(stubs)(request, timeout=OTHER_NODE_S, metadata=self._metadata)
+                other: _Page = await call
+                self._incarnations.check(await call.trailing_metadata(), endpoint)
+                if other.HasField("coverage") and other.coverage.newest_index >= page.coverage.needed_index:
+                    return other
+            return page
+
+        pages = [page, *await asyncio.gather(*(ask(*each) for each in self._in_turn()))]
+        return min(
+            pages, key=lambda each: sum(abs((gap.until_ms or 2**63) - gap.since_ms) + 1 for gap in each.coverage.gaps)
+        )
 
     async def get_report(self, request: console.GetReportRequest) -> console.GetReportResponse:
         return await self._call(lambda stubs: stubs.console.GetReport, request)

@@ -221,7 +221,11 @@ class Node:
             self._consensus.journal, self._options.snapshots, prepared.opened.data_file.position.index
         )
         self._backups = backups_of(self._consensus, log)
-        self._trail = TrailReader(prepared.opened.directory / DIRECTORY, lambda: self._consensus.state)
+        self._trail = TrailReader(
+            prepared.opened.directory / DIRECTORY,
+            lambda: self._consensus.state,
+            is_current=lambda: self._views.is_ready() and not self._events.trouble,
+        )
         self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
         self._views.offsite = self._site.offsite_copy
         self._console = self._console_service()

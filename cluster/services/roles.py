@@ -334,6 +334,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ExplainPerson": allow(*READERS, console=True),
         "GetOverview": allow(*READERS, console=True),
         "ListSignIns": allow(*READERS, console=True),
+        "ListChanges": allow(*AUDIT, console=True),
         "GetReport": allow(*AUDIT, console=True),
         "SignIn": OpenConsoleByCode.ACCESS,
     },

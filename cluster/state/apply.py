@@ -266,7 +266,7 @@ class State:
         now_ms = self._advance(index, term, stamp_ms)
         results = [self._answer_group(issued_ms, group, now_ms) for issued_ms, group in groups]
         if self._counted:
-            tallies.add(self._store, self._counted, now_ms)
+            tallies.add(self._store, self._counted, now_ms, self._identity.command_version)
             self._counted.clear()
             self.signed_in_ms = now_ms
         running = digest.extend(before.running_digest, index, term, stamp_ms, group_payloads, _encode(results))
@@ -315,7 +315,7 @@ class State:
         challenge_ends.forget(self._store, now_ms)
         rate_limits.forget(self._store, now_ms)
         sessions.forget(self._store, now_ms)
-        tallies.forget(self._store, now_ms)
+        tallies.forget(self._store, now_ms, self._identity.command_version)
         former_users.forget(self._store, before.stamp_ms, now_ms, self._settings.former_names_days)
         return now_ms
 
@@ -380,7 +380,7 @@ class State:
             if self.changed_index <= self._position.index and _changes_data(transaction, result):
                 self.changed_index, self.changed_ms = self._position.index + 1, now_ms
             if self._identity.command_version >= tallies.SINCE:
-                tallies.count(self._counted, transaction, result.events)
+                tallies.count(self._counted, transaction, result.events, self._identity.command_version)
             self._store.commit(transaction.writes)
             if transaction.touches_unpacked:
                 self._refresh()
@@ -416,6 +416,7 @@ class State:
             raise  # a problem of this machine, so other nodes have a different result
         except Exception:  # noqa: BLE001 - a defect must give the same result on every node, and no change
             return RESULT_INTERNAL, None
+        result = staff_console.with_address(self, result, context)
         return event_details.with_address(result, command, context), transaction
 
     def _refresh(self) -> None:

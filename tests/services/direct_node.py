@@ -186,6 +186,9 @@ class DirectNode:
         older = None if last is None else EventPlace(last.index, last.number)
         return EventPage(earlier[:limit], older, self.events[-1].index if self.events else 0)
 
+    async def update_index(self) -> None:
+        """There is no index."""
+
     def proposals_and_sign_ins(self) -> tuple[StateGateway, SignIns]:
         proposals = StateGateway(self)
         return proposals, SignIns(proposals, self.hashes, self.random_bytes)

@@ -221,6 +221,7 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "ListSignIns",
         "ListSigned",
         "GetReport",
+        "ListChanges",
         *("GetRules", "ExplainRules", "ListForwarded", "GetWantedGroups", "ListMemberships", "ListApiKeys"),
         "ListJoinCodes",
         *("GetSite", "ListSecrets", "ListMachines", "Follow", "ListProblems", "ReportProblems"),

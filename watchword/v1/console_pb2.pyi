@@ -25,6 +25,7 @@ from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import administration_pb2 as _administration_pb2
 from watchword.v1 import authentication_pb2 as _authentication_pb2
 from watchword.v1 import browsers_pb2 as _browsers_pb2
+from watchword.v1 import events_pb2 as _events_pb2
 from watchword.v1 import groups_pb2 as _groups_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import builtins as _builtins
@@ -1005,12 +1006,19 @@ Global___ExplainPersonResponse: _TypeAlias = ExplainPersonResponse  # noqa: Y015
 class GetOverviewRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    SINCE_MS_FIELD_NUMBER: _builtins.int
+    since_ms: _builtins.int
+    """Unix time in milliseconds. If it is set, `period` sums up the hours that begin at or after it, and `hours` has only
+    the totals of each hour, for 35 days. Otherwise `hours` has the last two days in detail.
+    """
     def __init__(
         self,
+        *,
+        since_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["since_ms", b"since_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1027,11 +1035,15 @@ class GetOverviewResponse(_message.Message):
     NOW_MS_FIELD_NUMBER: _builtins.int
     FRAUD_REPORTS_FIELD_NUMBER: _builtins.int
     FRAUD_REPORT_COUNT_FIELD_NUMBER: _builtins.int
+    PERIOD_FIELD_NUMBER: _builtins.int
+    COUNTED_SINCE_MS_FIELD_NUMBER: _builtins.int
     people: _builtins.int
     """The total number of users, and the number in each state."""
     now_ms: _builtins.int
     """The responding node's clock: Unix time in milliseconds."""
     fraud_report_count: _builtins.int
+    counted_since_ms: _builtins.int
+    """There are no figures for the hours before this time, Unix time in milliseconds."""
     @_builtins.property
     def problems(self) -> _containers.RepeatedCompositeFieldContainer[Global___OverviewProblem]:
         """The most severe first."""
@@ -1046,6 +1058,10 @@ class GetOverviewResponse(_message.Message):
     def fraud_reports(self) -> _containers.RepeatedCompositeFieldContainer[Global___FraudReport]:
         """Up to 20 of the reports that staff have not reviewed yet, and the number of all of them."""
 
+    @_builtins.property
+    def period(self) -> Global___HourOfSignIns:
+        """The sign-ins since the request's since_ms, with up to 1,000 applications. Nodes before release 0.4.0 omit it."""
+
     def __init__(
         self,
         *,
@@ -1056,10 +1072,12 @@ class GetOverviewResponse(_message.Message):
         now_ms: _builtins.int = ...,
         fraud_reports: _abc.Iterable[Global___FraudReport] | None = ...,
         fraud_report_count: _builtins.int = ...,
+        period: Global___HourOfSignIns | None = ...,
+        counted_since_ms: _builtins.int = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["period", b"period"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["fraud_report_count", b"fraud_report_count", "fraud_reports", b"fraud_reports", "hours", b"hours", "now_ms", b"now_ms", "people", b"people", "problems", b"problems", "states", b"states"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["counted_since_ms", b"counted_since_ms", "fraud_report_count", b"fraud_report_count", "fraud_reports", b"fraud_reports", "hours", b"hours", "now_ms", b"now_ms", "people", b"people", "period", b"period", "problems", b"problems", "states", b"states"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1262,6 +1280,9 @@ class ListSignInsRequest(_message.Message):
     AFTER_INDEX_FIELD_NUMBER: _builtins.int
     SINCE_MS_FIELD_NUMBER: _builtins.int
     UNTIL_MS_FIELD_NUMBER: _builtins.int
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    APPLICATIONS_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     application: _builtins.str
     reason: _authentication_pb2.Reason.ValueType
@@ -1277,6 +1298,16 @@ class ListSignInsRequest(_message.Message):
     since_ms: _builtins.int
     """A period in Unix time in milliseconds; `until_ms` is exclusive. 0 means no limit."""
     until_ms: _builtins.int
+    address: _builtins.str
+    """Nodes before release 0.4.0 ignore the following filters. Their responses have no `coverage`.
+    The user's IP address.
+    """
+    method: _authentication_pb2.Proof.ValueType
+    """Only sign-ins that were accepted with this method; PROOF_UNSPECIFIED for those without a second factor."""
+    @_builtins.property
+    def applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Any of up to 16 applications, in any case."""
+
     def __init__(
         self,
         *,
@@ -1289,12 +1320,17 @@ class ListSignInsRequest(_message.Message):
         after_index: _builtins.int = ...,
         since_ms: _builtins.int = ...,
         until_ms: _builtins.int = ...,
+        address: _builtins.str = ...,
+        method: _authentication_pb2.Proof.ValueType | None = ...,
+        applications: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_method", b"_method", "method", b"method"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_index", b"after_index", "application", b"application", "decision", b"decision", "page_size", b"page_size", "page_token", b"page_token", "reason", b"reason", "since_ms", b"since_ms", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_method", b"_method", "address", b"address", "after_index", b"after_index", "application", b"application", "applications", b"applications", "decision", b"decision", "method", b"method", "page_size", b"page_size", "page_token", b"page_token", "reason", b"reason", "since_ms", b"since_ms", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
-    def WhichOneof(self, oneof_group: _Never) -> None: ...
+    _WhichOneofReturnType__method: _TypeAlias = _typing.Literal["method"]  # noqa: Y015
+    _WhichOneofArgType__method: _TypeAlias = _typing.Literal["_method", b"_method"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__method) -> _WhichOneofReturnType__method | None: ...
 
 Global___ListSignInsRequest: _TypeAlias = ListSignInsRequest  # noqa: Y015
 
@@ -1315,6 +1351,7 @@ class SignInRow(_message.Message):
     DISPLAY_NAME_FIELD_NUMBER: _builtins.int
     RULE_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
+    ADDRESS_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """Together with `number`, it identifies the sign-in."""
     number: _builtins.int
@@ -1333,6 +1370,8 @@ class SignInRow(_message.Message):
     rule: _builtins.str
     """The access rule that matched, and the revision of its list."""
     revision: _builtins.int
+    address: _builtins.str
+    """The user's IP address, as the front end reported it."""
     def __init__(
         self,
         *,
@@ -1349,10 +1388,11 @@ class SignInRow(_message.Message):
         display_name: _builtins.str = ...,
         rule: _builtins.str = ...,
         revision: _builtins.int = ...,
+        address: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "at_ms", b"at_ms", "client", b"client", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "client", b"client", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1365,26 +1405,174 @@ class ListSignInsResponse(_message.Message):
     SIGN_INS_FIELD_NUMBER: _builtins.int
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _builtins.int
     NEWEST_INDEX_FIELD_NUMBER: _builtins.int
+    COVERAGE_FIELD_NUMBER: _builtins.int
     next_page_token: _builtins.str
     """Empty if there are no older ones."""
     newest_index: _builtins.int
     """For after_index."""
     @_builtins.property
     def sign_ins(self) -> _containers.RepeatedCompositeFieldContainer[Global___SignInRow]: ...
+    @_builtins.property
+    def coverage(self) -> Global___TrailCoverage: ...
     def __init__(
         self,
         *,
         sign_ins: _abc.Iterable[Global___SignInRow] | None = ...,
         next_page_token: _builtins.str = ...,
         newest_index: _builtins.int = ...,
+        coverage: Global___TrailCoverage | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["coverage", b"coverage"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["newest_index", b"newest_index", "next_page_token", b"next_page_token", "sign_ins", b"sign_ins"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["coverage", b"coverage", "newest_index", b"newest_index", "next_page_token", b"next_page_token", "sign_ins", b"sign_ins"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ListSignInsResponse: _TypeAlias = ListSignInsResponse  # noqa: Y015
+
+@_typing.final
+class TrailCoverage(_message.Message):
+    """How complete a page from a node's audit trail is."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    GAPS_FIELD_NUMBER: _builtins.int
+    SEARCHED_SINCE_MS_FIELD_NUMBER: _builtins.int
+    NEWEST_INDEX_FIELD_NUMBER: _builtins.int
+    NEEDED_INDEX_FIELD_NUMBER: _builtins.int
+    searched_since_ms: _builtins.int
+    """If there is a next page: the time at which it continues. A page may be short or empty if the search took long."""
+    newest_index: _builtins.int
+    """The last log entry in the node's trail."""
+    needed_index: _builtins.int
+    """The log entry that another node's trail must have reached to replace this page."""
+    @_builtins.property
+    def gaps(self) -> _containers.RepeatedCompositeFieldContainer[Global___TrailGap]:
+        """The periods within this page for which the node may lack events, newest first. Another node may have them."""
+
+    def __init__(
+        self,
+        *,
+        gaps: _abc.Iterable[Global___TrailGap] | None = ...,
+        searched_since_ms: _builtins.int = ...,
+        newest_index: _builtins.int = ...,
+        needed_index: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["gaps", b"gaps", "needed_index", b"needed_index", "newest_index", b"newest_index", "searched_since_ms", b"searched_since_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___TrailCoverage: _TypeAlias = TrailCoverage  # noqa: Y015
+
+@_typing.final
+class TrailGap(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SINCE_MS_FIELD_NUMBER: _builtins.int
+    UNTIL_MS_FIELD_NUMBER: _builtins.int
+    since_ms: _builtins.int
+    """Unix time in milliseconds; 0 for an open end."""
+    until_ms: _builtins.int
+    def __init__(
+        self,
+        *,
+        since_ms: _builtins.int = ...,
+        until_ms: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["since_ms", b"since_ms", "until_ms", b"until_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___TrailGap: _TypeAlias = TrailGap  # noqa: Y015
+
+@_typing.final
+class ListChangesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    BY_FIELD_NUMBER: _builtins.int
+    RULE_FIELD_NUMBER: _builtins.int
+    KINDS_FIELD_NUMBER: _builtins.int
+    APPLICATIONS_FIELD_NUMBER: _builtins.int
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    SINCE_MS_FIELD_NUMBER: _builtins.int
+    UNTIL_MS_FIELD_NUMBER: _builtins.int
+    PAGE_SIZE_FIELD_NUMBER: _builtins.int
+    PAGE_TOKEN_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    """The affected user."""
+    by: _builtins.str
+    """Who made the change: the name of a staff member, a certificate or an API key."""
+    rule: _builtins.str
+    """The name of an access rule, in any case."""
+    address: _builtins.str
+    since_ms: _builtins.int
+    until_ms: _builtins.int
+    page_size: _builtins.int
+    page_token: _builtins.str
+    @_builtins.property
+    def kinds(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Up to 200 kinds of events. The default is all but sign-ins, their steps and routine background work."""
+
+    @_builtins.property
+    def applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The remaining fields are as in ListSignInsRequest."""
+
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        by: _builtins.str = ...,
+        rule: _builtins.str = ...,
+        kinds: _abc.Iterable[_builtins.str] | None = ...,
+        applications: _abc.Iterable[_builtins.str] | None = ...,
+        address: _builtins.str = ...,
+        since_ms: _builtins.int = ...,
+        until_ms: _builtins.int = ...,
+        page_size: _builtins.int = ...,
+        page_token: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "applications", b"applications", "by", b"by", "kinds", b"kinds", "page_size", b"page_size", "page_token", b"page_token", "rule", b"rule", "since_ms", b"since_ms", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListChangesRequest: _TypeAlias = ListChangesRequest  # noqa: Y015
+
+@_typing.final
+class ListChangesResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CHANGES_FIELD_NUMBER: _builtins.int
+    NEXT_PAGE_TOKEN_FIELD_NUMBER: _builtins.int
+    COVERAGE_FIELD_NUMBER: _builtins.int
+    next_page_token: _builtins.str
+    """Empty if there are no older ones."""
+    @_builtins.property
+    def changes(self) -> _containers.RepeatedCompositeFieldContainer[_events_pb2.AuditEvent]:
+        """Without `node` and `chain`."""
+
+    @_builtins.property
+    def coverage(self) -> Global___TrailCoverage: ...
+    def __init__(
+        self,
+        *,
+        changes: _abc.Iterable[_events_pb2.AuditEvent] | None = ...,
+        next_page_token: _builtins.str = ...,
+        coverage: Global___TrailCoverage | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["coverage", b"coverage"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["changes", b"changes", "coverage", b"coverage", "next_page_token", b"next_page_token"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ListChangesResponse: _TypeAlias = ListChangesResponse  # noqa: Y015
 
 @_typing.final
 class GetReportRequest(_message.Message):

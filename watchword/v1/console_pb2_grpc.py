@@ -80,6 +80,11 @@ class ConsoleStub:
                 request_serializer=watchword_dot_v1_dot_console__pb2.ListSignInsRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_console__pb2.ListSignInsResponse.FromString,
                 _registered_method=True)
+        self.ListChanges = channel.unary_unary(
+                '/watchword.v1.Console/ListChanges',
+                request_serializer=watchword_dot_v1_dot_console__pb2.ListChangesRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_console__pb2.ListChangesResponse.FromString,
+                _registered_method=True)
         self.GetReport = channel.unary_unary(
                 '/watchword.v1.Console/GetReport',
                 request_serializer=watchword_dot_v1_dot_console__pb2.GetReportRequest.SerializeToString,
@@ -143,7 +148,7 @@ class ConsoleServicer:
         raise NotImplementedError('Method not implemented!')
 
     def GetOverview(self, request, context):
-        """Returns what is wrong with the cluster and its connectors, and the sign-ins of the last two days by hour.
+        """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -151,6 +156,13 @@ class ConsoleServicer:
 
     def ListSignIns(self, request, context):
         """Returns the latest sign-ins of the responding node's audit trail, newest first.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ListChanges(self, request, context):
+        """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -210,6 +222,11 @@ def add_ConsoleServicer_to_server(servicer, server):
                     servicer.ListSignIns,
                     request_deserializer=watchword_dot_v1_dot_console__pb2.ListSignInsRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_console__pb2.ListSignInsResponse.SerializeToString,
+            ),
+            'ListChanges': grpc.unary_unary_rpc_method_handler(
+                    servicer.ListChanges,
+                    request_deserializer=watchword_dot_v1_dot_console__pb2.ListChangesRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_console__pb2.ListChangesResponse.SerializeToString,
             ),
             'GetReport': grpc.unary_unary_rpc_method_handler(
                     servicer.GetReport,
@@ -460,6 +477,33 @@ class Console:
             '/watchword.v1.Console/ListSignIns',
             watchword_dot_v1_dot_console__pb2.ListSignInsRequest.SerializeToString,
             watchword_dot_v1_dot_console__pb2.ListSignInsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ListChanges(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Console/ListChanges',
+            watchword_dot_v1_dot_console__pb2.ListChangesRequest.SerializeToString,
+            watchword_dot_v1_dot_console__pb2.ListChangesResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -66,9 +66,11 @@ class ConsoleStub:
     ExplainPerson: _grpc.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]
     """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]
-    """Returns what is wrong with the cluster and its connectors, and the sign-ins of the last two days by hour."""
+    """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
     ListSignIns: _grpc.UnaryUnaryMultiCallable[_console_pb2.ListSignInsRequest, _console_pb2.ListSignInsResponse]
     """Returns the latest sign-ins of the responding node's audit trail, newest first."""
+    ListChanges: _grpc.UnaryUnaryMultiCallable[_console_pb2.ListChangesRequest, _console_pb2.ListChangesResponse]
+    """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
     GetReport: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetReportRequest, _console_pb2.GetReportResponse]
     """Returns a page of a report. Only for operators and auditors."""
 
@@ -95,9 +97,11 @@ class ConsoleAsyncStub(ConsoleStub):
     ExplainPerson: _aio.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]  # type: ignore[assignment]
     """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _aio.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]  # type: ignore[assignment]
-    """Returns what is wrong with the cluster and its connectors, and the sign-ins of the last two days by hour."""
+    """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
     ListSignIns: _aio.UnaryUnaryMultiCallable[_console_pb2.ListSignInsRequest, _console_pb2.ListSignInsResponse]  # type: ignore[assignment]
     """Returns the latest sign-ins of the responding node's audit trail, newest first."""
+    ListChanges: _aio.UnaryUnaryMultiCallable[_console_pb2.ListChangesRequest, _console_pb2.ListChangesResponse]  # type: ignore[assignment]
+    """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
     GetReport: _aio.UnaryUnaryMultiCallable[_console_pb2.GetReportRequest, _console_pb2.GetReportResponse]  # type: ignore[assignment]
     """Returns a page of a report. Only for operators and auditors."""
 
@@ -169,7 +173,7 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.GetOverviewRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.GetOverviewResponse, _abc.Awaitable[_console_pb2.GetOverviewResponse]]:
-        """Returns what is wrong with the cluster and its connectors, and the sign-ins of the last two days by hour."""
+        """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
 
     @_abc_1.abstractmethod
     def ListSignIns(
@@ -178,6 +182,14 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ListSignInsResponse, _abc.Awaitable[_console_pb2.ListSignInsResponse]]:
         """Returns the latest sign-ins of the responding node's audit trail, newest first."""
+
+    @_abc_1.abstractmethod
+    def ListChanges(
+        self,
+        request: _console_pb2.ListChangesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_console_pb2.ListChangesResponse, _abc.Awaitable[_console_pb2.ListChangesResponse]]:
+        """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
 
     @_abc_1.abstractmethod
     def GetReport(

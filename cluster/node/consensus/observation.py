@@ -9,6 +9,7 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.configuration.options import EventOptions
 from cluster.node.consensus.proposer import Unavailable
 from cluster.node.events.addresses import key_for_writing
+from cluster.node.events.lines import methods_of
 from cluster.node.events.trail import DIRECTORY, Owner, Trail, TrailLimits
 from cluster.node.events.writer import EventWriter
 from cluster.node.instruments import Measures
@@ -49,7 +50,7 @@ class Observation:
             self.measures.commands_per_group.observe(len(group))
         events = [event for group in results for result in group for event in result.events]
         if events:
-            self.events.applied(index, stamp_ms, events, key_for_writing(state))
+            self.events.applied(index, stamp_ms, events, key_for_writing(state), methods_of(state, events))
             self.waiting_room.applied(events)
             for event in events:
                 if event.kind in CHALLENGES_OVER:

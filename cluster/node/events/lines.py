@@ -16,8 +16,10 @@ import msgspec
 
 from cluster.node.events.addresses import AddressKey
 from cluster.services.audit.event_source import EventRecord
+from cluster.state.apply import State
 from cluster.state.core.names import STAFF_USER
-from cluster.state.core.results import Event, Reason, decision_of
+from cluster.state.core.results import ACCEPTANCES, Event, Reason, decision_of
+from cluster.state.sign_in import tallies
 
 FORMAT: Final = 1
 CHAIN_BYTES: Final = 32
@@ -173,10 +175,12 @@ def lines_of(
     pseudonym: Callable[[str], str],
     prefix: str,
     key: AddressKey | None = None,
+    methods: Sequence[str] = (),
 ) -> list[Line]:
     """The events of one log entry as lines, equal on all nodes.
 
-    `prefix`: how this cluster's identities begin. Without `key`, source addresses are left out.
+    `prefix`: how this cluster's identities begin. Without `key`, source addresses are left out. `methods` are the
+    result of `methods_of`.
     """
     time = timestamp(stamp_ms)
     return [
@@ -197,10 +201,30 @@ def lines_of(
             changed=getattr(event, "changed", ()),
             rule=_without_name(getattr(event, "rule", ""), event.user_id),
             revision=getattr(event, "revision", 0),
+            method=methods[number - 1] if methods else "",
             sealed_address=key.seal(event.address, index, number, time) if key and event.address else b"",
         )
         for number, event in enumerate(events, 1)
     ]
+
+
+def methods_of(state: State, events: Sequence[Event]) -> Sequence[str]:
+    """Return the method of each event that is an accepted sign-in, since its device may be deleted later.
+
+    There are none while a node could be downgraded to a release that treats the field as damage.
+    """
+    if state.identity.command_version < tallies.MONTH_SINCE:
+        return ()
+    return [
+        tallies.method_of(state, each.kind, each.token_id).name
+        if each.kind in tallies.KINDS and each.reason in ACCEPTANCES
+        else ""
+        for each in events
+    ]
+
+
+def address_of(line: Line, key: AddressKey) -> str:
+    return key.open(line.sealed_address, line.index, line.number, line.time) if line.sealed_address else ""
 
 
 def _client(client: str, pseudonym: Callable[[str], str]) -> str:

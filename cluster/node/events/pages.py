@@ -1,161 +1,167 @@
 """Reads the audit trail backward, one page at a time: the latest events that match a filter, then older ones.
 
 A page ends when it is full or its time limit is reached, and says where the next one begins. That is a position in the
-log, the same on all nodes. Parts of a file that cannot contain a matching event are skipped without parsing their
-lines.
+log, the same on all nodes. Only the times of events steer the search: a note has the time of the node's clock, and a
+node that catches up writes older events after it.
 """
 
 from __future__ import annotations
 
-import os
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from cluster.node.events.lines import Line, Note, peek
-from cluster.node.events.trail import file_name, number_of
-from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Wanted
-from cluster.state.genesis import GENESIS_INDEX
+from cluster.node.events.addresses import AddressKey
+from cluster.node.events.blocks import Block, Summary, files_of, hashes_of, outlined
+from cluster.node.events.lines import WHOLE, Line, Note, address_of, peek
+from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, Wanted
 
-BLOCK_BYTES: Final = 128 * 1024
-PAUSE_S: Final = 0.001  # after each block that was searched, for the event loop
-CLOCK_MS: Final = 60_000  # a file's first line has the time of the node's clock, others that of the log
-_GAP: Final = b'"kind":"gap"'
+WORK_S: Final = 0.002
+PAUSE_S: Final = 0.0005  # after each WORK_S, for the event loop
+NEEDLES_MAX: Final = 8  # with more alternatives, parsing the lines is faster
 _text: Final = msgspec.json.Encoder().encode
 
 
-def read_page(
-    directory: Path,
-    wanted: Wanted,
-    before: EventPlace | None,
-    limit: int,
-    within_s: float,
-    monotonic: Callable[[], float] = time.monotonic,
-) -> EventPage:
-    """Up to `limit` events before a place, newest first."""
-    until_s, needles = monotonic() + within_s, _needles(wanted)
-    found: list[EventRecord] = []
-    newest = complete_ms = 0
-    for block in _blocks(directory, before, wanted):
-        first = _first(block)
-        if first is None:
-            continue
-        newest = newest or _last_index(block)
-        # A note comes after all events of its entry.
-        at = EventPlace(first.index, first.number) if first.of else EventPlace(first.index + 1, 0)
-        if (before is not None and at >= before) or (wanted.until_ms and first.at_ms >= wanted.until_ms + CLOCK_MS):
-            continue
-        complete_ms = complete_ms or _gap_ms(block)
-        if all(any(form in block for form in forms) for forms in needles):
-            for record in _fitting(block.split(b"\n"), needles, wanted, before):
-                found.append(record)
-                if len(found) == limit:
-                    return EventPage(found, EventPlace(record.index, record.number), newest, complete_ms)
-        if first.index <= wanted.after_index or first.at_ms < wanted.since_ms - CLOCK_MS:
-            break
-        if monotonic() >= until_s:
-            return EventPage(found, at, newest, complete_ms)
-        if first.kind == Note.BEGIN and first.index > GENESIS_INDEX:
-            complete_ms = complete_ms or (first.at_ms if first.file == first.oldest else 0)
-        time.sleep(PAUSE_S)
-    return EventPage(found, None, newest, complete_ms)
+class Search:
+    """Reads one page. `is_current`: whether the trail has the cluster's latest events."""
+
+    def __init__(
+        self,
+        directory: Path,
+        summaries: Mapping[Block, Summary],
+        key: AddressKey,
+        wanted: Wanted,
+        before: EventPlace | None,
+        *,
+        is_current: bool = True,
+    ) -> None:
+        self._directory = directory
+        self._summaries = summaries
+        self._key = key
+        self._wanted = wanted
+        self._before = before
+        self._hashes, self._needles = hashes_of(wanted), _needles(wanted)
+        self._gaps = _Gaps(is_current=is_current)
+        self._found: list[EventRecord] = []
+        self._newest = 0
+
+    def page(self, limit: int, within_s: float, monotonic: Callable[[], float] = time.monotonic) -> EventPage:
+        """Return up to `limit` events, newest first."""
+        began_s = paused_s = monotonic()
+        reached: Line | None = None
+        for block in self._blocks():
+            if reached and monotonic() >= began_s + within_s:
+                return self._up_to(reached)
+            if monotonic() >= paused_s + WORK_S:
+                time.sleep(PAUSE_S)
+                paused_s = monotonic()
+            summary, data = self._summary(block)
+            self._gaps.read(block.file, summary.outline)
+            self._newest = self._newest or max((line.index for line in summary.outline if line), default=0)
+            if (first := summary.first) is None or self._is_later(first):
+                continue
+            for record in self._matching(self._candidates(block, summary, data)):
+                self._found.append(record)
+                if len(self._found) == limit:
+                    return self._up_to(record)
+            if first.index <= self._wanted.after_index or first.at_ms < self._wanted.since_ms:
+                return self._up_to(None)
+            reached = first
+        self._gaps.end()
+        return self._up_to(None)
+
+    def _blocks(self) -> Iterator[Block]:
+        """Yield the blocks, newest first. If a file begins too late, only its beginning matters, for a gap."""
+        for blocks in files_of(self._directory):
+            first = self._summary(blocks[-1])[0].first if blocks and self._newest else None
+            yield from blocks[-1:] if first and self._is_later(first) else blocks
+
+    def _summary(self, block: Block) -> tuple[Summary, bytes]:
+        """Return a block's summary, and its contents if they had to be read."""
+        if (summary := self._summaries.get(block)) is not None:
+            return summary, b""
+        data = block.read(self._directory)
+        return outlined(data), data
+
+    def _is_later(self, event: EventRecord) -> bool:
+        is_on_earlier_page = self._before is not None and (event.index, event.number) >= self._before
+        return is_on_earlier_page or 0 < self._wanted.until_ms <= event.at_ms
+
+    def _candidates(self, block: Block, summary: Summary, data: bytes) -> Sequence[bytes]:
+        if not summary.hashes:
+            return list(filter(self._has_needles, data.split(b"\n"))) if self._has_needles(data) else ()
+        numbers = summary.candidates(self._hashes)
+        lines = block.read(self._directory).split(b"\n") if numbers else []
+        return [lines[number] for number in numbers if number < len(lines)]
+
+    def _has_needles(self, data: bytes) -> bool:
+        return all(any(form in data for form in forms) for forms in self._needles)
+
+    def _matching(self, lines: Sequence[bytes]) -> Iterator[EventRecord]:
+        for line in map(peek, reversed(lines)):
+            if line is not None and line.of and not self._is_later(line) and self._wanted.fits(line):
+                address = address_of(line, self._key)
+                if self._wanted.address in ("", address):
+                    yield msgspec.structs.replace(line, address=address)
+
+    def _up_to(self, last: EventRecord | None) -> EventPage:
+        """Return the page that ends with this event, or the last page."""
+        wanted, before = self._wanted, self._before
+        older = None if last is None else EventPlace(last.index, last.number)
+        missing = [
+            gap
+            for after, gap in self._gaps.found
+            if (older is None or after >= older)
+            and (before is None or after < before)
+            and gap.to_index > wanted.after_index
+            and not 0 < gap.until_ms < wanted.since_ms
+            and not 0 < wanted.until_ms <= gap.since_ms
+        ]
+        return EventPage(self._found, older, self._newest, missing, 0 if last is None else last.at_ms)
 
 
-def _first(block: bytes) -> Line | None:
-    """The first line that is not damaged. Most blocks need no other, and splitting them takes long."""
-    begin = 0
-    while (end := block.find(b"\n", begin)) >= 0:
-        if (line := peek(block[begin:end])) is not None:
-            return line
-        begin = end + 1
-    return None
+class _Gaps:
+    """Finds the periods that a trail lacks while it is read backward. `found` has each with the event before it."""
 
+    def __init__(self, *, is_current: bool) -> None:
+        self.found: list[tuple[EventPlace, Missing]] = []
+        self._following: Line | None = None  # the line that was read last
+        self._open: Missing | None = None  # its beginning has not been read yet
+        self._file = 0
+        if not is_current:
+            self._lacks()
 
-def _gap_ms(block: bytes) -> int:
-    """The time of the latest note that events are missing; 0 without one."""
-    if _GAP not in block:
-        return 0
-    notes = (peek(data) for data in reversed(block.split(b"\n")) if _GAP in data)
-    return next((note.at_ms for note in notes if note is not None and note.kind == Note.GAP), 0)
+    def read(self, file: int, outline: Sequence[Line | None]) -> None:
+        if file < self._file - 1:
+            self._lacks()
+        self._file = file
+        for line in reversed(outline):
+            self._following = line or self._following
+            if line is None or line.kind == Note.GAP or (line.kind == Note.BEGIN and line.why):
+                self._lacks()
+            elif line.of and self._open:
+                self.found.append((EventPlace(line.index, line.number), self._open._replace(since_ms=line.at_ms)))
+                self._open = None
 
+    def end(self) -> None:
+        """Note that there are no older files."""
+        if self._file != 1:
+            self._lacks()
+        if self._open:
+            self.found.append((EventPlace(0, 0), self._open))
 
-def _fitting(
-    lines: list[bytes], needles: list[tuple[bytes, ...]], wanted: Wanted, before: EventPlace | None
-) -> Iterator[EventRecord]:
-    for data in reversed(lines):
-        if not all(any(form in data for form in forms) for forms in needles):
-            continue
-        line = peek(data)
-        if line is None or not line.of or not wanted.fits(line):
-            continue
-        if before is None or EventPlace(line.index, line.number) < before:
-            yield line
-
-
-def _last_index(block: bytes) -> int:
-    read = (peek(data) for data in reversed(block.split(b"\n")))
-    return next((line.index for line in read if line is not None), 0)
+    def _lacks(self) -> None:
+        line = self._following
+        self._open = self._open or (Missing(0, line.at_ms, line.index) if line else Missing(0, 0, WHOLE))
 
 
 def _needles(wanted: Wanted) -> list[tuple[bytes, ...]]:
     """Return the byte strings that a matching line must contain: one alternative from each tuple."""
-    exact = {
-        "decision": wanted.decision,
-        "reason": wanted.reason,
-        "pseudonym": wanted.pseudonym,
-        "token_id": wanted.token_id,
-        "application": wanted.application,
-        "request_id": wanted.request_id,
-    }
-    found: list[tuple[bytes, ...]] = [
-        (b'"%s":%s' % (name.encode(), _text(value)),) for name, value in exact.items() if value
+    return [
+        tuple(b'"%s":%s' % (term.encode(), _text(value)) for value in values)
+        for term, values in wanted.terms.items()
+        if term in ("pseudonym", "decision", "reason", "kind") and len(values) <= NEEDLES_MAX
     ]
-    if wanted.kinds:
-        found.append(tuple(b'"kind":%s' % _text(kind) for kind in wanted.kinds))
-    return found
-
-
-def _blocks(directory: Path, before: EventPlace | None, wanted: Wanted) -> Iterator[bytes]:
-    """The trail as blocks of whole lines, from its end on. Files that can't have a matching event are left out."""
-    found = (number_of(name) for name in os.listdir(directory))
-    for number in sorted((number for number in found if number is not None), reverse=True):
-        try:
-            descriptor = os.open(directory / file_name(number), os.O_RDONLY | os.O_CLOEXEC)
-        except FileNotFoundError:
-            return  # it was the oldest file, and was removed
-        try:
-            begin = peek(os.pread(descriptor, 4_096, 0).split(b"\n", 1)[0])
-            if begin is not None and _begins_later(begin, before, wanted):
-                continue
-            yield from _of_file(descriptor)
-            if begin is None or begin.index < wanted.after_index or 0 < begin.at_ms < wanted.since_ms - CLOCK_MS:
-                return
-        finally:
-            os.close(descriptor)
-
-
-def _begins_later(begin: Line, before: EventPlace | None, wanted: Wanted) -> bool:
-    """Whether all events of a file come after those that are wanted."""
-    is_after = before is not None and begin.index >= before.entry
-    return is_after or (wanted.until_ms > 0 and begin.at_ms >= wanted.until_ms + CLOCK_MS)
-
-
-def _of_file(descriptor: int) -> Iterator[bytes]:
-    """Whole lines, the last ones first. An incomplete line at the end is left out."""
-    at, rest = os.fstat(descriptor).st_size, b""
-    is_end = True
-    while at > 0:
-        size = min(BLOCK_BYTES, at)
-        at -= size
-        data = os.pread(descriptor, size, at) + rest
-        if is_end:
-            data, is_end = data[: data.rfind(b"\n") + 1], False
-        cut = data.find(b"\n") + 1 if at > 0 else 0
-        if at > 0 and not cut:
-            rest = data  # a long line, which began earlier
-            continue
-        rest = data[:cut]
-        yield data[cut:]

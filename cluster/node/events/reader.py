@@ -12,6 +12,7 @@ import os
 import time
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, islice
 from pathlib import Path
@@ -20,8 +21,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.node.events.addresses import AddressKey, key_of
-from cluster.node.events.lines import Line, Note, chain_of, peek
-from cluster.node.events.pages import read_page
+from cluster.node.events.blocks import TrailIndex
+from cluster.node.events.lines import Line, Note, address_of, chain_of, peek
+from cluster.node.events.pages import Search
 from cluster.node.events.scan import raw_lines
 from cluster.node.events.trail import file_name, number_of
 from cluster.services.audit.event_source import (
@@ -40,6 +42,7 @@ from cluster.state.users.records import FORMER_USERS, USERS
 
 POLL_S: Final = 0.25
 PAUSE_S: Final = 0.001
+INDEX_PAUSE_S: Final = 0.004  # about as long as indexing a block takes
 PIECE_BYTES: Final = 128 * 1024  # a few milliseconds
 NAMES_A_SLICE: Final = 2_000
 NAMES_AGAIN_S: Final = 10.0
@@ -57,14 +60,24 @@ class _Cursor:
 
 
 class TrailReader:
-    """Implements `cluster.services.audit.event_source.EventSource`. `state()` is the current state."""
+    """Implements `cluster.services.audit.event_source.EventSource`. `state()` is the current state.
+
+    `is_current()` says whether the node receives the cluster's events and can write them.
+    """
 
     def __init__(
-        self, directory: Path, state: Callable[[], State], monotonic: Callable[[], float] = time.monotonic
+        self,
+        directory: Path,
+        state: Callable[[], State],
+        monotonic: Callable[[], float] = time.monotonic,
+        *,
+        is_current: Callable[[], bool] = lambda: True,
     ) -> None:
         self._directory = directory
         self._state = state
         self._monotonic = monotonic
+        self._is_current = is_current
+        self._index = TrailIndex(directory)
         self._closed = False
         self._readers = 0
         self._names: dict[bytes, bytes] = {}  # user names by pseudonym, kept while there are readers
@@ -101,7 +114,15 @@ class TrailReader:
                 self._names, self._named_at = {}, float("-inf")
 
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
-        return await asyncio.to_thread(read_page, self._directory, wanted, before, limit, within_s)
+        key = key_of(self._state())
+        search = Search(self._directory, self._index.summaries, key, wanted, before, is_current=self._is_current())
+        return await asyncio.to_thread(search.page, limit, within_s)
+
+    async def update_index(self) -> None:
+        work = self._index.refresh(key_of(self._state()))
+        with suppress(OSError):  # a search then reads these files itself, and reports the error
+            while await asyncio.to_thread(next, work, None):  # noqa: ASYNC110 - a pause for sign-ins
+                await asyncio.sleep(INDEX_PAUSE_S)
 
     # Names
 
@@ -232,18 +253,14 @@ def _record(data: bytes, wanted: Wanted, key: AddressKey) -> EventRecord | GapRe
         return None
     if line.kind == Note.GAP and not wanted.pseudonym and not wanted.kinds and line.index > wanted.after_index:
         return GapRecord(line.from_index, line.index)
-    if not line.of or not wanted.fits(line) or (wanted.address and wanted.address != _address(line, key)):
+    if not line.of or not wanted.fits(line) or (wanted.address and wanted.address != address_of(line, key)):
         return None
     return replace(line, chain=chain_of(data))
 
 
 def _opened(record: EventRecord | GapRecord, key: AddressKey) -> EventRecord | GapRecord:
     """The record with its source address. Only records that are returned are decrypted."""
-    return replace(record, address=_address(record, key)) if isinstance(record, Line) else record
-
-
-def _address(line: Line, key: AddressKey) -> str:
-    return key.open(line.sealed_address, line.index, line.number, line.time) if line.sealed_address else ""
+    return replace(record, address=address_of(record, key)) if isinstance(record, Line) else record
 
 
 def _is_before(begin: Line, since_ms: int) -> bool:

@@ -49,6 +49,7 @@ class _Entry:
     stamp_ms: int
     events: Sequence[Event]
     key: AddressKey | None
+    methods: Sequence[str]
 
     @property
     def count(self) -> int:
@@ -133,16 +134,23 @@ class EventWriter:
     def durable_index(self) -> int:
         return self._durable.entry
 
-    def applied(self, index: int, stamp_ms: int, events: Sequence[Event], key: AddressKey | None = None) -> None:
+    def applied(
+        self,
+        index: int,
+        stamp_ms: int,
+        events: Sequence[Event],
+        key: AddressKey | None = None,
+        methods: Sequence[str] = (),
+    ) -> None:
         """Take the events of one log entry. Call in the order of the log; entries that the trail has are skipped.
 
-        `key` seals their source addresses, which are left out without it.
+        `key` and `methods` are passed to `lines_of`.
 
         Raises:
             StorageFailed: the trail can't be written, and the queue is full. The node must stop.
         """
         if events and index >= self._from:
-            self._take(_Entry(index, stamp_ms, tuple(events), key))
+            self._take(_Entry(index, stamp_ms, tuple(events), key, methods))
             if self.waiting > self._waiting_max:
                 self._drain_queue()
 
@@ -254,8 +262,8 @@ class EventWriter:
 
         for item in batch:
             match item:
-                case _Entry(index, stamp_ms, events, key):
-                    made = lines_of(index, stamp_ms, events, self.pseudonym, self._prefix, key)
+                case _Entry(index, stamp_ms, events, key, methods):
+                    made = lines_of(index, stamp_ms, events, self.pseudonym, self._prefix, key, methods)
                     lines += [line for line in made if (line.index, line.number) > trail.place]
                 case _Position(index):
                     flush()

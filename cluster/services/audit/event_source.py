@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import NamedTuple, Protocol
+from functools import cached_property
+from operator import attrgetter
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -14,8 +16,8 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     """One event of the audit trail, which names users by pseudonyms. Fields that do not apply are empty.
 
     `time` is that of the event's log entry, in UTC. A log entry may cause several events: this is event `number` of
-    `of`. `changed` are names of fields. Only `EventSource.read` fills in `address` and `chain`, the chain value of the
-    event's line in this node's trail.
+    `of`. `changed` are names of fields. `method` is the name of an accepted sign-in's Proof, since command version 8.
+    Readers fill in `address`, and `EventSource.read` also `chain`, the chain value of the event's line.
     """
 
     index: int
@@ -34,6 +36,7 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     changed: tuple[str, ...] = ()
     rule: str = ""
     revision: int = 0
+    method: str = ""
     address: str = ""
     chain: str = ""
 
@@ -54,9 +57,27 @@ class GapRecord:
     to_index: int
 
 
-@dataclass(frozen=True, slots=True)
+def application_of(event: EventRecord) -> str:
+    """Return the application that a user signed in to, or that was changed."""
+    return event.subject if event.kind.startswith(("application_", "saml_key_")) else event.application
+
+
+# The values by which the console searches events, and which the node therefore indexes.
+TERMS: Final[Mapping[str, Callable[[EventRecord], str]]] = {
+    **{name: attrgetter(name) for name in ("pseudonym", "kind", "decision", "reason", "method")},
+    "caller": lambda event: event.client.partition("/")[2].partition("/")[0],
+    "application": lambda event: application_of(event).casefold(),
+    "rule": lambda event: event.rule.casefold(),
+}
+
+
+@dataclass(frozen=True)
 class Wanted:
-    """A filter for events. An event must match every field that is neither empty nor 0."""
+    """A filter for events. An event must match every field that is neither empty nor 0.
+
+    `applications` and `rule` match in any case. `callers` are names or pseudonyms without a prefix such as `client/`.
+    `method` also matches events that have none recorded.
+    """
 
     pseudonym: str = ""
     kinds: frozenset[str] = frozenset()
@@ -71,13 +92,29 @@ class Wanted:
     until_ms: int = 0
     after_index: int = 0
     address: str = ""
+    applications: frozenset[str] = frozenset()
+    callers: frozenset[str] = frozenset()
+    rule: str = ""
+    method: str = ""
+
+    @cached_property
+    def terms(self) -> Mapping[str, Collection[str]]:
+        """The allowed values of each of the TERMS that this filter limits, usually the most selective first."""
+        allowed: dict[str, Collection[str]] = {
+            "pseudonym": {self.pseudonym} - {""},
+            "rule": {self.rule.casefold()} - {""},
+            "caller": self.callers,
+            "reason": {self.reason} - {""},
+            "application": {each.casefold() for each in self.applications or {self.application} - {""}},
+            "method": {self.method, ""} if self.method else (),
+            "decision": {self.decision} - {""},
+            "kind": self.kinds,
+        }
+        return {term: values for term, values in allowed.items() if values}
 
     def fits(self, event: EventRecord) -> bool:
         """Whether the event matches, apart from `address`, which has to be decrypted first."""
         exact = (
-            (self.pseudonym, event.pseudonym),
-            (self.decision, event.decision),
-            (self.reason, event.reason),
             (self.token_id, event.token_id),
             (self.application, event.application),
             (self.request_id, event.request_id),
@@ -87,7 +124,7 @@ class Wanted:
             event.index > self.after_index
             and self.since_ms <= event.at_ms
             and (not self.until_ms or event.at_ms < self.until_ms)
-            and (not self.kinds or event.kind in self.kinds)
+            and all(TERMS[term](event) in values for term, values in self.terms.items())
             # A client that was revoked and added again has a number after its name: client/vpn/2.
             and (not self.client or f"{event.client}/".startswith(f"{self.client}/"))
             and all(not wanted or wanted == found for wanted, found in exact)
@@ -109,18 +146,27 @@ class EventPlace(NamedTuple):
     number: int
 
 
+class Missing(NamedTuple):
+    """A period for which a node's trail may lack events, up to log entry `to_index`. A time of 0 is an open end."""
+
+    since_ms: int
+    until_ms: int
+    to_index: int
+
+
 @dataclass(frozen=True, slots=True)
 class EventPage:
     """A page of events, newest first. `older` is where the next page begins, or None if there are no older events.
 
-    On the first page, `newest_index` is the last log entry in the trail. `complete_since_ms` is the time before which
-    events are missing, as far as the trail has been read; 0 if none are missing.
+    `newest_index` is the last log entry in the trail. `missing` has the gaps in this page's part of the trail, newest
+    first, and `older_ms` is the time at `older`.
     """
 
     events: Sequence[EventRecord]
     older: EventPlace | None
     newest_index: int = 0
-    complete_since_ms: int = 0
+    missing: Sequence[Missing] = ()
+    older_ms: int = 0
 
 
 class SourceClosed(Exception):
@@ -146,4 +192,8 @@ class EventSource(Protocol):
 class PagedEvents(Protocol):
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         """Return the latest matching events before a position. After `within_s`, return those found so far."""
+        ...
+
+    async def update_index(self) -> None:
+        """Index the events that are new, which makes searches faster."""
         ...

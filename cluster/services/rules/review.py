@@ -89,7 +89,7 @@ def reviewed(
         each.name for report in revisions.directories(state, now_ms).values() for each in report.groups if each.exists
     }
     known = {*OWN_APPLICATIONS, *applications}
-    for hour_ms in tallies.hours_kept(now_ms):
+    for hour_ms in tallies.hours_kept(now_ms, tallies.RECENT_HOURS):
         known.update(folded(each.application) for each in tallies.of_hour(state, hour_ms))
         yield
     found: list[RuleWarning] = []

@@ -20,7 +20,8 @@ from cluster.services.problems.listing import Listing
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.staff import groups
-from cluster.services.staff.console_reads import SIGN_INS, ConsoleReads
+from cluster.services.staff.console_reads import ConsoleReads
+from cluster.services.staff.history import SIGN_INS
 from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import fold, wanted
 from cluster.services.staff.user_view import explained

@@ -8,8 +8,8 @@ from typing import Any, Final, TypeAlias
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, PagedEvents, Wanted
-from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, client_shown, user_in
+from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, PagedEvents, Wanted
+from cluster.services.audit.events import client_shown, user_in
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
@@ -19,20 +19,17 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.problems.listing import Listing
 from cluster.services.rules import traits
-from cluster.services.staff import overview, reports
+from cluster.services.staff import history, overview, reports
 from cluster.services.staff.groups import GROUP_NAME_BYTES_MAX
 from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
 from cluster.services.views import group_messages
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.records import Role
-from cluster.state.sessions.records import Proof
-from cluster.state.sign_in.proofs import proof_of
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import FRAUD_REPORTS
-from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as messages
 from watchword.v1 import console_pb2_grpc
 
@@ -40,18 +37,14 @@ from watchword.v1 import console_pb2_grpc
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
 
-SIGN_INS: Final = frozenset({"verify", "exempted", "challenge_refused", "challenge_ended"})
-CANCELLED: Final = "CANCELLED"  # a code was entered instead, which has its own event
 KEPT_UP_S: Final = 10.0
 PAUSE_S: Final = 0.002  # after each slice of background work
 COUNTED_AGAIN_S: Final = 30.0
 COUNTED_WITHIN_S: Final = 1.0  # after this, the page is returned without the latest counts
 PAGE_S: Final = 2.0  # the time limit for reading the audit trail; the next page continues from there
+SEARCH_S: Final = 0.7  # the same for the lists of sign-ins and changes, whose pages say how far they got
 FOLLOW_S: Final = 20.0
 FOLLOW_AGAIN_S: Final = 0.5
-# The enum values of the names in the audit trail. Names that only newer nodes know are missing.
-_DECISIONS: Final = {name.removeprefix(DECISION_PREFIX): value for name, value in authentication.Decision.items()}
-_REASONS: Final = {name.removeprefix(REASON_PREFIX): value for name, value in authentication.Reason.items()}
 
 
 class ConsoleReads(console_pb2_grpc.ConsoleServicer):
@@ -70,13 +63,15 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         self._overview: tuple[float, messages.GetOverviewResponse] | None = None
 
     async def keep_up(self) -> None:
-        """Keep the index up to date while the cluster has a console, so that no search has to wait for it.
+        """Keep the indexes up to date while the cluster has a console, so that no search has to wait for them.
 
         The first run takes several seconds with 100,000 users, mostly in pauses.
         """
         while True:
             if has_console(self._gateway.state):
                 await asyncio.wait({self._begin_reading()})  # ignores errors: the next call retries
+                await in_slices(self._hours.refresh(self._gateway.state, self._wall_ms()), pause_s=self._pause_s)
+                await self._trail.update_index()
             await asyncio.sleep(KEPT_UP_S)
 
     def _begin_reading(self) -> asyncio.Task[None]:
@@ -160,8 +155,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         known = messages.GetOverviewResponse() if self._overview is None else self._overview[1]
         found = overview.problems((await in_slices(self._problems())).problems)
         now_ms = self._wall_ms()
-        hours = await in_slices(self._hours.refresh(state, now_ms))
-        answer = messages.GetOverviewResponse(problems=found, hours=hours, now_ms=now_ms)
+        answer = await in_slices(self._hours.figures(state, request.since_ms, now_ms))
+        answer.problems.extend(found)
         answer.fraud_reports.extend(overview.fraud_reports(state, now_ms))
         answer.fraud_report_count = state.count(FRAUD_REPORTS)
         answer.MergeFrom(known)
@@ -182,17 +177,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     # The audit trail
 
     async def ListSignIns(self, request: messages.ListSignInsRequest, context: Context) -> messages.ListSignInsResponse:
-        state = self._gateway.state
-        search = Wanted(
-            pseudonym=state.pseudonyms.of(fields.user_id(request.user_id)) if request.user_id else "",
-            kinds=SIGN_INS,
-            decision=choice("decision", authentication.Decision, request.decision, DECISION_PREFIX),
-            reason=choice("reason", authentication.Reason, request.reason, REASON_PREFIX),
-            application=fields.bounded("application", request.application, limits.EVENT_TEXT_BYTES_MAX),
-            since_ms=request.since_ms,
-            until_ms=request.until_ms,
-            after_index=request.after_index,
-        )
+        search = history.sign_ins_wanted(self._gateway.state, request)
         limit, before = _page_size(request.page_size, 100), _place(request.page_token)
         within_s = min(FOLLOW_S, budget_s(context.time_remaining)) if request.after_index else 0.0
         until = monotonic() + within_s
@@ -203,19 +188,33 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         names = await self._names(page.events)
         older = page.older if not request.after_index else None
         return messages.ListSignInsResponse(
-            sign_ins=await in_slices(_rows(self._gateway.state, page.events, names)),
+            sign_ins=await in_slices(history.sign_in_rows(self._gateway.state, page.events, names)),
             next_page_token=_token(older),
             newest_index=max(page.newest_index, request.after_index),
+            coverage=history.coverage(page),
         )
 
     async def _sign_ins(self, search: Wanted, before: EventPlace | None, limit: int) -> EventPage:
-        until, events, newest = monotonic() + PAGE_S, list[EventRecord](), 0
+        until, events, missing, newest = monotonic() + SEARCH_S, list[EventRecord](), list[Missing](), 0
         while True:
-            page = await self._trail.page(search, before, limit - len(events), max(0.0, until - monotonic()))
-            events += [event for event in page.events if event.reason not in ("", CANCELLED)]
+            page = await self._trail.page(search, before, limit, max(0.0, until - monotonic()))
+            events += await in_slices(history.sign_ins_among(self._gateway.state, page.events, search.method))
+            missing += page.missing
             before, newest = page.older, newest or page.newest_index
+            if len(events) > limit:
+                last = events[limit - 1]
+                return EventPage(events[:limit], EventPlace(last.index, last.number), newest, missing, last.at_ms)
             if before is None or len(events) == limit or monotonic() >= until:
-                return EventPage(events, before, newest)
+                return EventPage(events, before, newest, missing, page.older_ms)
+
+    async def ListChanges(self, request: messages.ListChangesRequest, context: Context) -> messages.ListChangesResponse:
+        search = history.changes_wanted(self._gateway.state, request)
+        page = await self._trail.page(search, _place(request.page_token), _page_size(request.page_size, 100), SEARCH_S)
+        return messages.ListChangesResponse(
+            changes=await in_slices(history.change_rows(page.events, await self._names(page.events))),
+            next_page_token=_token(page.older),
+            coverage=history.coverage(page),
+        )
 
     async def _names(self, events: Sequence[EventRecord]) -> dict[str, str]:
         """The names of users who exist, by pseudonym."""
@@ -259,7 +258,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             for event in found.events
         ]
         rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
-        return _report((*of_events.columns, "display_name"), rows, _token(found.older), found.complete_since_ms)
+        complete_since_ms = max((gap.until_ms or now_ms for gap in found.missing), default=0)
+        return _report((*of_events.columns, "display_name"), rows, _token(found.older), complete_since_ms)
 
 
 def has_console(state: State) -> bool:
@@ -281,34 +281,6 @@ def _report(
         next_page_token=token,
         complete_since_ms=complete_since_ms,
     )
-
-
-def _rows(
-    state: State, events: Sequence[EventRecord], names: dict[str, str]
-) -> Generator[None, None, list[messages.SignInRow]]:
-    rows = []
-    for event in events:
-        proof = proof_of(state, event.token_id) if event.decision == "ACCEPT" else Proof.NONE
-        user_id = names.get(event.pseudonym, "")
-        rows.append(
-            messages.SignInRow(
-                index=event.index,
-                number=event.number,
-                at_ms=event.at_ms,
-                user_id=user_id,
-                display_name=get_details(state, user_id).display_name,
-                decision=_DECISIONS.get(event.decision, authentication.DECISION_UNSPECIFIED),
-                reason=_REASONS.get(event.reason, authentication.REASON_UNSPECIFIED),
-                method=authentication.Proof.ValueType(proof),
-                application=event.application,
-                client=event.client,
-                token_id=event.token_id,
-                rule=event.rule,
-                revision=event.revision,
-            )
-        )
-        yield
-    return rows
 
 
 def _token(place: EventPlace | None) -> str:

@@ -1,9 +1,9 @@
-"""Builds the console's overview: problems of the cluster and its connectors, and the sign-ins of the last two days."""
+"""Builds the console's overview: problems of the cluster and its connectors, and the recent sign-ins."""
 
 from collections import Counter, defaultdict
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Mapping
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple, TypeAlias
 
 from cluster.state.apply import State
 from cluster.state.challenges.records import HOUR_MS
@@ -18,6 +18,7 @@ from watchword.v1.problems_pb2 import SEVERITY_CRITICAL, SEVERITY_NOTICE, SitePr
 
 FRAUD_REPORTS_MAX: Final = 20
 APPLICATIONS_MAX: Final = 20  # per hour
+PERIOD_APPLICATIONS_MAX: Final = 1_000
 
 
 def problems(found: Iterable[SiteProblem]) -> list[messages.OverviewProblem]:
@@ -55,34 +56,65 @@ def fraud_reports(state: State, now_ms: int) -> list[messages.FraudReport]:
     return sorted(found, key=lambda each: -each.at_ms)
 
 
+_Key: TypeAlias = tuple[int, int, str]  # a reason, a method and an application
+
+
+class _Hour(NamedTuple):
+    accepted: int
+    rejected: int
+    counts: Mapping[_Key, int]
+
+
 class Hours:
     """Counts the sign-ins of each recent hour. A past hour no longer changes, so it is counted only once."""
 
     def __init__(self) -> None:
-        self._past: dict[int, messages.HourOfSignIns] = {}
+        self._past: dict[int, _Hour] = {}
+        self._keys: dict[_Key, _Key] = {}  # the hours share equal keys, to save memory
 
-    def refresh(self, state: State, now_ms: int) -> Generator[None, None, list[messages.HourOfSignIns]]:
-        """Return the hours that had sign-ins, oldest first."""
-        known, self._past, found = self._past, {}, []
-        for hour_ms in tallies.hours_kept(max(now_ms, state.position.stamp_ms)):
-            hour = known.get(hour_ms) or _hour(hour_ms, list(tallies.of_hour(state, hour_ms)))
-            if hour_ms + HOUR_MS <= state.position.stamp_ms:
-                self._past[hour_ms] = hour
-            if hour.accepted or hour.rejected:
-                found.append(hour)
+    def refresh(self, state: State, now_ms: int) -> Generator[None, None, dict[int, _Hour]]:
+        """Return the counts by hour, oldest first."""
+        found, stamp_ms = {}, state.position.stamp_ms
+        for hour_ms in tallies.hours_kept(max(now_ms, stamp_ms)):
+            found[hour_ms] = self._past.get(hour_ms) or self._counted(state, hour_ms)
             yield
+        self._past = {hour_ms: hour for hour_ms, hour in found.items() if hour_ms + HOUR_MS <= stamp_ms}
+        if len(self._keys) > tallies.TALLIES_MAX:
+            self._keys = {}
         return found
 
+    def _counted(self, state: State, hour_ms: int) -> _Hour:
+        counts = {(each.reason, each.proof, each.application): each.number for each in tallies.of_hour(state, hour_ms)}
+        accepted = sum(number for (reason, _, _), number in counts.items() if reason in ACCEPTANCES)
+        shared = {self._keys.setdefault(key, key): number for key, number in counts.items()}
+        return _Hour(accepted, sum(counts.values()) - accepted, shared)
 
-def _hour(hour_ms: int, counts: list[tallies.Tally]) -> messages.HourOfSignIns:
+    def figures(self, state: State, since_ms: int, now_ms: int) -> Generator[None, None, messages.GetOverviewResponse]:
+        """Return the overview's figures of sign-ins, as GetOverviewRequest describes them."""
+        hours = list((yield from self.refresh(state, now_ms)).items())
+        answer = messages.GetOverviewResponse(now_ms=now_ms, counted_since_ms=tallies.counted_since_ms(state, now_ms))
+        total = Counter[_Key]()
+        for hour_ms, hour in hours if since_ms else hours[-tallies.RECENT_HOURS :]:
+            if hour.counts and since_ms:
+                answer.hours.add(hour_ms=hour_ms, accepted=hour.accepted, rejected=hour.rejected)
+                total.update(hour.counts if hour_ms >= since_ms else {})
+            elif hour.counts:
+                answer.hours.append(_in_detail(hour_ms, hour.counts, APPLICATIONS_MAX))
+            yield
+        if since_ms:
+            answer.period.CopyFrom(_in_detail(since_ms, total, PERIOD_APPLICATIONS_MAX))
+        return answer
+
+
+def _in_detail(hour_ms: int, counts: Mapping[_Key, int], applications_max: int) -> messages.HourOfSignIns:
     reasons, proofs = Counter[int](), Counter[int]()
     applications: dict[str, list[int]] = defaultdict(lambda: [0, 0])
-    for each in counts:
-        accepted = each.reason in ACCEPTANCES
-        (proofs if accepted else reasons)[each.proof if accepted else each.reason] += each.number
-        applications[each.application][accepted] += each.number
+    for (reason, proof, application), number in counts.items():
+        accepted = reason in ACCEPTANCES
+        (proofs if accepted else reasons)[proof if accepted else reason] += number
+        applications[application][accepted] += number
     ordered = sorted(applications, key=lambda name: (not name, -sum(applications[name]), name))
-    shown, others = ordered[:APPLICATIONS_MAX], ordered[APPLICATIONS_MAX:]
+    shown, others = ordered[:applications_max], ordered[applications_max:]
     rest = [sum(applications[name][place] for name in others) for place in (0, 1)]
     named = [(name, applications[name]) for name in shown] + ([("", rest)] if any(rest) else [])
     return messages.HourOfSignIns(

@@ -113,7 +113,7 @@ class ChangeEvent(Event, frozen=True):
 
 
 class RuleEvent(ChangeEvent, frozen=True):
-    """An event of a sign-in that an access rule has matched, with the rule's name and the revision of its list."""
+    """An event of a sign-in that an access rule has matched, or of a rule's change. `revision` is that of its list."""
 
     rule: str = ""
     revision: int = 0
@@ -216,6 +216,9 @@ EVENT_KINDS: Final = (
     "kit_verified",
     "rules_changed",
     "rules_waiting",
+    "rule_added",
+    "rule_changed",
+    "rule_removed",
     "rule_reported",
     "forwarded",
     "site_changed",

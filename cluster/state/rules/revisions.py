@@ -17,7 +17,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules import enforcement, memberships, named_users
+from cluster.state.rules import differences, enforcement, memberships, named_users
 from cluster.state.rules.commands import PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import NO_RULES, RuleIndex, decide
 from cluster.state.rules.records import (
@@ -136,14 +136,16 @@ def replace_rules(transaction: Transaction, command: ReplaceRules, context: Cont
     waits = not command.at_once and bool(awaited_groups(transaction, index, context.now_ms))
     if not waits and shuts_out_operators(transaction, index, context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
+    events = [context.change("rules_waiting" if waits else "rules_changed", str(stored.revision))]
+    if context.command_version >= EXTENDED_SINCE:
+        before = _rules.decode(contents.content_of(transaction, latest(transaction).rules)) if command.replaces else ()
+        events += differences.events_of(before, index.rules, stored.revision, context)
     kept.before_rules_change(transaction, latest(transaction), context)
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, WAITING if waits else ACTIVE, stored)
     named_users.tidy(transaction)
     contents.tidy(transaction, command.file + command.rules, context)
-    return context.changed(
-        "rules_waiting" if waits else "rules_changed", str(stored.revision), command.ANSWER.encode(stored.revision)
-    )
+    return Result(Code.OK, value=command.ANSWER.encode(stored.revision), events=tuple(events))
 
 
 @handles(ReportGroups)

@@ -61,6 +61,7 @@ class Session(Record, frozen=True):
     self_enrolled: bool = False  # its user is in SELF_ENROLLED
     added_with: Proofs = ()  # of the device that opened it: see `tokens.provenance`
     announced: bool = False  # of a link: the user was notified of its first method, which covers the whole enrollment
+    address: str = ""  # in the console: the IP address from which it was opened
 
 
 class Link(Record, frozen=True):
@@ -89,7 +90,7 @@ class OwnAccess(Record, frozen=True):
 
 
 SESSIONS: Final = Table(
-    "sessions", Session, later_fields=6, in_order=True
+    "sessions", Session, later_fields=7, in_order=True
 )  # in portals and the console, by `expiring.key_of`
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`

@@ -11,21 +11,24 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from cluster.state.challenges.records import HOUR_MS
 from cluster.state.core.context import Reads
-from cluster.state.core.results import ACCEPTANCES, Event, Reason
+from cluster.state.core.results import ACCEPTANCES, BYPASS, Event, Reason
 from cluster.state.core.store import Store, Table, Transaction
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.sign_in.records import TALLIES
 
 SINCE: Final = 6  # the command version
-HOURS_KEPT: Final = 48
+MONTH_SINCE: Final = 8  # the command version that keeps a month, and counts exemptions as sign-ins without a method
+HOURS_KEPT: Final = 35 * 24
 # Above this number of records, further applications of the hour are counted together, without a name.
-TALLIES_MAX: Final = 20_000
+TALLIES_MAX: Final = 200_000
+RECENT_HOURS: Final = 48  # these two are the limits before MONTH_SINCE
+RECENT_TALLIES_MAX: Final = 20_000
 FORGOTTEN_MAX: Final = 64  # with each log entry
 _HOUR_BYTES: Final = 4
 # A code that was typed instead ends a call as CANCELLED, and is counted itself.
 _UNCOUNTED: Final = frozenset({Reason.NONE, Reason.CANCELLED})
-_KINDS: Final = frozenset({"verify", "exempted", "challenge_refused", "challenge_ended"})
+KINDS: Final = frozenset({"verify", "exempted", "challenge_refused", "challenge_ended"})
 
 
 Counted: TypeAlias = Counter[tuple[Reason, Proof, str]]  # by reason, proof and application
@@ -45,32 +48,50 @@ class InOrder(Reads, Protocol):
     def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]: ...
 
 
-def count(counted: Counted, reads: Reads, events: Sequence[Event]) -> None:
+def method_of(reads: Reads, kind: str, token_id: str) -> Proof:
+    """Return the method of an accepted sign-in. An exemption has none, unless it is a bypass."""
+    return Proof.NONE if kind == "exempted" and token_id != BYPASS else proof_of(reads, token_id)
+
+
+def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
     """Count the sign-ins among the events of one command."""
     for event in events:
-        if event.kind in _KINDS and event.reason not in _UNCOUNTED and event.user_id:
-            proof = proof_of(reads, event.token_id) if event.reason in ACCEPTANCES else Proof.NONE
+        if event.kind in KINDS and event.reason not in _UNCOUNTED and (event.user_id or version >= MONTH_SINCE):
+            if event.reason not in ACCEPTANCES:
+                proof = Proof.NONE
+            elif version >= MONTH_SINCE:
+                proof = method_of(reads, event.kind, event.token_id)
+            else:
+                proof = proof_of(reads, event.token_id)
             counted[event.reason, proof, event.application] += 1
 
 
-def add(store: Store, counted: Counted, now_ms: int) -> None:
+def add(store: Store, counted: Counted, now_ms: int, version: int = MONTH_SINCE) -> None:
     """Add the counts of a log entry to the records."""
     transaction = Transaction(store)
+    most = TALLIES_MAX if version >= MONTH_SINCE else RECENT_TALLIES_MAX
     for (reason, proof, application), number in counted.items():
         head = (now_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big") + bytes((reason, proof))
         key = head + application.encode()
         before = transaction.read(TALLIES, key)
-        if before is None and transaction.count(TALLIES) >= TALLIES_MAX:
+        if before is None and transaction.count(TALLIES) >= most:
             key = head
             before = transaction.read(TALLIES, key)
         transaction.write(TALLIES, key, (before or 0) + number)
     store.commit(transaction.writes)
 
 
-def hours_kept(now_ms: int) -> range:
-    """The beginnings of the last HOURS_KEPT hours, oldest first."""
+def counted_since_ms(reads: InOrder, now_ms: int) -> int:
+    """Return the time from which an hour without a record had no sign-ins. An older release may have dropped others."""
+    recent_ms = hours_kept(now_ms, RECENT_HOURS)[0]
+    oldest = next(reads.keys_from(TALLIES, b""), None)
+    return recent_ms if oldest is None else min(recent_ms, int.from_bytes(oldest[:_HOUR_BYTES], "big") * HOUR_MS)
+
+
+def hours_kept(now_ms: int, hours: int = HOURS_KEPT) -> range:
+    """The beginnings of the last hours, oldest first."""
     present = now_ms // HOUR_MS * HOUR_MS
-    return range(present - (HOURS_KEPT - 1) * HOUR_MS, present + 1, HOUR_MS)
+    return range(present - (hours - 1) * HOUR_MS, present + 1, HOUR_MS)
 
 
 def of_hour(reads: InOrder, hour_ms: int) -> Iterator[Tally]:
@@ -82,9 +103,10 @@ def of_hour(reads: InOrder, hour_ms: int) -> Iterator[Tally]:
         yield Tally(hour_ms, Reason(reason), Proof(proof), application, reads.read(TALLIES, key) or 0)
 
 
-def forget(store: Store, now_ms: int) -> None:
+def forget(store: Store, now_ms: int, version: int) -> None:
     """Delete the counts of former hours, up to FORGOTTEN_MAX at a time. Called with each log entry."""
-    oldest = (now_ms // HOUR_MS - HOURS_KEPT).to_bytes(_HOUR_BYTES, "big")
+    hours = HOURS_KEPT if version >= MONTH_SINCE else RECENT_HOURS
+    oldest = (now_ms // HOUR_MS - hours).to_bytes(_HOUR_BYTES, "big")
     order = store.ordered(TALLIES)
     if order and order[0] < oldest:
         store.commit({(TALLIES.name, key): None for key in order[:FORGOTTEN_MAX] if key < oldest})

@@ -53,6 +53,7 @@ from cluster.state.users.records import USERS
 from factors.lockout import is_locked
 from factors.passcode import LETTERED
 
+ADDRESS_SINCE: Final = 8  # the command version from which a session keeps its IP address
 _NOT_SO: Final = Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
 PROOFS: Final = frozenset({Proof.CODE, Proof.PASSKEY})
 
@@ -105,6 +106,9 @@ def _opened(transaction: Transaction, user_id: str, result: Result, context: Con
         return replace(result, reason=Reason.LOCKED, value="")  # passkey verification ignores lockouts
     proof = proof_of(transaction, result.token_id)
     session, event = sessions.begin(transaction, user_id, proof, context, confirmed=confirmed, in_console=True)
+    if context.command_version >= ADDRESS_SINCE and (opened := transaction.read(SESSIONS, session)):
+        address = next((each.address for each in result.events if each.address), "")
+        transaction.write(SESSIONS, session, replace(opened, address=address))
     return replace(result, value=OpenConsoleByCode.ANSWER.encode(session), events=(*result.events, event))
 
 
@@ -187,6 +191,20 @@ def _confirmed(reads: Reads, user_id: str, now_ms: int) -> Iterator[Session]:
         session = reads.read(SESSIONS, each)
         if session is not None and session.confirmed and _is_open(session, now_ms):
             yield session
+
+
+def with_address(reads: Reads, result: Result, context: Context) -> Result:
+    """Add the IP address from which a staff member signed in to the events of that user's change.
+
+    The log names only the user, so the address is left out while sessions from several addresses are open.
+    """
+    if context.person is None:
+        return result
+    addresses = {each.address for each in _confirmed(reads, context.person, context.now_ms)}
+    if len(addresses) != 1:
+        return result
+    (address,) = addresses
+    return replace(result, events=tuple(replace(each, address=each.address or address) for each in result.events))
 
 
 # Limits

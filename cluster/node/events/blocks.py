@@ -1,0 +1,131 @@
+"""Divides the audit trail's files into blocks, and keeps an index of the newest ones in memory.
+
+The index has a 16-bit hash of each line's search terms, so a search reads only the lines that may match. It only saves
+time: a block without an entry is read and searched. It is never stored, because it is derived from users' IP addresses.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from cluster.node.events.addresses import AddressKey
+from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, address_of, peek
+from cluster.node.events.trail import file_name, number_of
+from cluster.services.audit.event_source import TERMS, Wanted
+
+BLOCK_BYTES: Final = 128 * 1024
+INDEXED_MAX: Final = 8_192  # blocks: 1 GiB of files, which is about 2.5 million events
+
+
+class Block(NamedTuple):
+    """The lines of a file that begin within BLOCK_BYTES from `offset`. They end before `reach`."""
+
+    file: int
+    inode: int
+    offset: int
+    reach: int
+
+    def read(self, directory: Path) -> bytes:
+        """Return the complete lines, or none if the file has been removed."""
+        try:
+            with (directory / file_name(self.file)).open("rb") as file:
+                if self.offset:
+                    file.seek(self.offset - 1)
+                    file.readline(BLOCK_BYTES + LINE_BYTES_MAX)
+                begin = file.tell()
+                data = file.read(max(0, self.offset + BLOCK_BYTES - begin))
+                if data and not data.endswith(b"\n"):
+                    data += file.readline(LINE_BYTES_MAX)
+        except FileNotFoundError:
+            return b""
+        return data[: data.rfind(b"\n", 0, self.reach - begin) + 1]
+
+
+def files_of(directory: Path) -> Iterator[list[Block]]:
+    """Yield the blocks of each file, beginning with the newest file and its last block."""
+    found = (number_of(name) for name in os.listdir(directory))
+    for number in sorted((number for number in found if number is not None), reverse=True):
+        try:
+            file = os.stat(directory / file_name(number))
+        except FileNotFoundError:
+            return  # it was the oldest file, and was removed
+        yield [
+            Block(number, file.st_ino, offset, min(file.st_size, offset + BLOCK_BYTES + LINE_BYTES_MAX))
+            for offset in reversed(range(0, file.st_size, BLOCK_BYTES))
+        ]
+
+
+class Summary(NamedTuple):
+    """What a search needs to know about a block without reading it.
+
+    `outline` has its notes, its damaged lines (as None), and the first and last event of each run between them.
+    `hashes` has one character per line for each search term, or is empty if the block is not indexed.
+    """
+
+    outline: Sequence[Line | None]
+    hashes: Mapping[str, str]
+
+    @property
+    def first(self) -> Line | None:
+        """The first event."""
+        return next((line for line in self.outline if line and line.of), None)
+
+    def candidates(self, wanted: Mapping[str, frozenset[str]]) -> Sequence[int]:
+        """Return the numbers of the lines that have one of the wanted hashes for each term."""
+        if not all(any(map(self.hashes[term].__contains__, allowed)) for term, allowed in wanted.items()):
+            return ()
+        numbers: Sequence[int] = range(len(self.hashes["kind"]))
+        for term, allowed in wanted.items():
+            column = self.hashes[term]
+            numbers = [number for number in numbers if column[number] in allowed]
+        return numbers
+
+
+def hashes_of(wanted: Wanted) -> dict[str, frozenset[str]]:
+    terms = {"address": {wanted.address}, **wanted.terms} if wanted.address else wanted.terms
+    return {term: frozenset(_hashed(values)) for term, values in terms.items()}
+
+
+def _hashed(values: Iterable[str]) -> str:
+    return "".join([chr(hash(value) & 0xFFFF) for value in values])
+
+
+def outlined(data: bytes) -> Summary:
+    """Summarize a block that is not indexed. If both of its ends are events and it notes no gap, they are enough."""
+    ends = [peek(data[: data.find(b"\n")]), peek(data[data.rfind(b"\n", 0, -1) + 1 : -1])]
+    if all(line and line.of for line in ends) and b'"kind":"%s"' % Note.GAP.encode() not in data:
+        return Summary(ends, {})
+    return Summary(_outline([peek(each) for each in data.split(b"\n")[:-1]]), {})
+
+
+def _indexed(data: bytes, key: AddressKey) -> Summary:
+    lines = [peek(each) for each in data.split(b"\n")[:-1]]
+    readable = [line or Line(0, "", "") for line in lines]
+    hashes = {term: _hashed(map(value_of, readable)) for term, value_of in TERMS.items()}
+    return Summary(_outline(lines), {**hashes, "address": _hashed(address_of(line, key) for line in readable)})
+
+
+def _outline(lines: Sequence[Line | None]) -> list[Line | None]:
+    is_event = [False, *(bool(line and line.of) for line in lines), False]
+    return [line for number, line in enumerate(lines) if not all(is_event[number : number + 3])]
+
+
+class TrailIndex:
+    """The summaries of the newest blocks. One thread at a time may refresh them while others search."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self.summaries: dict[Block, Summary] = {}
+
+    def refresh(self, key: AddressKey) -> Iterator[Block]:
+        """Index the blocks that are new or have grown, newest first, and yield each of them."""
+        blocks = list(islice((block for file in files_of(self._directory) for block in file), INDEXED_MAX))
+        self.summaries = {block: self.summaries[block] for block in blocks if block in self.summaries}
+        for block in blocks:
+            if block not in self.summaries:
+                self.summaries[block] = _indexed(block.read(self._directory), key)
+                yield block
