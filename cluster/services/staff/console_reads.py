@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
 from time import monotonic
 from typing import Any, Final, TypeAlias
 
@@ -39,8 +40,7 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 KEPT_UP_S: Final = 10.0
 PAUSE_S: Final = 0.002  # after each slice of background work
-COUNTED_AGAIN_S: Final = 30.0
-COUNTED_WITHIN_S: Final = 1.0  # after this, the page is returned without the latest counts
+COUNTED_WITHIN_S: Final = 1.0  # after this, the page is returned without the counts of users
 PAGE_S: Final = 2.0  # the time limit for reading the audit trail; the next page continues from there
 SEARCH_S: Final = 0.7  # the same for the lists of sign-ins and changes, whose pages say how far they got
 FOLLOW_S: Final = 20.0
@@ -59,8 +59,6 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         self._hours = overview.Hours()
         self._refreshing: asyncio.Task[None] | None = None
         self._waiting = 0  # calls that wait for the index
-        self._counting: asyncio.Task[None] | None = None
-        self._overview: tuple[float, messages.GetOverviewResponse] | None = None
 
     async def keep_up(self) -> None:
         """Keep the indexes up to date while the cluster has a console, so that no search has to wait for them.
@@ -142,17 +140,12 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         return users
 
     async def GetOverview(self, request: messages.GetOverviewRequest, context: Context) -> messages.GetOverviewResponse:
-        """Return the overview. User counts are refreshed in the background after COUNTED_AGAIN_S.
-
-        The first response after a node starts may lack them, since counting takes seconds.
-        """
-        if self._overview is None or monotonic() >= self._overview[0] + COUNTED_AGAIN_S:
-            if self._counting is None or self._counting.done():
-                self._counting = asyncio.ensure_future(self._count())
-            if self._overview is None:
-                await asyncio.wait({self._counting}, timeout=COUNTED_WITHIN_S)
+        """Return the overview. Just after a node starts, it may lack the counts of users, which take seconds."""
+        known = messages.GetOverviewResponse()
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._refresh(), COUNTED_WITHIN_S)
+            known = await self._count()
         state = self._gateway.state
-        known = messages.GetOverviewResponse() if self._overview is None else self._overview[1]
         found = overview.problems((await in_slices(self._problems())).problems)
         now_ms = self._wall_ms()
         answer = await in_slices(self._hours.figures(state, request.since_ms, now_ms))
@@ -162,9 +155,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         answer.MergeFrom(known)
         return answer
 
-    async def _count(self) -> None:
+    async def _count(self) -> messages.GetOverviewResponse:
         """Count users in each state."""
-        await self._refresh()
         state = self._gateway.state
         counts = await in_slices(self._index.count(state, self._wall_ms()))
         states = [
@@ -172,7 +164,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             for each in STATES
             if counts[each] or each != NO_PIN  # irrelevant if PINs are not required
         ]
-        self._overview = monotonic(), messages.GetOverviewResponse(people=user_reads.user_count(state), states=states)
+        return messages.GetOverviewResponse(people=user_reads.user_count(state), states=states)
 
     # The audit trail
 
