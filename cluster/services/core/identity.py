@@ -4,6 +4,7 @@ TLS has verified the certificate by then. The caller's roles are not in the cert
 """
 
 from collections.abc import Iterable, Mapping
+from functools import lru_cache
 from typing import Final
 
 from cluster.services.errors import CallError, ErrorKind
@@ -21,7 +22,12 @@ def certificate_identity(auth_context: Mapping[str, Iterable[bytes]], cluster_id
     uris = [uri for uri in auth_context.get("peer_uri", ()) if uri.startswith(SCHEME)]
     if len(uris) != 1:
         raise CallError(ErrorKind.NO_IDENTITY, "must name exactly one watchword:// identity")
-    identity = parse_identity(uris[0].decode("ascii", errors="replace"))
+    return _identity_in(uris[0], cluster_id)
+
+
+@lru_cache(maxsize=1_024)
+def _identity_in(uri: bytes, cluster_id: str) -> CertificateIdentity:
+    identity = parse_identity(uri.decode("ascii", errors="replace"))
     if identity is None:
         raise CallError(ErrorKind.NO_IDENTITY, "names a malformed identity")
     if identity.cluster_id != cluster_id:
