@@ -2,6 +2,8 @@
 
 import re
 import unicodedata
+from collections import Counter
+from collections.abc import Iterable, Mapping
 
 from frontends.console.pages import Staff
 from watchword import errors
@@ -15,6 +17,22 @@ async def names_of(staff: Staff) -> dict[str, str]:
         if error.reason != "CLUSTER_VERSION":
             raise
         return {}
+
+
+async def labels_of(staff: Staff, listed: Iterable[str] = ()) -> dict[str, str]:
+    """The text that stands for each ID in rules and their forms: the display name, if it can mean nothing else.
+
+    `listed` are the applications that a rule names. Outside of the site, a program may have any name.
+    """
+    names = {"portal": "portal", "console": "console"} | await names_of(staff)
+    every = {each.lower(): each for each in listed} | names
+    uses = Counter(text for key, name in every.items() for text in {key.casefold(), name.strip().casefold()})
+    return {key: name if uses[name.casefold()] == 1 and name.isprintable() else key for key, name in names.items()}
+
+
+def id_of(text: str, labels: Mapping[str, str]) -> str:
+    """The ID for which a label stands. Any other text stays as it is."""
+    return next((key for key, label in labels.items() if label.casefold() == text.casefold()), text)
 
 
 def id_for(display_name: str) -> str:

@@ -10,7 +10,7 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from connectors.typed_values import typed_search
-from frontends.console.application_names import names_of
+from frontends.console.application_names import labels_of
 from frontends.console.groups import LOCAL, source_label
 from frontends.console.pages import Console, Staff
 from frontends.console.visit import Visit
@@ -45,9 +45,8 @@ async def _users(staff: Staff, text: str) -> Choices:
 
 
 async def _applications(staff: Staff, text: str) -> Choices:
-    names = {"portal": "", "console": "", **await names_of(staff)}
-    found = (each for each in sorted(names.items()) if text.casefold() in " ".join(each).casefold())
-    return [(key, "" if name == key else name) for key, name in found]
+    found = (each for each in sorted((await labels_of(staff)).items()) if text.casefold() in " ".join(each).casefold())
+    return [(label, "" if label == key else key) for key, label in found]
 
 
 KINDS: Final[Mapping[str, Callable[[Staff, str], Awaitable[Choices]]]] = {

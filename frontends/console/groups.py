@@ -9,6 +9,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import rule_texts
+from frontends.console.application_names import labels_of
 from frontends.console.pages import Console, Staff, address, signed_in
 from frontends.console.rules import WORDS
 from frontends.console.user_list import USERS, list_values, request_of
@@ -73,6 +74,7 @@ class GroupPages:
             namesakes=[each for each in named if each.source != source],
             rules=[(number, each) for number, each in enumerate(rules, 1) if rule_texts.names_group(each, name)],
             words=WORDS,
+            labels=await labels_of(staff),
             source_label=source_label,
             unenrolled=address(USERS, group=group.name, source=source, state=PERSON_STATE_NO_FACTOR),
             following=address(GROUP, name=name, source=source, page=token) if token else "",

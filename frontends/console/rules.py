@@ -10,6 +10,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import rule_texts
+from frontends.console.application_names import id_of, labels_of
 from frontends.console.pages import Console, Staff, number_in, signed_in, with_passkey
 from frontends.console.rule_texts import Edit, Rule
 from frontends.web.forms import form_of
@@ -88,15 +89,17 @@ class RulePages:
     @signed_in
     async def console_rules(self, _: Request, staff: Staff) -> Response:
         found, rules = await _present(staff)
-        return self.console.page("rules", staff, found=found, rules=rules, words=WORDS)
+        return self.console.page("rules", staff, found=found, rules=rules, words=WORDS, labels=await labels_of(staff))
 
     @signed_in
     async def console_rules_explained(self, request: Request, staff: Staff) -> Response:
         asked = {name: request.query_params.get(name, "").strip() for name in ("user", "application", "address")}
-        found = None
+        found, labels = None, await labels_of(staff)
+        application = id_of(asked["application"], labels)
+        asked["application"] = labels.get(application, application)
         if asked["user"] and asked["application"]:
             try:
-                found = await staff.client.explain_rules(*asked.values())
+                found = await staff.client.explain_rules(asked["user"], application, asked["address"])
             except errors.InvalidArgument:
                 staff = staff.noting("check_input")
         return self.console.page(
@@ -116,7 +119,11 @@ class RulePages:
         index = _index(request.query_params.get("rule", ""), len(rules))
         edit = Edit(found.revision, index, len(rules) if index is None else index)
         new = {"groups": request.query_params.getlist("group")}
-        return self._form(staff, new if index is None else rules[index], edit, len(rules))
+        rule = new if index is None else rules[index]
+        labels = await labels_of(staff, listed := rule.get("applications", []))
+        return self._form(
+            staff, {**rule, "applications": [labels.get(each, each) for each in listed]}, edit, len(rules)
+        )
 
     def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "") -> Response:
         positions = count + (edit.removed is None)
@@ -129,14 +136,18 @@ class RulePages:
         form, (found, rules) = await form_of(request), await _present(staff)
         if number_in(form, "revision") != found.revision:
             return self._outdated(staff)
-        rule, removed = rule_texts.rule_of(form, tuple(METHODS)), _index(form.get("rule", ""), len(rules))
+        removed = _index(form.get("rule", ""), len(rules))
         position = _index(form.get("position", ""), len(rules) + 1)
+        labels = await labels_of(staff, () if removed is None else rules[removed].get("applications", ()))
+        typed = [each.strip() for each in form.get("applications", "").splitlines()]
+        ids = "\n".join(id_of(each, labels) for each in typed)
+        rule = rule_texts.rule_of(form | {"applications": ids}, tuple(METHODS))
         added = "" if "remove" in form else rule_texts.text_of([rule])
         edit = Edit(found.revision, removed, len(rules) if position is None else position, added)
         try:
             return await self._preview(staff, found, rules, edit)
         except errors.InvalidArgument as error:
-            return self._form(staff.noting("not_saved"), rule, edit, len(rules), str(error))
+            return self._form(staff.noting("not_saved"), {**rule, "applications": typed}, edit, len(rules), str(error))
 
     @signed_in
     @with_passkey
@@ -151,19 +162,21 @@ class RulePages:
     @with_passkey
     async def console_limit_form(self, request: Request, staff: Staff) -> Response:
         application = request.query_params.get("application", "")
-        return self.console.page("rules-limit", staff, application=application, groups="", error="")
+        label = (await labels_of(staff)).get(application, application)
+        return self.console.page("rules-limit", staff, application=application, label=label, groups="", error="")
 
     @signed_in
     async def console_limit_previewed(self, request: Request, staff: Staff) -> Response:
         """Limit an application to groups, with two rules at the end: one admits their members, one denies the rest."""
         form, (found, rules) = await form_of(request), await _present(staff)
         application, groups = form.get("application", ""), rule_texts.rule_of(form, ())["groups"]
-        values: dict[str, Any] = {"application": application, "groups": form.get("groups", "")}
+        label = (await labels_of(staff)).get(application, application)
+        values: dict[str, Any] = {"application": application, "label": label, "groups": form.get("groups", "")}
         if not groups or not application:  # an empty condition would hold for everyone
             return self.console.page("rules-limit", staff.noting("check_input"), **values, error="")
         added = [
-            {"name": translated(MEMBERS) % values, "applications": [application], "groups": groups},
-            {"name": translated(OTHERS) % values, "applications": [application], "action": "deny"},
+            {"name": translated(MEMBERS) % {"application": label}, "applications": [application], "groups": groups},
+            {"name": translated(OTHERS) % {"application": label}, "applications": [application], "action": "deny"},
         ]
         earlier = [each["name"] for each in rules if rule_texts.may_admit(each, application)]
         try:
@@ -188,6 +201,7 @@ class RulePages:
             removed=before[edit.removed]["name"] if edit.removed is not None and not count else "",
             earlier=earlier,
             checked=checked,
+            labels=await labels_of(staff),
             sealed=self.console.site.forms.seal(SEALED, edit, VALID_S),
             words=WORDS,
         )

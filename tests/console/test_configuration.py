@@ -165,3 +165,19 @@ async def test_every_setting_is_explained_on_the_page_of_its_group(desk):
     pages = {group: text_of(await desk.get(f"/settings?group={group.name.lower()}")) for group in Group}
     for name, each in DECLARATIONS.items():
         assert [group for group, page in pages.items() if HINTS[name] in page] == [each.group]
+
+
+async def test_rules_show_the_typed_name_and_store_the_id(desk):
+    async def saved(path, applications):
+        preview = await desk.send(
+            await desk.get(path), "/rules/edit", name=path, applications=applications, action="deny"
+        )
+        assert "Applications: Wiki, Team" in text_of(await desk.send(preview, "/rules/save"))
+        return parsed((await desk.operator.get_rules()).file)["rules"][-1]["applications"]
+
+    await add(desk, "oidc", name="Wiki, Team", peers=URL)
+    assert await saved("/rules/edit", "wiki, team\nOther") == ["wiki-team", "Other"]
+    assert ">Wiki, Team\nOther</textarea>" in (await desk.get("/rules/edit?rule=1")).text
+    assert "Access is denied." in (await desk.get("/rules/explain?user=anna&application=Wiki, Team")).text
+    await add(desk, "plugin", name="Other", id="pcs", peers="10.0.0.1")
+    assert await saved("/rules/edit?rule=1", "Wiki, Team\nOther") == ["wiki-team", "Other"], "the rule was changed"

@@ -61,8 +61,8 @@ class Office:
 
     def link_to(self, page: Page, address: str) -> str:
         """The setup link in an email to this address."""
-        page.goto(f"{self.url}/mailbox")
         link = page.get_by_role("article").filter(has_text=address).locator('a[href*="/enrol"]').first
+        wait_for(lambda: page.goto(f"{self.url}/mailbox") and link.count(), "the email")
         return self.url + re.sub("^https://[^/]+", "", link.get_attribute("href") or "")
 
 

@@ -224,10 +224,10 @@ def test_every_method_that_changes_something_has_a_request_id() -> None:
         "ListChanges",
         *("GetRules", "ExplainRules", "ListForwarded", "GetWantedGroups", "ListMemberships", "ListApiKeys"),
         "ListJoinCodes",
+        *("CheckServiceAccount", "ListApplications"),
         *("GetSite", "ListSecrets", "ListMachines", "Follow", "ListProblems", "ReportProblems"),
     }
     without = {method for method, request in every_rpc() if "request_id" not in request.DESCRIPTOR.fields_by_name}
-    reads |= {"CheckServiceAccount", "ListApplications"}
     assert {method.rpartition("/")[2] for method in without} == {*reads, "VerifyStream", "Stream"}, (
         "a stream has one in each of its requests"
     )
