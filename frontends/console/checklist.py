@@ -79,6 +79,7 @@ class Checklist:
         steps = steps_of(Facts(status, site, None if overview is None else overview.problems, enrollment))
         check_ms = number_in(request.query_params, "test")
         is_recent = self.console.site.now_s() < check_ms / 1000 + TEST_S
+        is_awaited = site is not None and is_testing(site, check_ms)
         return self.console.page(
             "checklist",
             staff,
@@ -87,7 +88,8 @@ class Checklist:
             states=STATES,
             completed=sum(each.state is State.DONE for each in steps.values()),
             is_finished=is_finished(steps),
-            is_testing=is_recent and site is not None and is_testing(site, check_ms),
+            is_testing=is_recent and is_awaited,
+            was_tested=site is not None and check_ms > site.changed_ms and not is_awaited,
             enrollment=enrollment,
             unenrolled=address(USERS, state=console.PERSON_STATE_NO_FACTOR),
             shown=problems.shown,

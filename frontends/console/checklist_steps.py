@@ -99,8 +99,8 @@ TOPICS: Final = {
     ),
     "alerts": Topic(
         said("Alerts"),
-        said("The [alerts] table of the site file says who is notified of problems."),
-        "watchword site edit",
+        said("Administrators are notified of problems by email or webhook."),
+        "watchword setup mail",
         ("alerts",),
     ),
     "directory": Topic(
@@ -150,10 +150,11 @@ def _topics_of(problem: OverviewProblem) -> list[str]:
 def _step(name: str, facts: Facts) -> Step:
     step = _progress(name, facts)
     problems = [each for each in facts.problems or () if not each.notice and name in _topics_of(each)]
-    if step.state is State.TO_DO and name != "machines" and not step.is_optional:
-        return step  # its problems only say that it has not been done
+    if step.state is State.TO_DO and name in ("backups", "kit"):
+        return step._replace(problems=problems)  # a new site has these warnings, although nothing has failed
     if problems or any(each.connection.state == "failed" for each in step.results):
-        return step._replace(state=State.PROBLEM, note="", is_optional=False, problems=problems)
+        command = "" if name == "kit" else step.command  # each problem of the kit names its own
+        return step._replace(state=State.PROBLEM, note="", command=command, is_optional=False, problems=problems)
     return step
 
 

@@ -7,6 +7,7 @@ from cluster.state.users.commands import DeleteUser, PutUser, SetMembership
 from cluster.state.users.group_methods import groups_of
 from cluster.state.users.reads import get_details
 from tests.state.test_access import SCOPED, Company, reloaded
+from tools.failover.revocations import revocations
 
 
 def groups(company, user_id):
@@ -46,6 +47,15 @@ def test_a_local_membership_gives_nothing_that_is_tied_to_a_directorys_group():
     assert claims.membership(company.state, SourcedGroup.of("local:Berlin"), "outside") is Membership.YES
     company.ok(SetMembership("outside", "Board", True))
     assert company.unlocks("outside") == "protected_user"
+
+
+def test_a_failover_lists_a_removal_that_it_has_lost(monkeypatch):
+    company = Company()
+    company.ok(SetMembership("inside", "VPN", True))
+    new = reloaded(company.state)
+    company.ok(SetMembership("inside", "VPN", False))
+    monkeypatch.setattr("tools.failover.revocations.parted_ms", lambda *_: new.position.stamp_ms)
+    assert [each.kind for each in revocations(company.state, new, new.position.stamp_ms)] == ["group_left"]
 
 
 def test_wrong_names_and_too_many_groups_are_refused():

@@ -20,6 +20,7 @@ __all__ = ["start"]  # the fixture
 # Values of required parameters, by "COMMAND PARAMETER" or by the placeholder in the help. A choice takes its first one.
 VALUES = {
     "USER": "{user}",
+    "USER...": "{user}",
     "TOKEN_ID": "{token}",
     "TEXT": "ticket-17",
     "NAME": "{user}",
@@ -88,6 +89,8 @@ REFUSALS = {
     "directory approve": "no run waits",
     "directory status": "has never run",
     "export open": "was sealed under",
+    "group remove": "not in this local group",
+    "group show": "there is no such group",
     "lease release": "there is no lease",
     "node accept-clock": "no node reports",
     "node join": "no token was given",
