@@ -255,7 +255,7 @@ def looks_at_the_other_pages(office: Office, page: Page) -> None:
 
 
 def test_an_administrator_brands_the_pages_and_imports_tokens(office: Office) -> None:
-    page = as_administrator(office, "ida")
+    page = as_administrator(office, "brandon")
     wordmark = office.page()
     wordmark.set_content('<b style="font: bold 64px serif; color: #7a1f5c">Nordlicht</b>')
     logo = {"name": "logo.png", "mimeType": "image/png", "buffer": wordmark.locator("b").screenshot()}
@@ -278,7 +278,7 @@ def test_an_administrator_brands_the_pages_and_imports_tokens(office: Office) ->
     wordmark.goto(office.url)
     assert wordmark.get_by_role("img", name="Nordlicht").evaluate("logo => logo.naturalWidth")
     assert "Nordlicht" not in wordmark.locator("header").inner_text()
-    assert "issuer=Nordlicht" in office.call("add_token", "ida", TOKEN_TYPE_TOTP).uri
+    assert "issuer=Nordlicht" in office.call("add_token", "brandon", TOKEN_TYPE_TOTP).uri
     page.goto(f"{office.url}/console/tokens")
     go_on(page, "Import tokens")
     seen(page, "token-import")
