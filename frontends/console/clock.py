@@ -5,7 +5,7 @@ A script of the first page stores the browser's time zone in a cookie. Without s
 
 import re
 from dataclasses import dataclass
-from datetime import UTC, datetime, tzinfo
+from datetime import UTC, date, datetime, tzinfo
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -42,6 +42,10 @@ class Clock:
 
     def at(self, at_ms: int) -> datetime:
         return datetime.fromtimestamp(at_ms / 1000, self.zone)
+
+    def start_ms(self, day: date) -> int:
+        """Return the time at which a day begins for the reader."""
+        return int(datetime(day.year, day.month, day.day, tzinfo=self.zone).timestamp() * 1000)
 
     def day(self, at: datetime) -> str:
         return translated(DATE) % {"year": f"{at:%Y}", "month": f"{at:%m}", "day": f"{at:%d}"}

@@ -1,20 +1,23 @@
-"""The console's start page: fraud reports, current problems, and the sign-ins of the last 24 hours."""
+"""The console's start page: fraud reports, current problems, and figures of sign-ins and users."""
 
-from collections import Counter
 from dataclasses import dataclass
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import charts, problems
-from frontends.console.pages import START, Console, Staff, number_in, signed_in
-from frontends.console.words import REASONS, STATES
+from frontends.console.application_names import names_of
+from frontends.console.pages import START, Console, Staff, address, number_in, signed_in
+from frontends.console.sign_ins import SIGN_INS
+from frontends.console.words import STATES
 from frontends.web.forms import form_of
-from frontends.web.languages import said, translated
-from frontends.web.method_labels import PROOFS
+from frontends.web.languages import said
+from watchword.v1.authentication_pb2 import PROOF_PASSKEY
+from watchword.v1.console_pb2 import PERSON_STATE_NO_FACTOR
 
-OTHERS = said("others")
+PERIODS: Final = {1: said("24 hours"), 7: said("7 days"), 30: said("30 days")}
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,29 +38,29 @@ class Overview:
         return self.console.back(staff.visit, "fraud_reviewed")
 
     @signed_in
-    async def console_overview(self, _: Request, staff: Staff) -> Response:
-        found = await staff.client.get_overview()
-        bars, scale = charts.day_of(found.hours, staff.clock, found.now_ms)
-        today = [each for each in found.hours if each.hour_ms > found.now_ms - charts.HOURS * charts.HOUR_MS]
-        reasons = charts.in_words(((each.reason, each.count) for hour in today for each in hour.reasons), REASONS)
-        ways = charts.in_words(((each.method, each.count) for hour in today for each in hour.methods), PROOFS)
-        applications: Counter[str] = Counter()
-        for hour in today:
-            for each in hour.applications:
-                applications[each.application or translated(OTHERS)] += each.accepted + each.rejected
+    async def console_overview(self, request: Request, staff: Staff) -> Response:
+        days = asked if (asked := number_in(request.query_params, "days")) in PERIODS else 1
+        edges = charts.edges_of(days, staff.clock)
+        found, names = await staff.client.get_overview(since_ms=edges[0]), await names_of(staff)
+        bars = charts.bars_of(found, edges, staff.clock)
+        since_ms = max(edges[0], charts.counted_since_ms(found))
         return self.console.page(
             "overview",
             staff,
             problems=[problems.shown(each, staff.clock) for each in found.problems],
             people=found.people,
-            states=[(each.state, STATES[each.state], each.count) for each in found.states if each.state in STATES],
+            states=STATES,
+            counts={each.state: each.count for each in found.states},
+            no_method=PERSON_STATE_NO_FACTOR,
             fraud_reports=found.fraud_reports,
             fraud_report_count=found.fraud_report_count,
             bars=bars,
-            scale=scale,
-            accepted=sum(each.accepted for each in bars),
-            refused=sum(each.refused for each in bars),
-            reasons=charts.rows_of(reasons),
-            ways=charts.rows_of(ways),
-            applications=charts.rows_of(applications),
+            scale=charts.scale_of(bars),
+            periods=PERIODS,
+            days=days,
+            unknown_until_ms=since_ms if since_ms > edges[0] else 0,
+            sign_ins=address(SIGN_INS, since=since_ms),
+            passkey=PROOF_PASSKEY,
+            by_passkey=sum(each.count for each in found.period.methods if each.method == PROOF_PASSKEY),
+            breakdowns=charts.breakdowns(found.period, since_ms, names) if found.HasField("period") else None,
         )

@@ -14,8 +14,7 @@ from starlette.routing import Route
 
 from frontends.console.clock import Clock
 from frontends.console.pages import Console, Staff, address, signed_in
-from frontends.console.sign_ins import download
-from frontends.console.workbook import ROWS_MAX, Cell, workbook
+from frontends.console.workbook import ROWS_MAX, Cell, download, workbook
 from frontends.report_columns import for_reading
 from frontends.web.languages import said, translated
 from watchword import errors
@@ -160,9 +159,7 @@ def request_of(kind: str, first: date, last: date, clock: Clock) -> console.GetR
     """Build the request. Days begin and end in the reader's time zone."""
     wanted = console.GetReportRequest(kind=KINDS[kind][0])
     if kind in OVER_TIME:
-        begin, end = (datetime(each.year, each.month, each.day, tzinfo=clock.zone) for each in (first, last))
-        wanted.since_ms = int(begin.timestamp() * 1000)
-        wanted.until_ms = int((end + timedelta(days=1)).timestamp() * 1000)
+        wanted.since_ms, wanted.until_ms = clock.start_ms(first), clock.start_ms(last + timedelta(days=1))
     return wanted
 
 

@@ -8,6 +8,7 @@ from starlette.routing import Route
 
 from frontends.addresses import parse_network
 from frontends.console.applications import ApplicationPages
+from frontends.console.audit_trail import AuditPages
 from frontends.console.branding import BRANDING, BrandingPages
 from frontends.console.callers import CallerPages
 from frontends.console.checklist import Checklist
@@ -49,6 +50,7 @@ PARTS: Final = (
     Checklist,
     ChoiceLists,
     SignInPages,
+    AuditPages,
     Reports,
     ConnectorPages,
     SettingsPages,

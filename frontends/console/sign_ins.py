@@ -1,28 +1,23 @@
-"""The live list of sign-ins, for all users or for one, and its export as a spreadsheet."""
+"""The search for sign-ins, whose first page is live, and its export as a spreadsheet."""
 
-import asyncio
-from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
-from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, number_in, signed_in
+from frontends.console.trail_search import INVALID, OLD_SERVER, Found, Search
 from frontends.console.words import REASONS
-from frontends.console.workbook import MEDIA_TYPE, ROWS_MAX, workbook
 from frontends.web.languages import said, translated
 from frontends.web.method_labels import PROOFS
-from watchword import errors
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
 
 SIGN_INS: Final = "/console/sign-ins"
-SHOWN: Final = 100
-PAGE_MAX: Final = 1_000
 ANSWERS: Final = {"accepted": authentication.DECISION_ACCEPT, "refused": authentication.DECISION_REJECT}
+METHODS: Final = {**PROOFS, authentication.PROOF_UNSPECIFIED: said("Remembered or exempt")}
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,78 +32,58 @@ class SignInPages:
 
     @signed_in
     async def console_sign_ins(self, request: Request, staff: Staff) -> Response:
-        query = request.query_params
-        wanted = request_of(query)
-        wanted.page_size, wanted.page_token = SHOWN, query.get("page", "")
-        try:
-            found = await staff.client.list_sign_ins(wanted)
-        except errors.InvalidArgument:  # an invalid name, or a page token from another filter
-            found = console.ListSignInsResponse()
-        older = address(SIGN_INS, **{**query, "page": found.next_page_token}) if found.next_page_token else ""
+        search, token = await Search.of(SIGN_INS, request, staff), request.query_params.get("page", "")
         return self.console.page(
             "sign-ins",
             staff,
-            found=found,
-            wanted=wanted,
-            answer=query.get("answer", ""),
-            older=older,
-            is_live="page" not in query,
-            table=address(f"{SIGN_INS}/table", **{name: value for name, value in query.items() if name != "page"}),
+            search=search,
+            found=await search.page(_read, token),
+            is_live=not token and search.asked.keys().isdisjoint({"last", "until"}),
             reasons=REASONS,
-            proofs=PROOFS,
-            accepted=authentication.DECISION_ACCEPT,
+            methods=METHODS,
+            details=_details,
+            is_accepted=_is_accepted,
         )
 
     @signed_in
     async def console_sign_ins_table(self, request: Request, staff: Staff) -> Response:
-        rows = [
-            (
-                staff.clock.at(each.at_ms),
-                each.user_id,
-                each.application,
-                translated(said("successful") if each.decision == authentication.DECISION_ACCEPT else said("failed")),
-                translated(REASONS.get(each.reason, "")) or translated(PROOFS.get(each.method, "")),
-                each.client,
-                each.display_name,
-            )
-            async for each in _all(staff, request_of(request.query_params))
-        ]
-        names = (
-            said("Time"),
-            said("User"),
-            said("Application"),
-            said("Result"),
-            said("Reason"),
-            said("Client"),
-            said("Display name"),
+        search = await Search.of(SIGN_INS, request, staff)
+        return await search.export(
+            _read,
+            {
+                said("Time"): lambda row: staff.clock.at(row.at_ms),
+                said("User"): lambda row: row.user_id,
+                said("Application"): lambda row: search.application(row.application),
+                said("Result"): lambda row: translated(said("successful") if _is_accepted(row) else said("failed")),
+                said("Reason"): _details,
+                said("Client"): lambda row: row.client,
+                said("Display name"): lambda row: row.display_name,
+                said("IP address"): lambda row: row.address,
+                said("Rule"): lambda row: row.rule,
+            },
+            "sign-ins",
         )
-        table = await asyncio.to_thread(workbook, [translated(each) for each in names], rows)
-        return download(table, "sign-ins")
 
 
-async def _all(staff: Staff, wanted: console.ListSignInsRequest) -> AsyncIterator[console.SignInRow]:
-    """Yield up to `ROWS_MAX` sign-ins, newest first."""
-    wanted.page_size, count = PAGE_MAX, 0
-    while count < ROWS_MAX:
-        found = await staff.client.list_sign_ins(wanted)
-        for each in found.sign_ins:
-            yield each
-        count += len(found.sign_ins)
-        wanted.page_token = found.next_page_token
-        if not found.next_page_token:
-            return
+async def _read(search: Search, filters: dict[str, Any]) -> Found[console.SignInRow]:
+    for name, choices in (("reason", REASONS), ("method", METHODS)):
+        if name in search.asked:
+            if search.asked[name] not in map(str, choices):
+                return Found(problem=INVALID)
+            filters[name] = number_in(search.asked, name)
+    decision = ANSWERS.get(search.asked.get("answer", ""), authentication.DECISION_UNSPECIFIED)
+    found = await search.staff.client.list_sign_ins(console.ListSignInsRequest(decision=decision, **filters))
+    if found.HasField("coverage"):
+        return Found(found.sign_ins, found.next_page_token, found.coverage)
+    if search.asked.keys() & {"application", "address", "method"}:  # the older node has ignored them
+        return Found(problem=OLD_SERVER)
+    return Found(found.sign_ins, found.next_page_token, problem=OLD_SERVER)
 
 
-def request_of(query: QueryParams) -> console.ListSignInsRequest:
-    reason = query.get("reason", "")
-    return console.ListSignInsRequest(
-        user_id=query.get("user", "").strip(),
-        application=query.get("application", "").strip(),
-        reason=authentication.Reason.ValueType(int(reason[:3]) if reason.isdecimal() else 0),
-        decision=ANSWERS.get(query.get("answer", "")),  # type: ignore[arg-type]
-    )
+def _is_accepted(row: console.SignInRow) -> bool:
+    return row.decision == authentication.DECISION_ACCEPT
 
 
-def download(table: bytes, name: str) -> Response:
-    headers = {"content-disposition": f'attachment; filename="{name}.xlsx"'}
-    return Response(table, media_type=MEDIA_TYPE, headers=headers)
+def _details(row: console.SignInRow) -> str:
+    label = METHODS.get(row.method) if _is_accepted(row) else REASONS.get(row.reason)
+    return translated(label) if label else ""

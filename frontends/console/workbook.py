@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Final
 
 import xlsxwriter
+from starlette.responses import Response
 
 MEDIA_TYPE: Final = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
 WIDTH_MIN, WIDTH_MAX = 12, 50
@@ -41,3 +42,8 @@ def workbook(columns: Sequence[str], rows: Iterable[Sequence[Cell]]) -> bytes:
         sheet.freeze_panes(1, 0)
         sheet.autofilter(0, 0, last, len(columns) - 1)
     return file.getvalue()
+
+
+def download(table: bytes, name: str) -> Response:
+    headers = {"content-disposition": f'attachment; filename="{name}.xlsx"'}
+    return Response(table, media_type=MEDIA_TYPE, headers=headers)

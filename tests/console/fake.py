@@ -110,6 +110,7 @@ def an_overview() -> console.GetOverviewResponse:
         hour.methods.add(method=authentication.PROOF_PASSKEY, count=count // 3)
         hour.applications.add(application="VPN", accepted=count // 2, rejected=1)
         hour.applications.add(application="Microsoft", accepted=count // 3, rejected=1)
+    found.period.CopyFrom(found.hours[-1])
     return found
 
 
@@ -196,13 +197,13 @@ class FakeConsoleCluster(FakeCluster):
             )
         return found
 
-    async def get_overview(self) -> console.GetOverviewResponse:
+    async def get_overview(self, *, since_ms: int = 0) -> console.GetOverviewResponse:
         self._check()
         return an_overview()
 
     async def list_sign_ins(self, request: console.ListSignInsRequest) -> console.ListSignInsResponse:
         self._check()
-        found = console.ListSignInsResponse()
+        found = console.ListSignInsResponse(coverage=console.TrailCoverage())
         for number, name in enumerate(self.people):
             is_right = number % 3 == 0
             found.sign_ins.add(
@@ -214,6 +215,16 @@ class FakeConsoleCluster(FakeCluster):
                 decision=authentication.DECISION_ACCEPT if is_right else authentication.DECISION_REJECT,
                 reason=authentication.REASON_ACCEPTED if is_right else authentication.REASON_WRONG,
                 method=authentication.PROOF_CODE if is_right else authentication.PROOF_UNSPECIFIED,
+            )
+        return found
+
+    async def list_changes(self, request: console.ListChangesRequest) -> console.ListChangesResponse:
+        self._check()
+        found = console.ListChangesResponse(next_page_token="older")
+        found.coverage.gaps.add(until_ms=NOW_MS - HOUR_MS)
+        for name in self.people:
+            found.changes.add(
+                at_ms=NOW_MS, kind="user_unlocked", user_id=name, client="person/boss", address="192.0.2.1"
             )
         return found
 

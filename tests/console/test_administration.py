@@ -10,6 +10,7 @@ import httpx
 import pytest
 
 from cluster.services.site.offsite import OffsiteCopies
+from demo.telephones.passkey import Browser
 from frontends.console.notices import DONE, WRONG
 from frontends.console.user_import import FILE_BYTES_MAX
 from frontends.site.reading import parsed
@@ -49,6 +50,8 @@ action = "deny"  # for now
 
 class Desk:
     """Olga, an operator, has signed in with her passkey."""
+
+    passkey: Browser
 
     def __init__(self, cluster: Organization, browser: httpx.AsyncClient) -> None:
         self.cluster, self.operator, self.browser = cluster, cluster.operator, browser
@@ -100,6 +103,7 @@ async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
         transport = httpx.ASGITransport(site.client.app, client=("192.0.2.1", 1))
         async with httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN, follow_redirects=True) as browser:
             desk = Desk(cluster, browser)
+            desk.passkey = passkey
             assert title(await desk.post("/passkey", passkey=await cluster.signed(passkey, "console"))) == "Dashboard"
             yield desk
 

@@ -1,0 +1,171 @@
+"""Describes the audit trail's changes in words. A kind from a newer release is shown under its own name."""
+
+from typing import Final
+
+from frontends.console.reports import COLUMNS
+from frontends.console.rules import CONDITIONS
+from frontends.web.languages import said, translated
+from watchword.v1.events_pb2 import AuditEvent
+
+CATEGORIES: Final = {
+    "users": said("Users"),
+    "helpdesk": said("Lockouts and helpdesk"),
+    "methods": said("Methods"),
+    "rules": said("Rules"),
+    "configuration": said("Applications and settings"),
+    "staff": said("Staff and roles"),
+    "servers": said("Servers"),
+}
+KINDS: Final = {
+    "users": {
+        "user_added": said("User added"),
+        "user_changed": said("User changed"),
+        "user_renamed": said("User renamed"),
+        "user_enabled": said("User enabled"),
+        "user_disabled": said("User disabled"),
+        "user_deleted": said("User deleted"),
+        "user_forgotten": said("Former user’s name erased"),
+        "user_left": said("User left the directory"),
+        "group_joined": said("Added to a group"),
+        "group_left": said("Removed from a group"),
+        "change_waits": said("Change awaits approval"),
+        "change_rejected": said("Change rejected"),
+        "account_bound": said("Microsoft account linked"),
+        "account_released": said("Microsoft account unlinked"),
+        "sync_requested": said("Synchronization requested"),
+        "connector_approved": said("Synchronization approved"),
+    },
+    "helpdesk": {
+        "user_locked": said("User locked out"),
+        "user_unlocked": said("User unlocked"),
+        "user_blocked": said("User blocked"),
+        "user_unblocked": said("User unblocked"),
+        "bypass_issued": said("Bypass code issued"),
+        "caller_challenged": said("Caller verification started"),
+        "sign_in_reported": said("Fraud reported"),
+        "fraud_report_reviewed": said("Fraud report reviewed"),
+        "failure_budget_exhausted": said("Limit of failed sign-ins reached"),
+        "mail_retried": said("Email sent again"),
+    },
+    "methods": {
+        "token_added": said("Device added"),
+        "token_confirmed": said("Device confirmed"),
+        "token_approved": said("Device approved"),
+        "token_renamed": said("Device renamed"),
+        "token_enabled": said("Device enabled"),
+        "token_disabled": said("Device disabled"),
+        "token_deleted": said("Device deleted"),
+        "token_resynchronised": said("Token resynchronized"),
+        "token_assigned": said("Token assigned"),
+        "token_unassigned": said("Token unassigned"),
+        "token_numbered": said("Serial number set"),
+        "tokens_exported": said("Tokens exported"),
+        "pin_set": said("PIN set"),
+        "pin_changed": said("PIN changed"),
+        "recovery_codes_issued": said("Recovery codes issued"),
+        "activation_issued": said("Activation code issued"),
+        "phone_lost": said("Phone reported lost"),
+        "phone_released": said("Phone allowed again"),
+        "enrolment_requested": said("Setup link requested"),
+        "setup_link_requested": said("Setup link requested"),
+        "link_shown": said("Setup link shown"),
+        "link_used": said("Setup link used"),
+        "browser_forgotten": said("Remembered browser removed"),
+    },
+    "rules": {
+        "rule_added": said("Rule added"),
+        "rule_changed": said("Rule changed"),
+        "rule_removed": said("Rule removed"),
+        "rules_changed": said("Rules took effect"),
+        "rules_waiting": said("Rules wait for the directory"),
+        "group_methods_set": said("Group’s methods changed"),
+    },
+    "configuration": {
+        "application_changed": said("Application saved"),
+        "application_removed": said("Application removed"),
+        "saml_key_prepared": said("SAML key prepared"),
+        "saml_key_activated": said("SAML key activated"),
+        "settings_changed": said("Setting changed"),
+        "branding_changed": said("Branding changed"),
+        "site_changed": said("Site file changed"),
+        "secret_set": said("Secret set"),
+        "secret_removed": said("Secret removed"),
+        "destination_added": said("Destination added"),
+        "destination_removed": said("Destination removed"),
+        "country_set": said("Country setting changed"),
+        "country_closed": said("Country blocked automatically"),
+    },
+    "staff": {
+        "console_opened": said("Signed in to the console"),
+        "role_set": said("Role changed"),
+        "api_key_added": said("API key added"),
+        "api_key_revoked": said("API key revoked"),
+        "client_added": said("Certificate issued"),
+        "client_renewed": said("Certificate renewed"),
+        "client_revoked": said("Certificate revoked"),
+    },
+    "servers": {
+        "machine_added": said("Server added"),
+        "machine_changed": said("Server changed"),
+        "machine_removed": said("Server removed"),
+        "machine_certificate_issued": said("Certificate issued"),
+        "holder_certified": said("Certificate renewed"),
+        "authority_changed": said("Certificate authority changed"),
+        "location_changed": said("Location changed"),
+        "join_code_created": said("Join code created"),
+        "join_code_redeemed": said("Join code used"),
+        "join_code_revoked": said("Join code revoked"),
+        "node_invited": said("Node invited"),
+        "member_added": said("Node added"),
+        "member_removed": said("Node removed"),
+        "member_kept": said("Node removal failed"),
+        "leadership_transferred": said("Leader changed"),
+        "cluster_version_raised": said("Upgrade completed"),
+        "clock_accepted": said("Clock accepted"),
+        "keys_rotated": said("Data keys rotated"),
+        "kek_exchanged": said("Key encryption key replaced"),
+        "backup_created": said("Backup created"),
+        "drill_finished": said("Restore test finished"),
+        "kit_created": said("Recovery kit created"),
+        "kit_verified": said("Recovery kit verified"),
+        "problem_acknowledged": said("Problem acknowledged"),
+    },
+}
+ACTIVITIES: Final = {kind: label for labels in KINDS.values() for kind, label in labels.items()}
+_AUTHORS: Final = {
+    "person": said("console"),
+    "client": said("certificate"),
+    "key": said("API key"),
+    "service": said("service"),
+}
+_RULE_OPTIONS: Final = {
+    **CONDITIONS,
+    "action": said("Result"),
+    "methods": said("Allowed methods"),
+    "remember": said("Remember browsers for"),
+    "unenrolled": said("Users who have not enrolled"),
+    "report_only": said("report only"),
+    "schedule": said("Time periods"),
+    "order": said("Order"),
+}
+_REVISION: Final = said("Revision %(number)s")
+
+
+def activity(event: AuditEvent) -> str:
+    return translated(ACTIVITIES.get(event.kind, event.kind))
+
+
+def author(event: AuditEvent) -> tuple[str, str]:
+    """Return the name of the caller who made a change, and the kind of caller."""
+    kind, _, rest = event.client.partition("/")
+    return rest.partition("/")[0], translated(_AUTHORS.get(kind, said("server")))
+
+
+def details(event: AuditEvent) -> str:
+    if event.kind in ("rules_changed", "rules_waiting", "site_changed") and event.subject.isdecimal():
+        return translated(_REVISION) % {"number": event.subject}
+    if event.kind == "rule_changed":
+        return ", ".join(translated(_RULE_OPTIONS.get(each, each)) for each in event.subject.split(", "))
+    if event.changed:
+        return ", ".join(translated(COLUMNS.get(each, each)) for each in event.changed)
+    return "" if event.subject == event.application else event.subject

@@ -1,0 +1,150 @@
+"""What the searches for sign-ins and for changes share: their filters, their warnings and their export."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import date, timedelta
+from ipaddress import ip_address
+from typing import Any, Final, Generic, NamedTuple, TypeVar
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from frontends.console.application_names import names_of
+from frontends.console.clock import Clock
+from frontends.console.pages import Staff, address, number_in
+from frontends.console.workbook import ROWS_MAX, Cell, download, workbook
+from frontends.web.languages import said, translated
+from watchword import errors
+from watchword.v1.console_pb2 import TrailCoverage, TrailGap
+
+SHOWN: Final = 100
+PAGE_MAX: Final = 1_000
+UNNAMED: Final = "-"  # as an application: the sign-ins for which none was named
+TIMES: Final = ("first", "last", "since", "until")  # days from the form, and milliseconds from the dashboard's links
+FIELDS: Final = (*TIMES, "user", "application", "address", "answer", "reason", "method", "by", "rule", "kind")
+LAST_MS: Final = 32_503_680_000_000  # the year 3000
+# How many days ago each period begins and ends.
+PERIODS: Final = {said("Today"): (0, 0), said("Yesterday"): (1, 1), said("7 days"): (6, 0), said("30 days"): (29, 0)}
+INVALID: Final = said("This search isn’t valid. Check the dates and the names.")
+OLD_SERVER: Final = said("Searches and figures are limited until all servers are upgraded.")
+MISSING_BETWEEN: Final = said("Entries between %(since)s and %(until)s may be missing.")
+MISSING_BEFORE: Final = said("Entries before %(until)s may be missing.")
+MISSING_AFTER: Final = said("The latest entries may be missing.")
+NOWHERE: Final = said("No reachable server has a complete audit trail for this search.")
+TRUNCATED: Final = said("Only the latest %(number)s entries were exported. Choose a shorter period for the others.")
+
+Row = TypeVar("Row")
+
+
+class Found(NamedTuple, Generic[Row]):
+    """A page of results. Without `coverage`, it is not known to be complete, and `problem` says why."""
+
+    rows: Sequence[Row] = ()
+    token: str = ""
+    coverage: TrailCoverage | None = None
+    problem: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Search:
+    """A search on the page `path`. `asked` are the nonempty FIELDS, and `names` the applications' names by ID."""
+
+    path: str
+    staff: Staff
+    asked: Mapping[str, str]
+    names: Mapping[str, str]
+
+    @classmethod
+    async def of(cls, path: str, request: Request, staff: Staff) -> "Search":
+        asked = {name: text for name in FIELDS if (text := request.query_params.get(name, "").strip())}
+        if "first" in asked or "last" in asked:
+            asked = {name: text for name, text in asked.items() if name not in ("since", "until")}
+        return cls(path, staff, asked, await names_of(staff))
+
+    def link(self, **changed: str) -> str:
+        return address(self.path, **{**self.asked, **changed})
+
+    def application(self, recorded: str) -> str:
+        """Return the display name of an event's application."""
+        return self.names.get(recorded.casefold(), recorded)
+
+    def exact_ms(self, name: str) -> int:
+        return min(number_in(self.asked, name), LAST_MS)
+
+    def periods(self) -> dict[str, str]:
+        """Return the links to the same search in the usual periods, by their labels."""
+        today, links = self.staff.clock.now.date(), {}
+        others = {name: text for name, text in self.asked.items() if name not in TIMES}
+        for label, days in PERIODS.items():
+            first, last = (str(today - timedelta(days=each)) for each in days)
+            links[label] = address(self.path, first=first, last=last, **others)
+        return {**links, said("Any time"): address(self.path, **others)}
+
+    def _filters(self) -> dict[str, Any]:
+        """Return the fields that both kinds of requests have. Raises ValueError or OverflowError for a wrong date."""
+        asked, clock = self.asked, self.staff.clock
+        since_ms, until_ms = self.exact_ms("since"), self.exact_ms("until")
+        if "first" in asked:
+            since_ms = clock.start_ms(date.fromisoformat(asked["first"]))
+        if "last" in asked:
+            until_ms = max(1, clock.start_ms(date.fromisoformat(asked["last"]) + timedelta(days=1)))
+        if 0 < until_ms <= since_ms:
+            raise ValueError("the period ends before it begins")
+        source = asked.get("address", "")
+        with suppress(ValueError):  # a gateway may report something else, such as a MAC address
+            source = str(ip_address(source))
+        return {
+            "user_id": asked.get("user", ""),
+            "applications": self._applications(),
+            "address": source,
+            "since_ms": since_ms,
+            "until_ms": until_ms,
+        }
+
+    def _applications(self) -> list[str]:
+        """Events name an application by its ID or by its display name, so either finds both."""
+        typed = self.asked.get("application", "").casefold()
+        if typed in ("", UNNAMED):
+            return [""] if typed else []
+        same = (pair for pair in self.names.items() if typed in map(str.casefold, pair))
+        return sorted({typed, *(name for pair in same for name in pair)})
+
+    async def page(self, read: "Read[Row]", token: str, size: int = SHOWN) -> Found[Row]:
+        try:
+            filters = self._filters()
+        except (ValueError, OverflowError):
+            return Found(problem=INVALID)
+        try:
+            return await read(self, {**filters, "page_token": token, "page_size": size})
+        except errors.InvalidArgument:
+            return Found(problem=INVALID)
+
+    def warnings(self, *pages: Found[Any]) -> list[str]:
+        """Say why these pages may be incomplete."""
+        gaps = [_missing(gap, self.staff.clock) for page in pages if page.coverage for gap in page.coverage.gaps]
+        problems = [translated(page.problem) for page in pages if page.problem]
+        return list(dict.fromkeys([*problems, *gaps, *([translated(NOWHERE)] if gaps else [])]))
+
+    async def export(self, read: "Read[Row]", columns: Mapping[str, Callable[[Row], Cell]], name: str) -> Response:
+        """Export up to ROWS_MAX rows. If any may be missing, the file's name and its last rows say so."""
+        pages: list[Found[Row]] = []
+        rows: list[Sequence[Cell]] = []
+        token = ""
+        while not pages or (token and len(rows) < ROWS_MAX):
+            pages.append(await self.page(read, token, min(PAGE_MAX, ROWS_MAX - len(rows))))
+            rows += [[cell(row) for cell in columns.values()] for row in pages[-1].rows]
+            token = pages[-1].token
+        notes = self.warnings(*pages) + ([translated(TRUNCATED) % {"number": ROWS_MAX}] if token else [])
+        table = await asyncio.to_thread(workbook, [*map(translated, columns)], [*rows, *([each] for each in notes)])
+        return download(table, f"{name}-incomplete" if notes else name)
+
+
+Read = Callable[[Search, dict[str, Any]], Awaitable[Found[Row]]]
+
+
+def _missing(gap: TrailGap, clock: Clock) -> str:
+    since, until = (f"{clock.day(at)} {at:%H:%M}" for at in map(clock.at, (gap.since_ms, gap.until_ms)))
+    text = MISSING_AFTER if not gap.until_ms else MISSING_BETWEEN if gap.since_ms else MISSING_BEFORE
+    return translated(text) % {"since": since, "until": until}

@@ -1,0 +1,188 @@
+"""The dashboard and the searches for sign-ins and changes, with the real services and a real audit trail."""
+
+# ruff: noqa: F811 - `desk` is a fixture
+
+import html
+import io
+import re
+from collections.abc import Iterator
+from datetime import datetime
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+from unittest.mock import MagicMock
+from zoneinfo import ZoneInfo
+
+import httpx
+import openpyxl
+import pytest
+
+from cluster.node.consensus.observation import Observation
+from cluster.node.events.reader import TrailReader
+from cluster.node.events.trail import Trail
+from cluster.node.events.writer import EventWriter
+from cluster.services.staff import console_reads, history
+from cluster.state.apply import State
+from cluster.state.core.names import client_prefix
+from datastore.files import RealFiles
+from frontends.console import change_labels, charts, trail_search
+from frontends.console.clock import Clock
+from tests.console.test_administration import RULES, Desk, desk, text_of  # noqa: F401
+from tests.node.trails import open_trail
+from tests.rules.organization import DAY_MS, WRONG
+from watchword import errors
+from watchword.v1 import console_pb2 as console
+
+
+@pytest.fixture
+def trail(desk: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Trail]:
+    """From now on, the node writes and reads an audit trail, and the pages use the node's clock."""
+    node, apply, clock_of = desk.cluster.node, State.apply, Clock.of
+    trail = open_trail(RealFiles(), str(tmp_path / "events"))
+    trail._wall_ms = lambda: node.now_ms
+    prefix = client_prefix(node.state.identity.cluster_id)
+    writer = EventWriter(
+        lambda _: trail, 1, pseudonym=node.state.pseudonyms.of, prefix=prefix, log=MagicMock(), on_defect=print
+    )
+    observation, reader = (
+        Observation(writer, MagicMock(), MagicMock()),
+        TrailReader(tmp_path / "events", lambda: node.state),
+    )
+
+    def recording(state: State, index: int, term: int, stamp_ms: int, groups: Any) -> Any:
+        results = apply(state, index, term, stamp_ms, groups)
+        observation.applied(index, stamp_ms, results, state)
+        assert writer.write_out(sync=False)
+        return results
+
+    async def page(*arguments: Any) -> Any:
+        await reader.update_index()
+        return await reader.page(*arguments)
+
+    monkeypatch.setattr(State, "apply", recording)
+    monkeypatch.setattr(node, "page", page)
+    monkeypatch.setattr(Clock, "of", lambda request, _: clock_of(request, node.now_ms / 1000))
+    monkeypatch.setattr(console_reads, "SEARCH_S", 60)
+    monkeypatch.setattr(console_reads, "COUNTED_WITHIN_S", 60)
+    yield trail
+    trail.close()
+
+
+def rows_of(page: httpx.Response) -> list[str]:
+    rows = page.text.partition("<tbody>")[2].partition("</tbody>")[0].split("<tr>")[1:]
+    return [text_of(httpx.Response(200, text=each)) for each in rows]
+
+
+def sheet_of(file: httpx.Response) -> list[tuple[Any, ...]]:
+    return list(openpyxl.load_workbook(io.BytesIO(file.content)).active.values)[1:]
+
+
+async def follow(desk: Desk, page: httpx.Response, label: str) -> httpx.Response:
+    return await desk.browser.get(html.unescape(re.findall(f'href="([^"]+)"[^>]*>{label}', page.text)[0]))
+
+
+async def sign_in_again(desk: Desk) -> None:
+    await desk.post("/passkey", passkey=await desk.cluster.signed(desk.passkey, "console"))
+
+
+async def test_figures_lead_to_their_rows_and_sign_ins_are_found(desk: Desk, trail: Trail) -> None:
+    cluster, frontend = desk.cluster, desk.cluster.frontend
+    await cluster.apply('[[rules]]\nname = "Kiosk"\napplications = ["kiosk"]\naction = "skip"\n')
+    await cluster.add("ben", token=False)
+    passkey, token_id = await cluster.add_passkey(await cluster.session_by_link("ben"))
+    cluster.node.now_ms += DAY_MS + -cluster.node.now_ms % DAY_MS + DAY_MS // 2
+    for days in (15, 4, 1):
+        await frontend.verify("anna", cluster.code("anna"), application="VPN", address="192.0.2.7")
+        await frontend.verify("anna", WRONG, application="vpn", address="2001:db8::7")
+        await frontend.verify("nobody", WRONG)
+        await frontend.verify("ben", passkey=await cluster.signed(passkey), application="=Wiki")
+        await cluster.assess("anna", "kiosk")
+        cluster.node.now_ms += days * DAY_MS
+    await cluster.operator.delete_token(token_id)
+    await sign_in_again(desk)
+
+    for days, failed, passkeys in ((1, 0, 1), (7, 4, 3)):
+        page = await desk.get(f"?days={days}")
+        assert f"Failed {failed} " in text_of(page)
+        assert f"With a passkey: {passkeys} " in text_of(page)
+        assert len(rows_of(await follow(desk, page, "Phishing-resistant"))) == passkeys, "even of a deleted passkey"
+    assert "Users enrolled 66% Not enrolled yet: 1" in text_of(page)
+    figures = re.findall(r'href="(/console/sign-ins\?[^"]+)">(?:\w+ <strong[^>]*>)?([1-9]\d*)<', page.text)
+    assert len(figures) > 12
+    for link, number in figures:
+        assert len(rows_of(await desk.browser.get(html.unescape(link)))) == int(number), link
+    month = await desk.get("?days=30")
+    assert "Failed 6 " in text_of(month)
+    assert "There are no figures from before" in text_of(month)
+    assert rows_of(month)[-1].endswith("unknown")
+
+    yesterday = await follow(desk, await desk.get("/sign-ins?user=Anna&answer=refused"), "Yesterday")
+    (row,) = rows_of(yesterday)
+    assert re.fullmatch("yesterday, 12:.* anna vpn 2001:db8::7 failed incorrect code", row)
+    (cells,) = sheet_of(await follow(desk, yesterday, "Export"))
+    assert (cells[1], cells[7]) == ("anna", "2001:db8::7")
+    assert len(rows_of(await desk.get("/sign-ins?address=2001:DB8:0::7"))) == 3
+    for wrong in ("first=x", "last=9999-12-31", "first=2026-02-02&last=2026-02-01", "method=99", "page=?"):
+        assert trail_search.INVALID in text_of(await desk.get(f"/sign-ins?{wrong}"))
+
+
+async def test_the_history_of_a_rule_says_who_changed_what(desk: Desk, trail: Trail) -> None:
+    await desk.cluster.apply(RULES)
+    await desk.cluster.apply(RULES.replace('["administrators"]', '["board"]'))
+    preview = await desk.get("/rules/move?revision=2&rule=1&to=2")
+    await desk.send(preview, re.findall('method="post" action="/console(/rules[^"]*)"', preview.text)[0])
+    page = await follow(desk, await desk.get("/rules"), 'History<span class="unseen"> Administrators')
+    assert [row.partition("Rule ")[2] for row in rows_of(page)] == [
+        "changed Administrators Order olga console 192.0.2.1",
+        "changed Administrators Groups operator certificate",
+        "added Administrators operator certificate",
+    ]
+    assert sheet_of(await follow(desk, page, "Export"))[0][1:4] == ("person/olga", "192.0.2.1", "Rule changed")
+    await desk.cluster.apply("")
+    await desk.cluster.operator.disable_user("anna")
+    await desk.cluster.verify("anna", "campus")
+    searches = {"by=Olga": 3, "address=192.0.2.1": 3, "application=Campus": 3, "user=anna": 1, "kind=users": 1}
+    for query, count in {**searches, "kind=rule_removed": 2, "last=2020-01-01": 0}.items():
+        assert len(rows_of(await desk.get(f"/audit?{query}"))) == count, query
+    with pytest.raises(errors.NotAllowed):
+        await desk.cluster.role("helpdesk").list_changes(console.ListChangesRequest())
+
+    console_client = desk.cluster.role("console")
+    proof = await desk.cluster.signed(desk.passkey, "console")
+    second = await console_client.sign_in_staff(passkey=proof, address="192.0.2.2")
+    await console_client.with_session(second.session).enable_user("anna")
+    assert rows_of(await desk.get("/audit?user=anna"))[0].endswith("olga console"), "the address is not guessed"
+
+
+async def test_pages_and_exports_say_what_is_missing(desk: Desk, trail: Trail, monkeypatch: pytest.MonkeyPatch) -> None:
+    for _ in range(3):
+        await desk.cluster.verify("anna", "vpn")
+    monkeypatch.setattr(trail_search, "ROWS_MAX", 2)
+    assert sheet_of(await desk.get("/sign-ins/table"))[2][0].startswith("Only the latest 2 ")
+    assert "No entries match" in text_of(await desk.get("/sign-ins?user=ben"))
+    trail.note_gap(0, 10_000, "a snapshot")
+    for path in ("/sign-ins", "/audit"):
+        text, file = text_of(await desk.get(f"{path}?user=ben")), await desk.get(f"{path}/table?user=ben")
+        assert "may be missing" in text, "the gap is reported"
+        assert "No entries match" not in text
+        assert "may be missing" in sheet_of(file)[0][0]
+        assert "incomplete" in file.headers["content-disposition"]
+    monkeypatch.setattr(history, "coverage", lambda _: None)  # as from a node of release 0.3.0
+    for query, count in {"user=anna": 3, "method=1": 0}.items():
+        page = await desk.get(f"/sign-ins?{query}")
+        assert (len(rows_of(page)), trail_search.OLD_SERVER in page.text) == (count, True)
+
+
+@pytest.mark.parametrize(("zone", "hours"), [("Europe/Berlin", {24, 25}), ("Asia/Kolkata", {24})])
+def test_days_are_those_of_the_reader(zone: str, hours: set[int]) -> None:
+    clock = Clock(ZoneInfo(zone), datetime(2026, 10, 27, 9, tzinfo=ZoneInfo(zone)))
+    edges = charts.edges_of(7, clock)
+    assert [(clock.at(each).day, clock.at(each).hour, each % charts.HOUR_MS) for each in edges] == [
+        (day, 0, 0) for day in range(21, 29)
+    ]
+    assert {(until - since) / charts.HOUR_MS for since, until in pairwise(edges)} == hours
+
+
+def test_each_kind_of_change_has_a_label() -> None:
+    assert change_labels.ACTIVITIES.keys() == history.CHANGES
+    assert change_labels.KINDS.keys() == change_labels.CATEGORIES.keys()
