@@ -1,6 +1,7 @@
 """The files of a development cluster, which `watchword up` makes at its first start.
 
 DIR/development.toml   how many nodes, and the first port
+DIR/samples            an empty file, if the cluster began with sample users and history
 DIR/client.toml        a connection profile with the roles operator and frontend
 DIR/ca.pem developer.pem developer.key   the files that the profile names
 DIR/kek.key            the key-encryption key; in production, keep it away from the data
@@ -13,7 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
@@ -32,6 +33,8 @@ from watchword.errors import ProfileError
 from watchword.profile import load_profile
 
 ROOT_KEY_FILE = "root.key"
+SAMPLES_FILE = "samples"
+NAME = "localhost"  # of the pages
 CLIENT_NAME = "developer"
 FIRST_NODE = "node-1"
 OTHER_PORTS = "stop what uses it, or choose other ports with --port PORT"
@@ -48,14 +51,22 @@ class DevelopmentDirectory:
     def profile(self) -> Path:
         return self.path / PROFILE_FILE
 
+    @property
+    def has_samples(self) -> bool:
+        return (self.path / SAMPLES_FILE).exists()
+
     def configurations(self) -> dict[str, Path]:
         """The configuration file of each node that has one, by the node's name."""
         files = {node.name: self.path / node.name / bootstrap.CONFIGURATION_FILE for node in self.layout.all_nodes()}
         return {name: file for name, file in files.items() if file.exists()}
 
 
-def open_or_make(files: Files, path: Path, nodes: int | None, port: int | None) -> DevelopmentDirectory:
+def open_or_make(
+    files: Files, path: Path, nodes: int | None, port: int | None, *, samples: bool = False
+) -> DevelopmentDirectory:
     """Open the cluster in `path`, or make one. Options that contradict an existing cluster are refused.
+
+    With `samples`, a new cluster gets sample users and history. An existing one never does.
 
     Raises:
         ConfigurationError: an option contradicts the existing cluster, or is out of range.
@@ -81,7 +92,7 @@ def open_or_make(files: Files, path: Path, nodes: int | None, port: int | None) 
         for option, address in addresses.items():
             if address is not None:
                 listen(address, option, OTHER_PORTS).close()
-    _make(files, path, layout)
+    _make(files, path, layout, samples=samples)
     return DevelopmentDirectory(path, layout)
 
 
@@ -126,7 +137,7 @@ def _agreed(layout: Layout, nodes: int | None, port: int | None, path: Path) -> 
     return layout
 
 
-def _make(files: Files, path: Path, layout: Layout) -> None:
+def _make(files: Files, path: Path, layout: Layout, *, samples: bool) -> None:
     """Make all files in a temporary directory and rename it, so that there is never half a cluster."""
     making = path.with_name(f"{path.name}.making-{os.getpid()}")
     files.make_directory(str(making))
@@ -136,6 +147,13 @@ def _make(files: Files, path: Path, layout: Layout) -> None:
     cluster = bootstrap.new_cluster(
         layout.all_nodes(), {CLIENT_NAME: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms
     )
+    past = None
+    if samples:
+        from demo.samples.month import record_month
+
+        past = record_month(cluster.state, now_ms, NAME, f"https://{NAME}:{layout.web_port}", os.urandom)
+        cluster = replace(cluster, state=past.final_state())
+        write_file(files, making / SAMPLES_FILE, b"")
     write_file(files, making / ROOT_KEY_FILE, cluster.root.key_pem)
     write_file(files, making / bootstrap.CA_FILE, cluster.root.chain_pem)
     certificate, key = bootstrap.write_client_files(files, making, cluster, CLIENT_NAME, now_ms)
@@ -143,6 +161,8 @@ def _make(files: Files, path: Path, layout: Layout) -> None:
         directory = making / node.name
         keys = KeyRing.generate(kek, os.urandom)
         bootstrap.write_first_files(files, directory, cluster, member_id, keys, os.urandom, now_ms)
+        if past:
+            past.write_trail(files, directory, member_id)
         text = bootstrap.configuration_text(node, f"file:../{KEK_FILE}", log={"file": LOG_FILE})
         write_file(files, directory / bootstrap.CONFIGURATION_FILE, text.encode())
     profile = profile_text(path, layout, certificate, key)

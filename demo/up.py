@@ -62,17 +62,26 @@ REFUSED = frozenset({EXIT_CONFIGURATION, EXIT_DATA_REFUSED, EXIT_REMOVED})
 OTHER_CLUSTER = "stop the program that uses it, or make another cluster with --dir DIR --port PORT"
 
 
-def up_command(directory: Path, *, nodes: int | None, port: int | None, web: bool, phones: bool, output: Output) -> int:
+def up_command(
+    directory: Path,
+    *,
+    nodes: int | None,
+    port: int | None,
+    web: bool,
+    phones: bool,
+    output: Output,
+    samples: bool = True,
+) -> int:
     """Run the cluster in `directory`, which is made if there is none, until SIGINT or SIGTERM; return the exit code.
 
     `web`: with web programs, and the connectors that their pages need. `phones`: with simulated telephones, and the
-    connectors that call them. With both, the demo page is served too.
+    connectors that call them. With both, the demo page is served too, and `samples` fills a new cluster.
     """
     stop = StopRequest()
     for number in (*STOPS, signal.SIGHUP):
         signal.signal(number, stop.on_signal)
     try:
-        place = open_or_make(RealFiles(), directory, nodes, port)
+        place = open_or_make(RealFiles(), directory, nodes, port, samples=samples and web and phones)
         lock = DirectoryLock.take(place.path)
         configurations = checked_configurations(place)
         beside, demo = _programs(place, configurations, output, web=web, phones=phones)

@@ -42,17 +42,17 @@ from cluster.node.clock import system_wall_ms
 from cluster.state.core.names import Address
 from cluster.state.site.records import SIGNING_KEYS
 from demo import agent
-from demo.files import OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
+from demo.files import NAME, OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
 from demo.tour import application, directory
-from demo.users import NEWCOMER_GROUP, prepare_users
+from demo.users import NEWCOMER_GROUP, VPN_GROUP, VPN_MEMBER, prepare_users
 from frontends.site import reading, services
 from tools.nodes.development_layout import LOOPBACK, SIMULATORS
 from tools.output import shown_path
 from tools.site import changes
 from watchword.client import Client
-from watchword.errors import InvalidArgument
+from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
 from watchword.profile import load_profile
 from watchword.v1.settings_pb2 import Settings
 
@@ -62,7 +62,6 @@ STAND_IN_KEY: Final = "development"
 ADDRESSES_FILE: Final = "addresses.json"
 APPS_FILE: Final = "apps.json"
 DEMO_SECRET_FILE: Final = "demo-secret"  # noqa: S105 - a file's name
-NAME: Final = "localhost"
 PLUGIN: Final = "dev"  # the application, and its secret
 CERTIFICATE, KEY, STAND_IN = "development-certificate", "development-key", "development-stand-in"  # secrets
 FILES_OF_0_2_0: Final = {
@@ -141,10 +140,13 @@ class DevelopmentWeb:
             _write(self.directory / APPS_FILE, msgspec.json.encode(await prepare_users(client)))
         if urlsplit(tables["web"]["address"]).hostname not in {NAME, LOOPBACK}:
             return {}  # the mailbox refuses to run where other machines might read it
-        options = {
+        options: dict[str, dict[str, Any]] = {
             "mailbox": {"directory": str(self.place.path / "mail" / BOX), "apps": str(self.directory / APPS_FILE)}
         }
         if self.demo:
+            with suppress(NotFound, FailedPrecondition):  # the user was deleted, or an upgrade is not finished
+                await client.set_membership(VPN_MEMBER, VPN_GROUP, member=True)
+            options["mailbox"] |= {"demo_port": self.place.layout.demo.port, "samples": self.place.has_samples}
             _write(password := self.directory / "directory-secret", directory.PASSWORD.encode())
             options["demo_directory"] = directory.options(self.place.layout.directory_server, password.absolute())
         return options

@@ -48,6 +48,9 @@ def up(
         bool,
         typer.Option("--phones", help="Also run simulated phones for calls and texts. With --web, serve a demo page."),
     ] = False,
+    no_samples: Annotated[
+        bool, typer.Option("--no-samples", help="Start a new demo without its sample users and history.")
+    ] = False,
 ) -> int:
     """Run a development cluster on this machine.
 
@@ -56,4 +59,6 @@ def up(
     """
     from demo.up import up_command
 
-    return up_command(directory, nodes=nodes, port=port, web=web, phones=phones, output=session.output)
+    return up_command(
+        directory, nodes=nodes, port=port, web=web, phones=phones, samples=not no_samples, output=session.output
+    )

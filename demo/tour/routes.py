@@ -19,17 +19,21 @@ from demo.mail import BOX
 from demo.telephones.behavior import BY_HAND, PREFIX
 from demo.telephones.handset import Handset
 from demo.telephones.sound import KEYS
+from demo.tour import gateway
 from demo.tour.application import CALLBACK, NotSignedIn, SampleApplication
+from demo.tour.authenticators import Authenticators
 from demo.tour.directory import PASSWORD
 from demo.tour.inbox import Email, emails_to
 from demo.tour.nodes import KILL, START, NodeSwitches
-from demo.users import NEWCOMER, NEWCOMER_GROUP, STAFF
+from demo.tour.passkey import OperatorPasskey
+from demo.users import LOCKED_YESTERDAY, NEWCOMER, NEWCOMER_GROUP, STAFF, VPN_GROUP, VPN_MEMBER, VPN_OUTSIDER
 from demo.web import APPS_FILE, DEMO_SECRET_FILE, DevelopmentWeb
 from frontends.mailbox.service import codes_of
 from frontends.web.pages import TEMPLATES
 from tools.output import shown_path
 from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
+from watchword.v1.authentication_pb2 import REASON_RULE_DENIED
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
 
@@ -82,13 +86,20 @@ class DemoPages:
         web = demo.web
         tls = ssl.create_default_context(cafile=web.place.path / CA_FILE)
         self._application = SampleApplication(demo.url, f"{web.url}/oidc", web.directory / DEMO_SECRET_FILE, tls)
+        self._apps = Authenticators(web.directory / APPS_FILE, client)
+        self._passkey = OperatorPasskey(web, client, self._apps, tls)
         self._progress = Progress()
         self._states = dict.fromkeys(demo.endpoints, "Starting")
         self._templates = Environment(
             loader=FileSystemLoader(FOLDER / "pages"), autoescape=True, undefined=StrictUndefined, trim_blocks=True
         )
         self._templates.globals.update(
-            user=NEWCOMER, password=PASSWORD, person=DETAILS, web=web, number=f"{PREFIX}{BY_HAND}"
+            user=NEWCOMER,
+            password=PASSWORD,
+            person=DETAILS,
+            web=web,
+            locked=LOCKED_YESTERDAY,
+            number=f"{PREFIX}{BY_HAND}",
         )
 
     def routes(self) -> list[BaseRoute]:
@@ -101,6 +112,8 @@ class DemoPages:
             Route("/nodes/{name}/{action}", self._switch, methods=["POST"]),
             Route("/emails/{name}", self._email),
             Route("/application", self._sign_in, methods=["GET", "POST"]),
+            Route("/console", self._console),
+            Route("/vpn", self._vpn, methods=["GET", "POST"]),
             Route(CALLBACK, self._signed_in),
             Mount("/static", StaticFiles(directory=TEMPLATES / "web" / "static")),
             Mount("/demo", StaticFiles(directory=FOLDER / "static")),
@@ -189,6 +202,31 @@ class DemoPages:
         # Links lead to the host name, so that the browser warns about the certificate only once.
         html = found.html.replace(self._demo.web.base, self._demo.web.url).replace("<a ", '<a target="_blank" ')
         return HTMLResponse(html, headers={"content-security-policy": EMAIL_POLICY})
+
+    async def _console(self, request: Request) -> Response:
+        try:
+            return RedirectResponse(await self._passkey.sign_in_url(), 303)
+        except (NotSignedIn, WatchwordError) as why:
+            return await self._start(request, f"The console was not opened: {why}")
+
+    async def _vpn(self, request: Request) -> Response:
+        form, users = await request.form(), (VPN_MEMBER, VPN_OUTSIDER)
+        secret, user = str(form.get("secret", "")).strip(), str(form.get("user", ""))
+        connected = problem = ""
+        if secret and user in users:
+            try:
+                await self._connect(secret, user)
+                connected = user.title()
+            except (NotSignedIn, WatchwordError) as why:
+                problem = str(why)
+        return self._page("vpn.html", secret=secret, users=users, group=VPN_GROUP, connected=connected, problem=problem)
+
+    async def _connect(self, secret: str, user: str) -> None:
+        port, _ = self._demo.web.place.layout.radius_ports
+        if not await gateway.is_accepted(port, secret, user, await self._apps.unused_code(user)):
+            latest = (await self._client.get_user(user)).attempts[:1]
+            how = "denied by a rule" if any(each.reason == REASON_RULE_DENIED for each in latest) else "rejected"
+            raise NotSignedIn(f"{user.title()} was {how}. Her page in the console has the details.")
 
     async def _sign_in(self, request: Request) -> Response:
         if request.method != "POST":

@@ -8,3 +8,5 @@ class MailboxOptions(Struct, frozen=True, forbid_unknown_fields=True):
 
     directory: str
     apps: str = ""
+    demo_port: int = 0  # of the demo page on loopback, which has the operator's simulated passkey
+    samples: bool = False

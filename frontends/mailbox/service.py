@@ -3,6 +3,7 @@
 import email
 import email.policy
 import re
+import secrets
 from dataclasses import dataclass
 from email.message import EmailMessage
 from pathlib import Path
@@ -34,7 +35,7 @@ class Mail:
 
 
 def mailbox_service(options: MailboxOptions, site: Site) -> Service:
-    """Build the route. Raises ConfigurationError if other machines could read the email."""
+    """Build the routes. Raises ConfigurationError if other machines could read the email."""
     if urlsplit(site.base).hostname not in HOSTS:
         raise ConfigurationError(f"mailbox: {site.base} is not this machine, and this is for development; remove it")
     directory = site.directory / options.directory
@@ -47,7 +48,16 @@ def mailbox_service(options: MailboxOptions, site: Site) -> Service:
         answer.headers["refresh"] = str(REFRESH_S)
         return answer
 
-    return Service("mailbox", (Route("/mailbox", mailbox),))
+    async def mailbox_passkey(request: Request) -> Response:
+        """Post the demo's signature from the console's own origin. The cluster verifies it like any other."""
+        fields = {"passkey": request.query_params.get("answer", ""), "attempt": secrets.token_hex(12)}
+        return site.pages.answer("web/pages/onward.html", action="/console/passkey", fields=fields)
+
+    routes = [Route("/mailbox", mailbox)]
+    if options.demo_port:
+        site.pages.share(demo_url=f"http://127.0.0.1:{options.demo_port}", has_samples=options.samples)
+        routes.append(Route("/mailbox/passkey", mailbox_passkey))
+    return Service("mailbox", tuple(routes))
 
 
 def codes_of(apps: Path) -> dict[str, str]:

@@ -118,7 +118,7 @@ class Place:
 def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
     directory = tmp_path_factory.mktemp("app") / "cluster"
     with ExitStack() as stack:
-        cluster = Cluster.start(directory, "--web", "--phones", "--nodes", "1")
+        cluster = Cluster.start(directory, "--web", "--phones", "--no-samples", "--nodes", "1")
         stack.callback(cluster.close)
         first = free_ports()
         base = f"https://localhost:{first}"

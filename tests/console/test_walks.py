@@ -68,7 +68,9 @@ class Office:
 
 @pytest.fixture(scope="module")
 def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
-    cluster = Cluster.start(tmp_path_factory.mktemp("walks") / "cluster", "--nodes", "1", "--web", "--phones")
+    cluster = Cluster.start(
+        tmp_path_factory.mktemp("walks") / "cluster", "--nodes", "1", "--web", "--phones", "--no-samples"
+    )
     try:
         web = cluster.directory / "web"
         apps = {name: pyotp.TOTP(secret) for name, secret in json.loads((web / "apps.json").read_text()).items()}

@@ -65,7 +65,7 @@ def watchword(cluster: Cluster, *arguments: str) -> None:
 
 @pytest.mark.long
 def test_up_makes_its_nodes_and_programs_reopen_their_logs(start: Callable[..., Cluster]) -> None:
-    cluster = start("--nodes", "1", "--web", "--phones")
+    cluster = start("--nodes", "1", "--web", "--phones", "--no-samples")
     logs = sorted(cluster.directory.glob("*/log"))
     assert {log.parent.name for log in logs} >= {"node-1", "agent", "mail", "phones"}
     for log in logs:

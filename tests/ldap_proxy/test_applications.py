@@ -131,7 +131,7 @@ def apache(url, directory, ca_file):
 
 def test_ldapsearch_and_apache_sign_in_while_a_node_is_killed(directory, start, tmp_path):
     packages("libsasl2-modules")
-    cluster = start("--web", "--phones")
+    cluster = start("--web", "--phones", "--no-samples")
     url, ca_file = add_application(cluster, directory, tmp_path), cluster.directory / "ca.pem"
 
     def ldapsearch(*options):

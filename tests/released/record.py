@@ -33,7 +33,7 @@ def pack_program(to: Path, scratch: Path) -> None:
 
 
 def pack_cluster(to: Path, directory: Path) -> None:
-    up = Process("up", "--dir", str(directory / "cluster"), "--port", str(PORT), "--web", "--phones")
+    up = Process("up", "--dir", str(directory / "cluster"), "--port", str(PORT), "--web", "--phones", "--no-samples")
     try:
         up.says("Ready.")
         fill(directory)

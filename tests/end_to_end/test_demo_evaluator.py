@@ -1,0 +1,107 @@
+"""An evaluator's round through the demo, in a browser that has no passkeys."""
+
+import re
+from collections.abc import Iterator
+
+import pytest
+from playwright.sync_api import Page, expect
+
+from tests.chromium import chromium
+from tests.end_to_end.running import Cluster, wait_for
+from tests.web.accessibility import examine
+from tests.web.browsing import press, sees
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+WAIT_MS = 60_000
+
+
+@pytest.fixture(scope="module")
+def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
+    cluster = Cluster.start(tmp_path_factory.mktemp("evaluator") / "cluster", "--web", "--phones")
+    try:
+        cluster.up.says("Open the demo")
+        with chromium() as browser:
+            context = browser.new_context(ignore_https_errors=True)
+            context.set_default_timeout(WAIT_MS)
+            page = context.new_page()
+            page.goto(re.findall(r"http://\S+", cluster.up.output)[0])
+            yield page
+    finally:
+        cluster.close()
+
+
+def opened(page: Page, link: str) -> Page:
+    with page.context.expect_page() as new:
+        press(page, link)
+    return new.value
+
+
+@pytest.fixture
+def console(demo: Page) -> Iterator[Page]:
+    page = opened(demo, "Open the console as operator")
+    page.get_by_text("Sample data", exact=True).wait_for()
+    yield page
+    page.close()
+
+
+def go_to(console: Page, name: str) -> None:
+    console.get_by_role("navigation", name="Main navigation").get_by_role("link", name=name, exact=True).click()
+    sees(console, name)
+
+
+def test_protecting_a_vpn(demo: Page, console: Page) -> None:
+    def connect(user: str) -> str:
+        with gateway.expect_navigation():
+            press(gateway, f"Connect as {user}")
+        return gateway.locator(".note").inner_text()
+
+    gateway = demo.context.new_page()
+    gateway.goto(demo.url)
+    press(gateway, "Protect a VPN")
+    go_to(console, "Applications")
+    press(console, "Add application")
+    press(console, "Add RADIUS")
+    console.get_by_label("Name", exact=True).fill("Office VPN")
+    console.get_by_label("IP addresses").fill("127.0.0.1")
+    press(console, "Add application")
+    console.locator("#servers code").first.wait_for()
+    gateway.get_by_label("RADIUS secret").fill(console.locator("dt:text-is('Secret') + dd code").inner_text())
+    assert connect("Karla") == "Karla is connected."
+    console.context.clear_cookies()  # the console asks for the passkey again, and then continues
+    press(console, "Limit to groups…")
+    press(console, "Use the demo operator’s passkey")
+    console.get_by_label("Groups").fill("Remote")
+    console.get_by_role("option", name="Remote workers").click()
+    press(console, "Review changes…")
+    press(console, "Save rules")
+    console.get_by_text("are in effect").wait_for()
+    assert connect("Lena") == "Lena is connected."
+    wait_for(lambda: "only once" not in connect("Karla"), "Karla's next code")
+    assert "Karla was denied by a rule" in gateway.inner_text(".note")
+    examine(gateway, "demo-vpn")
+    go_to(console, "Audit trail")
+    expect(console.get_by_role("row").filter(has_text="Rule added").first).to_contain_text("operator")
+
+
+def test_investigating_the_sample_history(console: Page) -> None:
+    go_to(console, "Sign-ins")
+    press(console, "Yesterday")
+    console.get_by_label("User", exact=True).fill("maria.rossi")
+    console.keyboard.press("Tab")
+    console.get_by_label("Result").select_option("refused")
+    with console.expect_navigation():
+        press(console, "Show")
+    assert console.locator("tbody tr").count() == console.locator("tbody tr", has_text="Maria Rossi").count() > 0
+    go_to(console, "Audit trail")
+    console.get_by_label("Category").select_option("rules")
+    press(console, "Show")
+    console.get_by_role("row").filter(has_text="no contractors").filter(has_text="priya.novak").first.wait_for()
+
+
+def test_branding_the_pages(demo: Page, console: Page) -> None:
+    go_to(console, "Branding")
+    console.get_by_label("Organization name").fill("Northwind")
+    press(console, "Save")
+    portal = opened(demo, "the sign-in page")
+    portal.wait_for_url("https://**")
+    wait_for(lambda: portal.reload() and "Northwind" in portal.inner_text("header"), "the new name")
