@@ -151,6 +151,8 @@ class BlockingClient:
     list_groups = _blocking(Client.list_groups)
     test_phone = _blocking(Client.test_phone)
     verify_caller = _blocking(Client.verify_caller)
+    begin_caller_check = _blocking(Client.begin_caller_check)
+    finish_caller_check = _blocking(Client.finish_caller_check)
     report_fraud = _blocking(Client.report_fraud)
     block_user = _blocking(Client.block_user)
     unblock_user = _blocking(Client.unblock_user)

@@ -49,6 +49,26 @@ class PhoneCalls(Calls):
         with newer_call():
             return challenge_of(await self._call(lambda stubs: stubs.phones.VerifyCaller, request))
 
+    async def begin_caller_check(
+        self, user_id: str, *, request_id: str | None = None
+    ) -> phones.BeginCallerCheckResponse:
+        """Begin verifying a caller by the word that the portal shows after a code or a passkey."""
+        request = phones.BeginCallerCheckRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id)
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.phones.BeginCallerCheck, request)
+
+    async def finish_caller_check(
+        self, user_id: str, word: str, *, request_id: str | None = None
+    ) -> phones.FinishCallerCheckResponse:
+        """Compare the word that the caller has read out. The response has `verified` set if it is right."""
+        request = phones.FinishCallerCheckRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), word=text("word", word)
+        )
+        with newer_call():
+            return await self._call(lambda stubs: stubs.phones.FinishCallerCheck, request)
+
     async def report_fraud(self, user_id: str, *, application: str = "", address: str = "") -> None:
         """Tell the helpdesk that the user has disowned a sign-in whose password was correct."""
         request = phones.ReportFraudRequest(request_id=self._request_id(None), user_id=text("user_id", user_id))

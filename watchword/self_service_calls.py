@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.calls import PINS_S_MAX, Calls
+from watchword.calls import PINS_S_MAX, Calls, newer_call
 from watchword.challenge import Challenge, challenge_of
 from watchword.challenge_calls import method_of
 from watchword.v1 import app_pb2 as app
@@ -65,6 +65,27 @@ class SelfServiceCalls(Calls):
     async def close_session(self, session: bytes, *, request_id: str | None = None) -> None:
         request = portal.CloseSessionRequest(request_id=self._request_id(request_id), session=session)
         await self._call(lambda stubs: stubs.self_service.CloseSession, request)
+
+    async def prove_caller(
+        self,
+        user_id: str = "",
+        *,
+        passcode: str = "",
+        passkey: str = "",
+        application: str = "",
+        address: str = "",
+        access: AccessContext | None = None,
+        request_id: str | None = None,
+    ) -> portal.ProveCallerResponse:
+        """Check the passkey, or else the passcode, of a helpdesk's caller. The response has the word to read out."""
+        request = portal.ProveCallerRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))
+        if passkey:
+            request.passkey = text("passkey", passkey)
+        else:
+            request.passcode = text("passcode", passcode)
+        describe_client(request.client, application, address, access)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.self_service.ProveCaller, request)
 
     async def get_link(self, link: portal.Link) -> portal.GetLinkResponse:
         """Return the link's user; `user_id` is empty if it no longer works in this browser. Changes nothing."""

@@ -117,7 +117,15 @@ from cluster.state.site.commands import (
     SetSecret,
     StoreCertificate,
 )
-from cluster.state.staff.commands import ApproveDevices, DecideChange, OpenConsoleByCode, SetUserRole
+from cluster.state.staff.commands import (
+    ApproveDevices,
+    BeginCallerCheck,
+    DecideChange,
+    FinishCallerCheck,
+    OpenConsoleByCode,
+    ProveCallerByCode,
+    SetUserRole,
+)
 from cluster.state.tokens.commands import (
     AddToken,
     AssignToken,
@@ -277,6 +285,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "SelfService": {
         "OpenSession": OpenByCode.ACCESS,
         "CloseSession": CloseSession.ACCESS,
+        "ProveCaller": ProveCallerByCode.ACCESS,
         "GetLink": allow(Role.PORTAL),
         "BeginByLink": BeginByLink.ACCESS,
         "BeginPassword": CountPassword.ACCESS,
@@ -321,6 +330,8 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "SetGroupMethods": SetGroupMethods.ACCESS,
         "TestPhone": TryPhone.ACCESS,
         "VerifyCaller": VerifyCaller.ACCESS,
+        "BeginCallerCheck": BeginCallerCheck.ACCESS,
+        "FinishCallerCheck": FinishCallerCheck.ACCESS,
         "ReportFraud": ReportFraud.ACCESS,
         "BlockUser": BlockUser.ACCESS,
         "UnblockUser": UnblockUser.ACCESS,

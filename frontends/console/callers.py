@@ -45,6 +45,7 @@ class CallerPages:
         return (
             *self.console.route(VERIFY, self.console_verify_caller, self.console_caller_challenged),
             *self.console.route(f"{VERIFY}/approval", self.console_caller_approval),
+            self.console.form(f"{VERIFY}/word", self.console_caller_word),
             *self.console.route(LOST, self.console_lost_phone, self.console_phone_reported),
         )
 
@@ -54,14 +55,17 @@ class CallerPages:
 
     async def _choice(self, staff: Staff, user: str, reason: str = "") -> Response:
         found = await staff.client.get_user(user)
-        has_app = any(each.HasField("app") and each.state == TOKEN_STATE_ACTIVE for each in found.tokens)
-        has_phone = bool(usable_phones(found))
-        return self.console.page("verify", staff, user=user, has_app=has_app, has_phone=has_phone, why=_words(reason))
+        are_apps = {each.HasField("app") for each in found.tokens if each.state == TOKEN_STATE_ACTIVE}
+        has = {"has_app": True in are_apps, "has_device": False in are_apps, "has_phone": bool(usable_phones(found))}
+        return self.console.page("verify", staff, user=user, why=_words(reason), **has)
 
     @signed_in
     async def console_caller_challenged(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         user, method = form.get("user", ""), "APP" if form.get("method") == "app" else "TEXT_MESSAGE"
+        if form.get("method") == "word":
+            check = await staff.client.begin_caller_check(user, request_id=self.console.request_id(form, user, "word"))
+            return self.console.page("verify-word", staff, user=user, portal=check.portal_url, checked=None)
         begun = await staff.client.verify_caller(user, method, request_id=self.console.request_id(form, user, method))
         if not begun.is_open:
             return await self._choice(staff, user, begun.reason)
@@ -69,6 +73,14 @@ class CallerPages:
             waiting = address(f"{VERIFY}/approval", user=user, challenge=begun.challenge_id)
             return self.console.go(waiting, staff.visit.but(next=""))
         return self.console.page("verify-text", staff, user=user, challenge=begun)
+
+    @signed_in
+    async def console_caller_word(self, request: Request, staff: Staff) -> Response:
+        form = await form_of(request)
+        user, word = form.get("user", ""), form.get("word", "")
+        request_id = self.console.request_id(form, user, word)
+        checked = await staff.client.finish_caller_check(user, word, request_id=request_id)
+        return self.console.page("verify-word", staff, user=user, checked=checked)
 
     @signed_in
     async def console_caller_approval(self, request: Request, staff: Staff) -> Response:

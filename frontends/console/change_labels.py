@@ -42,6 +42,8 @@ KINDS: Final = {
         "user_unblocked": said("User unblocked"),
         "bypass_issued": said("Bypass code issued"),
         "caller_challenged": said("Caller verification started"),
+        "caller_verified": said("Caller verified"),
+        "caller_not_verified": said("Caller gave a wrong word"),
         "sign_in_reported": said("Fraud reported"),
         "fraud_report_reviewed": said("Fraud report reviewed"),
         "failure_budget_exhausted": said("Limit of failed sign-ins reached"),

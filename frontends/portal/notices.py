@@ -33,6 +33,7 @@ DONE: Final[Mapping[str, str]] = {
 WRONG: Final[Mapping[str, str]] = {
     "try_again": said("That code didn’t work. Wait for a new code and try again."),
     "passkey_failed": said("We couldn’t verify your passkey. Try again, or use another method."),
+    "no_caller_check": said("Your helpdesk isn’t waiting for a word. Ask them to start the verification again."),
     "no_code": said("Enter your code."),
     "no_user": said("Enter your user name."),
     "password_wrong": said("That didn’t work. Check your password and try again."),

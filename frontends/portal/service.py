@@ -1,5 +1,6 @@
 """The routes of `[portal]`."""
 
+from frontends.portal.caller_proof import CallerProof
 from frontends.portal.enrollment import Enrollment
 from frontends.portal.first_pin import FirstPin
 from frontends.portal.options import PortalOptions
@@ -32,6 +33,7 @@ def portal_service(options: PortalOptions, site: Site) -> Service:
         enrollment,
         FirstPin(portal, sign_in),
         OwnPage(portal),
+        CallerProof(portal),
         SecondProof(portal),
         Phones(portal, enrollment),
         PhoneSignIn(portal, sign_in),

@@ -2,10 +2,13 @@
 
 import re
 from collections.abc import Iterator
+from contextlib import closing
+from urllib.parse import urljoin
 
 import pytest
 from playwright.sync_api import Page, expect
 
+from frontends.mailbox.service import codes_of
 from tests.chromium import chromium
 from tests.end_to_end.running import Cluster, wait_for
 from tests.web.accessibility import examine
@@ -16,18 +19,20 @@ WAIT_MS = 60_000
 
 
 @pytest.fixture(scope="module")
-def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
-    cluster = Cluster.start(tmp_path_factory.mktemp("evaluator") / "cluster", "--web", "--phones")
-    try:
-        cluster.up.says("Open the demo")
-        with chromium() as browser:
-            context = browser.new_context(ignore_https_errors=True)
-            context.set_default_timeout(WAIT_MS)
-            page = context.new_page()
-            page.goto(re.findall(r"http://\S+", cluster.up.output)[0])
-            yield page
-    finally:
-        cluster.close()
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with closing(Cluster.start(tmp_path_factory.mktemp("evaluator") / "cluster", "--web", "--phones")) as running:
+        running.up.says("Open the demo")
+        yield running
+
+
+@pytest.fixture(scope="module")
+def demo(cluster: Cluster) -> Iterator[Page]:
+    with chromium() as browser:
+        context = browser.new_context(ignore_https_errors=True)
+        context.set_default_timeout(WAIT_MS)
+        page = context.new_page()
+        page.goto(re.findall(r"http://\S+", cluster.up.output)[0])
+        yield page
 
 
 def opened(page: Page, link: str) -> Page:
@@ -105,3 +110,28 @@ def test_branding_the_pages(demo: Page, console: Page) -> None:
     portal = opened(demo, "the sign-in page")
     portal.wait_for_url("https://**")
     wait_for(lambda: portal.reload() and "Northwind" in portal.inner_text("header"), "the new name")
+
+
+def test_verifying_a_caller_who_has_only_an_authenticator_app(cluster: Cluster, console: Page) -> None:
+    def prove(user: str, code: str) -> str:
+        caller.get_by_label("User name").fill(user)
+        caller.get_by_label("Code").fill(code)
+        with caller.expect_navigation():
+            press(caller, "Continue")
+        return caller.inner_text("main")
+
+    console.goto(urljoin(console.url, "/console/person?user=dora"))  # who is locked out of the VPN
+    press(console, "Verify caller…")
+    press(console, "Use an authenticator app, token or passkey")
+    caller = console.context.new_page()
+    caller.goto(console.locator("main code").inner_text())
+    assert prove("dora", "12345") == prove("nobody", "12345")
+    prove("dora", codes_of(cluster.directory / "web" / "apps.json")["dora"])
+    examine(caller, "caller-word")
+    examine(console, "console-verify-word")
+    for word, answer in (("wrong", "not verified"), (caller.inner_text(".number"), "verified")):
+        console.get_by_label("The caller’s word").fill(word)
+        press(console, "Continue")
+        console.get_by_text(f"The caller is {answer}.").wait_for()
+    caller.goto(urljoin(caller.url, "/me"))
+    sees(caller, "Sign in")

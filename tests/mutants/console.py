@@ -5,8 +5,9 @@ from cluster.services.site import console_changes
 from cluster.services.site import site as site_service
 from cluster.state.challenges import challenges
 from cluster.state.rules import revisions
+from cluster.state.sessions import revocation
 from cluster.state.site import applications, branding, peers, writing
-from cluster.state.staff import console
+from cluster.state.staff import caller_checks, console
 from cluster.state.users import resolver
 from frontends.ldap_proxy.second_factor import SecondFactor
 from frontends.site import editable
@@ -18,6 +19,7 @@ LIMITED = "the console writes only the typed part of an application"
 SECRETS = "the console gets no secret that it has not generated"
 VALID = "the console stores no revision of the site that agents refuse"
 CALLERS = "verifying a caller signs nobody in"
+WORDS = "a word verifies only the caller who has just used a device, for the staff member who asked"
 _PASSKEY = "only_an_operator_with_a_recent_passkey_changes_applications"
 _FIXED = "an_application_with_other_options_is_not_taken_over"
 _SECRET = "an_application_gets_no_other_secret"
@@ -231,6 +233,23 @@ CONSOLE = (
         "the_code_that_the_helpdesk_sees_signs_nobody_in",
         "signed the user in",
         "state/test_helpdesk",
+    ),
+    *(
+        _row(f"word_{name}", WORDS, patch, test, "wrongly verified", "state/test_caller_checks")
+        for test, patches in {
+            "the_word_is_good_once_for_one_check_and_signs_nobody_in": {
+                "for_other_staff": _never(caller_checks.finish, "check.by != context.client_short"),
+                "without_proof": editing(caller_checks.finish, "check.word and ", ""),
+                "twice": editing(caller_checks.finish, "command.user_id, None", "command.user_id, check"),
+                "for_a_used_code": _never(caller_checks._with_word, "result.decision is not Decision.ACCEPT"),
+            },
+            "a_word_ends_with_its_check": {
+                "forever": _always(caller_checks._open_check, "context.now_ms < check.until_ms"),
+                "guessed": _always(caller_checks.finish, "check.failures + 1 < WORD_TRIES"),
+                "after_a_loss": editing(revocation._end_sessions, ", caller_check=None", ""),
+            },
+        }.items()
+        for name, patch in patches.items()
     ),
     _row(
         "text_a_lost_phone",

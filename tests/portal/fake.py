@@ -16,6 +16,7 @@ from watchword.v1 import app_pb2 as app
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as portal
+from watchword.v1.self_service_pb2 import ProveCallerResponse
 
 NOW_MS = 1_798_000_000_000
 LINK, CODE, RECOVERY_CODE = "a-link", "755224", "ABCD1234"
@@ -127,6 +128,9 @@ class FakePortalCluster(FakeCluster, SelfServiceCalls):
     ) -> None:
         if session:
             self._check(session, "finish_password", asked)
+
+    async def prove_caller(self, _user_id: str = "", *, passcode: str = "", **_: Any) -> ProveCallerResponse:  # type: ignore[override]
+        return ProveCallerResponse(accepted=True, word="MOMUMAMO") if passcode in self.codes else ProveCallerResponse()
 
     async def mail_confirmation(self, session: bytes, **_: Any) -> bool:  # type: ignore[override]
         self._check(session, "mail_confirmation")

@@ -503,3 +503,23 @@ async def test_emails_know_reminders_the_links_expiry_and_the_device(people: Peo
     await people.add_app(await people.press(second.link_secret, bytes(32)), "Pixel")
     (notice,) = await people.mails()
     assert (notice.device_change, notice.device_kind, notice.device_name) == ("added", "authenticator", "Pixel")
+
+
+async def test_verifying_a_caller_reveals_neither_who_exists_nor_who_is_calling(people: People) -> None:
+    async def prove(user_id: str, passcode: str) -> portal.ProveCallerResponse:
+        return await people.ask(
+            people.portal.ProveCaller, portal.ProveCallerRequest, user_id=user_id, passcode=passcode
+        )
+
+    desk, otp = phones_pb2_grpc.PhonesStub(people.server.channel("helpdesk")), Otp(bytes(range(20)), Algorithm.SHA1, 6)
+    for name in ("anna", "ben"):
+        await people.add(name)
+    token = {"user_id": "anna", "type": administration_pb2.TOKEN_TYPE_TOTP, "secret": bytes(range(20))}
+    await people.ask(people.administration.AddToken, administration_pb2.AddTokenRequest, **token)
+    await people.ask(desk.BeginCallerCheck, phones_pb2.BeginCallerCheckRequest, user_id="anna")
+    assert [await prove(name, "000000") for name in ("anna", "ben", "nobody")] == [portal.ProveCallerResponse()] * 3
+    spelled = " ".join((await prove("anna", people.code(otp))).word.lower())
+    checked = await people.ask(
+        desk.FinishCallerCheck, phones_pb2.FinishCallerCheckRequest, user_id="anna", word=spelled
+    )
+    assert checked.verified

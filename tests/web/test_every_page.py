@@ -34,6 +34,8 @@ LDAP = '[portal.ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
 def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = true\n") -> None:
     cluster = FakePortalCluster(codes={CODE}, own=a_user(phone_methods=PHONES, needs_pin=True))
     visitor = Visitor(web(directory, f"posts_per_second = 10000\n{tables}", cluster))
+    for code in ("1", CODE):
+        visitor.post("/verify", user="anna", code=code)
     visitor.get(f"/enrol?t={LINK}")
     visitor.post("/enrol")
     visitor.get("/add/app")

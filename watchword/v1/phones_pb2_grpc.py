@@ -60,6 +60,16 @@ class PhonesStub:
                 request_serializer=watchword_dot_v1_dot_phones__pb2.VerifyCallerRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_challenges__pb2.Challenge.FromString,
                 _registered_method=True)
+        self.BeginCallerCheck = channel.unary_unary(
+                '/watchword.v1.Phones/BeginCallerCheck',
+                request_serializer=watchword_dot_v1_dot_phones__pb2.BeginCallerCheckRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_phones__pb2.BeginCallerCheckResponse.FromString,
+                _registered_method=True)
+        self.FinishCallerCheck = channel.unary_unary(
+                '/watchword.v1.Phones/FinishCallerCheck',
+                request_serializer=watchword_dot_v1_dot_phones__pb2.FinishCallerCheckRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_phones__pb2.FinishCallerCheckResponse.FromString,
+                _registered_method=True)
         self.ReportFraud = channel.unary_unary(
                 '/watchword.v1.Phones/ReportFraud',
                 request_serializer=watchword_dot_v1_dot_phones__pb2.ReportFraudRequest.SerializeToString,
@@ -117,6 +127,21 @@ class PhonesServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def BeginCallerCheck(self, request, context):
+        """Begins verifying a caller who has an authenticator app, a token or a passkey. The caller gets a word from
+        SelfService.ProveCaller. The check lasts 10 minutes, and replaces any earlier one of this user.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FinishCallerCheck(self, request, context):
+        """Compares the word, for the client that began the check. The right word ends the check, as do three wrong ones.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ReportFraud(self, request, context):
         """For front ends: the user has said on a sign-in page that somebody else began this sign-in. The console shows the
         report. It blocks nobody.
@@ -166,6 +191,16 @@ def add_PhonesServicer_to_server(servicer, server):
                     servicer.VerifyCaller,
                     request_deserializer=watchword_dot_v1_dot_phones__pb2.VerifyCallerRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_challenges__pb2.Challenge.SerializeToString,
+            ),
+            'BeginCallerCheck': grpc.unary_unary_rpc_method_handler(
+                    servicer.BeginCallerCheck,
+                    request_deserializer=watchword_dot_v1_dot_phones__pb2.BeginCallerCheckRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_phones__pb2.BeginCallerCheckResponse.SerializeToString,
+            ),
+            'FinishCallerCheck': grpc.unary_unary_rpc_method_handler(
+                    servicer.FinishCallerCheck,
+                    request_deserializer=watchword_dot_v1_dot_phones__pb2.FinishCallerCheckRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_phones__pb2.FinishCallerCheckResponse.SerializeToString,
             ),
             'ReportFraud': grpc.unary_unary_rpc_method_handler(
                     servicer.ReportFraud,
@@ -318,6 +353,60 @@ class Phones:
             '/watchword.v1.Phones/VerifyCaller',
             watchword_dot_v1_dot_phones__pb2.VerifyCallerRequest.SerializeToString,
             watchword_dot_v1_dot_challenges__pb2.Challenge.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def BeginCallerCheck(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Phones/BeginCallerCheck',
+            watchword_dot_v1_dot_phones__pb2.BeginCallerCheckRequest.SerializeToString,
+            watchword_dot_v1_dot_phones__pb2.BeginCallerCheckResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FinishCallerCheck(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Phones/FinishCallerCheck',
+            watchword_dot_v1_dot_phones__pb2.FinishCallerCheckRequest.SerializeToString,
+            watchword_dot_v1_dot_phones__pb2.FinishCallerCheckResponse.FromString,
             options,
             channel_credentials,
             insecure,

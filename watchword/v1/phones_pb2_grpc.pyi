@@ -45,6 +45,12 @@ class PhonesStub:
     caller the response's `number`, and get the outcome from Challenges.Await. With METHOD_TEXT_MESSAGE, `number` is
     the code that the caller must read out.
     """
+    BeginCallerCheck: _grpc.UnaryUnaryMultiCallable[_phones_pb2.BeginCallerCheckRequest, _phones_pb2.BeginCallerCheckResponse]
+    """Begins verifying a caller who has an authenticator app, a token or a passkey. The caller gets a word from
+    SelfService.ProveCaller. The check lasts 10 minutes, and replaces any earlier one of this user.
+    """
+    FinishCallerCheck: _grpc.UnaryUnaryMultiCallable[_phones_pb2.FinishCallerCheckRequest, _phones_pb2.FinishCallerCheckResponse]
+    """Compares the word, for the client that began the check. The right word ends the check, as do three wrong ones."""
     ReportFraud: _grpc.UnaryUnaryMultiCallable[_phones_pb2.ReportFraudRequest, _phones_pb2.ReportFraudResponse]
     """For front ends: the user has said on a sign-in page that somebody else began this sign-in. The console shows the
     report. It blocks nobody.
@@ -70,6 +76,12 @@ class PhonesAsyncStub(PhonesStub):
     caller the response's `number`, and get the outcome from Challenges.Await. With METHOD_TEXT_MESSAGE, `number` is
     the code that the caller must read out.
     """
+    BeginCallerCheck: _aio.UnaryUnaryMultiCallable[_phones_pb2.BeginCallerCheckRequest, _phones_pb2.BeginCallerCheckResponse]  # type: ignore[assignment]
+    """Begins verifying a caller who has an authenticator app, a token or a passkey. The caller gets a word from
+    SelfService.ProveCaller. The check lasts 10 minutes, and replaces any earlier one of this user.
+    """
+    FinishCallerCheck: _aio.UnaryUnaryMultiCallable[_phones_pb2.FinishCallerCheckRequest, _phones_pb2.FinishCallerCheckResponse]  # type: ignore[assignment]
+    """Compares the word, for the client that began the check. The right word ends the check, as do three wrong ones."""
     ReportFraud: _aio.UnaryUnaryMultiCallable[_phones_pb2.ReportFraudRequest, _phones_pb2.ReportFraudResponse]  # type: ignore[assignment]
     """For front ends: the user has said on a sign-in page that somebody else began this sign-in. The console shows the
     report. It blocks nobody.
@@ -122,6 +134,24 @@ class PhonesServicer(metaclass=_abc_1.ABCMeta):
         caller the response's `number`, and get the outcome from Challenges.Await. With METHOD_TEXT_MESSAGE, `number` is
         the code that the caller must read out.
         """
+
+    @_abc_1.abstractmethod
+    def BeginCallerCheck(
+        self,
+        request: _phones_pb2.BeginCallerCheckRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_phones_pb2.BeginCallerCheckResponse, _abc.Awaitable[_phones_pb2.BeginCallerCheckResponse]]:
+        """Begins verifying a caller who has an authenticator app, a token or a passkey. The caller gets a word from
+        SelfService.ProveCaller. The check lasts 10 minutes, and replaces any earlier one of this user.
+        """
+
+    @_abc_1.abstractmethod
+    def FinishCallerCheck(
+        self,
+        request: _phones_pb2.FinishCallerCheckRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_phones_pb2.FinishCallerCheckResponse, _abc.Awaitable[_phones_pb2.FinishCallerCheckResponse]]:
+        """Compares the word, for the client that began the check. The right word ends the check, as do three wrong ones."""
 
     @_abc_1.abstractmethod
     def ReportFraud(

@@ -271,6 +271,65 @@ class CloseSessionResponse(_message.Message):
 Global___CloseSessionResponse: _TypeAlias = CloseSessionResponse  # noqa: Y015
 
 @_typing.final
+class ProveCallerRequest(_message.Message):
+    """The fields are as in OpenSessionRequest. Recovery codes, bypasses and codes from text messages are rejected."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    PASSCODE_FIELD_NUMBER: _builtins.int
+    PASSKEY_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    passcode: _builtins.str
+    passkey: _builtins.str
+    @_builtins.property
+    def client(self) -> _authentication_pb2.ClientInfo: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        passcode: _builtins.str = ...,
+        passkey: _builtins.str = ...,
+        client: _authentication_pb2.ClientInfo | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType_proof: _TypeAlias = _typing.Literal["passcode", "passkey"]  # noqa: Y015
+    _WhichOneofArgType_proof: _TypeAlias = _typing.Literal["proof", b"proof"]  # noqa: Y015
+    def WhichOneof(self, oneof_group: _WhichOneofArgType_proof) -> _WhichOneofReturnType_proof | None: ...
+
+Global___ProveCallerRequest: _TypeAlias = ProveCallerRequest  # noqa: Y015
+
+@_typing.final
+class ProveCallerResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ACCEPTED_FIELD_NUMBER: _builtins.int
+    WORD_FIELD_NUMBER: _builtins.int
+    accepted: _builtins.bool
+    word: _builtins.str
+    """Empty after a rejection, and if no staff member is verifying this user."""
+    def __init__(
+        self,
+        *,
+        accepted: _builtins.bool = ...,
+        word: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "word", b"word"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ProveCallerResponse: _TypeAlias = ProveCallerResponse  # noqa: Y015
+
+@_typing.final
 class GetLinkRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

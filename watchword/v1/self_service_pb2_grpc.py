@@ -46,6 +46,11 @@ class SelfServiceStub:
                 request_serializer=watchword_dot_v1_dot_self__service__pb2.CloseSessionRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_self__service__pb2.CloseSessionResponse.FromString,
                 _registered_method=True)
+        self.ProveCaller = channel.unary_unary(
+                '/watchword.v1.SelfService/ProveCaller',
+                request_serializer=watchword_dot_v1_dot_self__service__pb2.ProveCallerRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_self__service__pb2.ProveCallerResponse.FromString,
+                _registered_method=True)
         self.GetLink = channel.unary_unary(
                 '/watchword.v1.SelfService/GetLink',
                 request_serializer=watchword_dot_v1_dot_self__service__pb2.GetLinkRequest.SerializeToString,
@@ -156,6 +161,14 @@ class SelfServiceServicer:
 
     def CloseSession(self, request, context):
         """Ends a session. Also succeeds if it has already ended.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ProveCaller(self, request, context):
+        """Checks and counts a proof as OpenSession does, but opens no session. It returns the word for
+        Phones.FinishCallerCheck.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -307,6 +320,11 @@ def add_SelfServiceServicer_to_server(servicer, server):
                     request_deserializer=watchword_dot_v1_dot_self__service__pb2.CloseSessionRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_self__service__pb2.CloseSessionResponse.SerializeToString,
             ),
+            'ProveCaller': grpc.unary_unary_rpc_method_handler(
+                    servicer.ProveCaller,
+                    request_deserializer=watchword_dot_v1_dot_self__service__pb2.ProveCallerRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_self__service__pb2.ProveCallerResponse.SerializeToString,
+            ),
             'GetLink': grpc.unary_unary_rpc_method_handler(
                     servicer.GetLink,
                     request_deserializer=watchword_dot_v1_dot_self__service__pb2.GetLinkRequest.FromString,
@@ -457,6 +475,33 @@ class SelfService:
             '/watchword.v1.SelfService/CloseSession',
             watchword_dot_v1_dot_self__service__pb2.CloseSessionRequest.SerializeToString,
             watchword_dot_v1_dot_self__service__pb2.CloseSessionResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ProveCaller(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.SelfService/ProveCaller',
+            watchword_dot_v1_dot_self__service__pb2.ProveCallerRequest.SerializeToString,
+            watchword_dot_v1_dot_self__service__pb2.ProveCallerResponse.FromString,
             options,
             channel_credentials,
             insecure,

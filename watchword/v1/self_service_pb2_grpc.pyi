@@ -52,6 +52,10 @@ class SelfServiceStub:
     """
     CloseSession: _grpc.UnaryUnaryMultiCallable[_self_service_pb2.CloseSessionRequest, _self_service_pb2.CloseSessionResponse]
     """Ends a session. Also succeeds if it has already ended."""
+    ProveCaller: _grpc.UnaryUnaryMultiCallable[_self_service_pb2.ProveCallerRequest, _self_service_pb2.ProveCallerResponse]
+    """Checks and counts a proof as OpenSession does, but opens no session. It returns the word for
+    Phones.FinishCallerCheck.
+    """
     GetLink: _grpc.UnaryUnaryMultiCallable[_self_service_pb2.GetLinkRequest, _self_service_pb2.GetLinkResponse]
     """Returns the user to whom an emailed link belongs. It changes nothing, because email scanners open links."""
     BeginByLink: _grpc.UnaryUnaryMultiCallable[_self_service_pb2.BeginByLinkRequest, _challenges_pb2.Challenge]
@@ -103,6 +107,10 @@ class SelfServiceAsyncStub(SelfServiceStub):
     """
     CloseSession: _aio.UnaryUnaryMultiCallable[_self_service_pb2.CloseSessionRequest, _self_service_pb2.CloseSessionResponse]  # type: ignore[assignment]
     """Ends a session. Also succeeds if it has already ended."""
+    ProveCaller: _aio.UnaryUnaryMultiCallable[_self_service_pb2.ProveCallerRequest, _self_service_pb2.ProveCallerResponse]  # type: ignore[assignment]
+    """Checks and counts a proof as OpenSession does, but opens no session. It returns the word for
+    Phones.FinishCallerCheck.
+    """
     GetLink: _aio.UnaryUnaryMultiCallable[_self_service_pb2.GetLinkRequest, _self_service_pb2.GetLinkResponse]  # type: ignore[assignment]
     """Returns the user to whom an emailed link belongs. It changes nothing, because email scanners open links."""
     BeginByLink: _aio.UnaryUnaryMultiCallable[_self_service_pb2.BeginByLinkRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
@@ -163,6 +171,16 @@ class SelfServiceServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_self_service_pb2.CloseSessionResponse, _abc.Awaitable[_self_service_pb2.CloseSessionResponse]]:
         """Ends a session. Also succeeds if it has already ended."""
+
+    @_abc_1.abstractmethod
+    def ProveCaller(
+        self,
+        request: _self_service_pb2.ProveCallerRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_self_service_pb2.ProveCallerResponse, _abc.Awaitable[_self_service_pb2.ProveCallerResponse]]:
+        """Checks and counts a proof as OpenSession does, but opens no session. It returns the word for
+        Phones.FinishCallerCheck.
+        """
 
     @_abc_1.abstractmethod
     def GetLink(

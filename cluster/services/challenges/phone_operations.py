@@ -1,5 +1,6 @@
 """The Phones service, with which operators allow countries, test numbers and block users."""
 
+import asyncio
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, TypeAlias
@@ -13,13 +14,18 @@ from cluster.services.clients.leases import lease_message
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
+from cluster.services.rules.rules import site_file
 from cluster.services.sign_in.authentication import origin_of
+from cluster.services.site.file_facts import portal_url_in
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.commands import CountryRule, SetCountries, TryPhone, VerifyCaller
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.reads import get_lease
 from cluster.state.clients.records import CONNECTORS
+from cluster.state.core.results import Reason
+from cluster.state.staff.caller_checks import WORD_BYTES_MAX
+from cluster.state.staff.commands import BeginCallerCheck, FinishCallerCheck
 from cluster.state.users.commands import BlockUser, ReportFraud, SetGroupMethods, UnblockUser
 from cluster.state.users.fields import FIELDS, GROUP_BYTES_MAX
 from cluster.state.users.records import Method
@@ -130,6 +136,22 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
         if begun := challenges.get_challenge(self._gateway.state, command.ANSWER.of(result), origin.client):
             answer.number = begun.answer
         return answer
+
+    async def BeginCallerCheck(
+        self, request: messages.BeginCallerCheckRequest, context: Context
+    ) -> messages.BeginCallerCheckResponse:
+        await self._gateway.change(BeginCallerCheck(fields.user_id(request.user_id)), request.request_id, context)
+        url = await asyncio.to_thread(portal_url_in, site_file(self._gateway.state))
+        return messages.BeginCallerCheckResponse(portal_url=url)
+
+    async def FinishCallerCheck(
+        self, request: messages.FinishCallerCheckRequest, context: Context
+    ) -> messages.FinishCallerCheckResponse:
+        # Only letters enter the log, even if the caller has read out a PIN or a code.
+        word = "".join(filter(str.isalpha, fields.shown_text("word", request.word, WORD_BYTES_MAX))).upper()
+        command = FinishCallerCheck(fields.user_id(request.user_id), word)
+        reason = (await self._gateway.change(command, request.request_id, context)).reason
+        return messages.FinishCallerCheckResponse(verified=reason is Reason.ACCEPTED, open=reason is Reason.WRONG)
 
     async def ReportFraud(self, request: messages.ReportFraudRequest, context: Context) -> messages.ReportFraudResponse:
         command = ReportFraud(

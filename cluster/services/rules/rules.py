@@ -124,7 +124,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         if request.dry_run:
             if not awaited and revisions.shuts_out_operators(state, index, state.position.stamp_ms):
                 raise CallError(ErrorKind.RULES_SHUT_OUT)
-            site = _site_file(state)
+            site = site_file(state)
             applications = await self._pool.run(lambda: _applications_in(site), 1)
             now_ms = state.position.stamp_ms
             samples = await self._samples(await in_slices(traits.apart(self._gateway.state, index, now_ms)))
@@ -270,7 +270,7 @@ def _content(state: State, parts: Parts) -> bytes:
         raise
 
 
-def _site_file(state: State) -> bytes:
+def site_file(state: State) -> bytes:
     revision = state.read(REVISIONS, site_revisions.key_of(site_revisions.head_of(state).revision))
     return content_of(state, revision.parts) if revision else b""
 

@@ -29,7 +29,7 @@ from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.commands import BeginByLink
 from cluster.state.core import expiring
 from cluster.state.core.records import AccessContext
-from cluster.state.core.results import Code, Reason, Refused, Result
+from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.sessions import links, own_rights, second_proof, sessions
 from cluster.state.sessions.commands import (
     AddOwnApp,
@@ -56,6 +56,7 @@ from cluster.state.sessions.records import BROWSER_BYTES, LINKS, SESSIONS, Sessi
 from cluster.state.settings.records import OwnRules
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import RECOVERY_CODES
+from cluster.state.staff.commands import ProveCallerByCode, ProveCallerByPasskey
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.commands import add_token_random_bytes
 from cluster.state.users.records import USER_DETAILS, Method
@@ -96,6 +97,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         self._sign_ins = sign_ins
         self._passkeys = passkeys
         self._opening = SessionOpening(gateway, sign_ins, passkeys)
+        self._callers = SessionOpening(gateway, sign_ins, passkeys, ProveCallerByCode, ProveCallerByPasskey)
         self._beginner, self._challenges = phones
         self._random_bytes = random_bytes
 
@@ -150,6 +152,13 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
     ) -> messages.CloseSessionResponse:
         await self._gateway.change(CloseSession(session_key(request.session)), request.request_id, context)
         return messages.CloseSessionResponse()
+
+    async def ProveCaller(self, request: messages.ProveCallerRequest, context: Context) -> messages.ProveCallerResponse:
+        result = await self._callers.open(request, context)
+        if result is None:
+            raise invalid("proof", "must be a passcode or a passkey")
+        accepted = result.decision is Decision.ACCEPT
+        return messages.ProveCallerResponse(accepted=accepted, word=ProveCallerByCode.ANSWER.of(result))
 
     async def GetLink(self, request: messages.GetLinkRequest, context: Context) -> messages.GetLinkResponse:
         key, browser = link_of(request.link)

@@ -15,24 +15,25 @@ from cluster.state.core.results import Decision, Result
 from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OpenByCode, OpenByPasskey
 from cluster.state.sessions.records import SESSIONS, Session
+from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.console_pb2 import StaffSignInRequest
-from watchword.v1.self_service_pb2 import OpenSessionRequest
+from watchword.v1.self_service_pb2 import OpenSessionRequest, ProveCallerRequest
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
-Request: TypeAlias = StaffSignInRequest | OpenSessionRequest
+Request: TypeAlias = StaffSignInRequest | OpenSessionRequest | ProveCallerRequest
 
 
 class SessionOpening:
-    """Opens one kind of session, with the commands `by_code` and `by_passkey`."""
+    """Checks a proof with the command `by_code` or `by_passkey`, which opens a session or verifies a caller."""
 
     def __init__(
         self,
         gateway: StateGateway,
         sign_ins: SignIns,
         passkeys: Passkeys,
-        by_code: type[OpenByCode] = OpenByCode,
-        by_passkey: type[OpenByPasskey] = OpenByPasskey,
+        by_code: type[VerifyApart] = OpenByCode,
+        by_passkey: type[VerifyPasskey] = OpenByPasskey,
     ) -> None:
         self._gateway = gateway
         self._sign_ins = sign_ins
@@ -42,7 +43,7 @@ class SessionOpening:
         (self._role,) = by_passkey.ACCESS.roles
 
     async def open(self, request: Request, context: Context) -> Result | None:
-        """Open a session with the request's passcode or passkey. Returns None if it has neither."""
+        """Propose the command for the request's passcode or passkey. Returns None if it has neither."""
         application, address = client_info(request.client)
         origin = origin_of(request.request_id, context, access_of(request.client))
         match request.WhichOneof("proof"):

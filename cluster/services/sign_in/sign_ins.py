@@ -67,7 +67,7 @@ from cluster.state.sign_in.commands import (
     VerifyPinApart,
 )
 from cluster.state.sign_in.records import Pin, PinHash
-from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPin
+from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPin, ProveCallerByCode, ProveCallerByPin
 from cluster.state.users.reads import get_details
 from factors import pin as pins
 from factors import recovery
@@ -88,6 +88,7 @@ _WITH_PIN: Final = {
     VerifyApart: VerifyPinApart,
     OpenByCode: OpenByPin,
     OpenConsoleByCode: OpenConsoleByPin,
+    ProveCallerByCode: ProveCallerByPin,
 }
 _encode: Final = msgspec.msgpack.Encoder().encode
 

@@ -36,6 +36,12 @@ def adds_new_options(before: bytes, after: bytes) -> bool:
     return not set(new_options(_tables(after))) <= set(new_options(_tables(before)))
 
 
+def portal_url_in(file: bytes) -> str:
+    """The portal's URL, or an empty string if the file has no portal."""
+    tables = _tables(file)
+    return str(web.get("address", "")) if "portal" in tables and isinstance(web := tables.get("web"), dict) else ""
+
+
 def applications_in(file: bytes) -> dict[str, dict[str, Any]]:
     return _applications(_tables(file))
 

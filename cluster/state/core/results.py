@@ -228,6 +228,8 @@ EVENT_KINDS: Final = (
     "drill_finished",
     "problem_acknowledged",
     "caller_challenged",
+    "caller_verified",
+    "caller_not_verified",
     "fraud_report_reviewed",
     "saml_key_prepared",
     "saml_key_activated",

@@ -74,6 +74,15 @@ class Link(Record, frozen=True):
     shown: bool = False  # to an operator, instead of emailed
 
 
+class CallerCheck(Record, frozen=True):
+    """A staff member's verification of a caller: see `staff.caller_checks`."""
+
+    by: str  # an identity, stored as in Attempt
+    until_ms: int
+    word: str = ""  # once the caller has used a device
+    failures: int = 0
+
+
 class OwnAccess(Record, frozen=True):
     """A user's sessions, link and other temporary self-service data. The table's key is the user id."""
 
@@ -87,6 +96,7 @@ class OwnAccess(Record, frozen=True):
     tested_field: str = ""  # "phone" or "backup_phone"
     activations: tuple[bytes, ...] = ()  # the keys of codes for app devices, oldest first
     password_ms: int = 0  # when the directory password was last right, at the start of a sign-in by phone
+    caller_check: CallerCheck | None = None
 
 
 SESSIONS: Final = Table(
@@ -95,4 +105,4 @@ SESSIONS: Final = Table(
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`
 SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=True)  # by user id: see `self_enrollment`
-OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=1, of_user=True)  # by user id
+OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=2, of_user=True)  # by user id

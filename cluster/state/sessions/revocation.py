@@ -63,13 +63,13 @@ def _revokes(before: Reads, after: Reads, event: Event) -> bool:
 
 
 def _end_sessions(transaction: Transaction, user_id: str, kept: bytes) -> None:
-    """End the user's sessions except `kept`, the link, and the activation codes."""
+    """End the user's sessions except `kept`, the link, the activation codes, and a caller verification."""
     sessions.end_others(transaction, user_id, kept)
     own = sessions.access_of(transaction, user_id)
     transaction.delete(LINKS, own.link)
     for each in own.activations:
         transaction.delete(ACTIVATIONS, each)
-    sessions.write_access(transaction, user_id, replace(own, link=b"", activations=()))
+    sessions.write_access(transaction, user_id, replace(own, link=b"", activations=(), caller_check=None))
 
 
 def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> tuple[Event, ...]:

@@ -1,8 +1,10 @@
 """The commands of staff, with the roles that may propose them."""
 
+from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.commands import OfSession, OpenByCode, OpenByPasskey, OpenByPin
+from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
 from cluster.state.staff.records import WaitingChange
 
 
@@ -68,3 +70,45 @@ class DecideChange(Command, frozen=True):
     user_id: str
     change: WaitingChange
     approve: bool
+
+
+class BeginCallerCheck(Command, frozen=True):
+    """Begins verifying a caller by a word. It replaces any earlier check of this user."""
+
+    KIND = 760
+    SINCE = 8
+    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, effect=Effect.ACCOUNT)
+    user_id: str
+
+
+class FinishCallerCheck(Command, frozen=True):
+    """Compares the word that the caller has read out, in capital letters."""
+
+    KIND = 761
+    SINCE = 8
+    ACCESS = BeginCallerCheck.ACCESS
+    user_id: str
+    word: str
+
+
+class ProveCallerByCode(VerifyApart, frozen=True):
+    """Verifies a code as a portal's sign-in does, but returns the word of the user's check instead of a session."""
+
+    KIND = 762
+    SINCE = 8
+    ACCESS = allow(Role.PORTAL, effect=Effect.OWN_USE)
+    ANSWER = answers.TEXT
+
+
+class ProveCallerByPin(VerifyPinApart, frozen=True):
+    KIND = 763
+    SINCE = 8
+    ACCESS = ProveCallerByCode.ACCESS
+    ANSWER = ProveCallerByCode.ANSWER
+
+
+class ProveCallerByPasskey(VerifyPasskey, frozen=True):
+    KIND = 764
+    SINCE = 8
+    ACCESS = ProveCallerByCode.ACCESS
+    ANSWER = ProveCallerByCode.ANSWER

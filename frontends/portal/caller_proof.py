@@ -1,0 +1,63 @@
+"""The page on which a helpdesk's caller uses a code or a passkey, and gets a word to read out. It opens no session."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from frontends.pins import without_separators
+from frontends.portal.pages import APPLICATION, Portal
+from frontends.portal.visit import Visit
+from frontends.web.forms import form_of
+from frontends.web.site import origin_at, until_upgraded
+from watchword import errors
+
+VERIFY: Final = "/verify"
+
+
+@dataclass(frozen=True, slots=True)
+class CallerProof:
+    """All rejections look alike, so the page reveals neither who exists nor who is calling."""
+
+    portal: Portal
+
+    def routes(self) -> tuple[Route, ...]:
+        return (
+            *self.portal.route(VERIFY, self.portal_verify, self.portal_verify_sent),
+            *self.portal.route(f"{VERIFY}/passkey", self.portal_verify_options, self.portal_verify_sent),
+        )
+
+    async def portal_verify(self, _: Request, visit: Visit) -> Response:
+        return self.portal.show("verify", visit, has_passkeys=await self.portal.passkey_domain.is_set())
+
+    async def portal_verify_options(self, request: Request, visit: Visit) -> Response:
+        """Serve the WebAuthn request options to the page's script. A link to another language returns to the page."""
+        if request.headers.get("accept") != "application/json":
+            return self.portal.go(VERIFY, visit)
+        return Response(await self.portal.cluster.begin_passkey(), media_type="application/json")
+
+    async def portal_verify_sent(self, request: Request, visit: Visit) -> Response:
+        form = await form_of(request)
+        user, code = form.get("user", "").strip(), without_separators(form.get("code", ""))
+        passkey = form.get("passkey", "")
+        if not passkey and not (user and code):
+            return self.portal.go(VERIFY, visit.but(notice="no_code" if user else "no_user"))
+        rejected = visit.but(notice="passkey_failed" if passkey else "try_again")
+        with until_upgraded():  # until then, no check can be open
+            try:
+                proved = await self.portal.cluster.prove_caller(
+                    user,
+                    passcode=code,
+                    passkey=passkey,
+                    **origin_at(APPLICATION, request),
+                    request_id=self.portal.request_id(form, VERIFY, user, code, passkey),
+                )
+            except errors.InvalidArgument:
+                return self.portal.go(VERIFY, rejected)
+            if not proved.accepted:
+                return self.portal.go(VERIFY, rejected)
+            if proved.word:
+                return self.portal.show("verify-word", visit, word=proved.word)
+        return self.portal.go(VERIFY, visit.but(notice="no_caller_check"))
