@@ -3,23 +3,22 @@
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.state.challenges.jobs import BACKUP_MARK
-from cluster.state.core import results
-from cluster.state.rules.requirements import ALLOWED, SKIPPED
-from cluster.state.users.fraud_reports import REPORTED
 from frontends.console.devices import Device
 from frontends.web.languages import said, translated
 from watchword.v1.administration_pb2 import Attempt
 
+# These are stored in notes, so the cluster never rewords them.
+BACKUP_MARK: Final = "backup phone: "
+REPORTED: Final = "the user says: it was not me"
 # By the values that replace a token ID.
 WITHOUT_DEVICE: Final = {
-    results.PHONE_CALL: said("Phone call"),
-    results.TEXT_MESSAGE: said("Text message"),
-    results.RECOVERY_CODE: said("Recovery code"),
-    results.BYPASS: said("Bypass"),
-    results.LINK: said("Setup link"),
-    results.REMEMBERED_BROWSER: said("Remembered browser"),
-    **dict.fromkeys((SKIPPED, ALLOWED), said("No second factor required")),
+    "phone-call": said("Phone call"),
+    "text-message": said("Text message"),
+    "recovery-code": said("Recovery code"),
+    "bypass": said("Bypass"),
+    "link": said("Setup link"),
+    "remembered-browser": said("Remembered browser"),
+    **dict.fromkeys(("rule-skip", "rule-unenrolled"), said("No second factor required")),
 }
 
 
@@ -33,8 +32,8 @@ def _note(attempt: Attempt) -> str:
     """Reword the stored note. That of a bypass is the reason that was typed, and stays as it is."""
     if attempt.note == REPORTED:
         return translated(said("reported as fraud by the user"))
-    if attempt.token_id in {results.PHONE_CALL, results.TEXT_MESSAGE}:
+    if attempt.token_id in {"phone-call", "text-message"}:
         return translated(said("Backup phone")) if BACKUP_MARK in attempt.note else ""
-    if attempt.note and attempt.token_id in {results.REMEMBERED_BROWSER, SKIPPED, ALLOWED}:
+    if attempt.note and attempt.token_id in {"remembered-browser", "rule-skip", "rule-unenrolled"}:
         return translated(said("rule “%(rule)s”")) % {"rule": attempt.note.rpartition(" (")[0]}
     return attempt.note

@@ -5,16 +5,15 @@ from typing import Final, NamedTuple
 
 from markupsafe import Markup, escape
 
-from cluster.state.settings.declarations import DECLARATIONS, remedy_of
 from frontends.console.clock import Clock
 from frontends.console.connectors import DIRECTORY
 from frontends.console.pages import address
+from frontends.console.settings import risk_of
 from frontends.web.languages import said, translated
 from watchword.v1.console_pb2 import OverviewProblem
 
 DETAILS: Final = said("Details: %(text)s")
 UNREAD: Final = said("Check the group’s name, and that its directory is being synchronized.")
-PREVENT: Final = said("Risk: %(risk)s. To prevent this, run “watchword %(command)s”.")
 
 
 class Plain(NamedTuple):
@@ -256,8 +255,8 @@ def shown(problem: OverviewProblem, clock: Clock) -> Shown:
         "text": Markup('<span lang="en">%s</span>') % problem.text,
     }
     title, text = (escape(translated(each)) % values for each in (plain.title, plain.text))
-    if problem.name == "unsafe_setting" and (declared := DECLARATIONS.get(problem.subject)) and declared.risk:
-        text = escape(translated(PREVENT)) % {"risk": translated(declared.risk), "command": remedy_of(problem.subject)}
+    if problem.name == "unsafe_setting":
+        text = escape(risk_of(problem.subject)) or text
     page = f"/console{plain.page}" if plain.page else ""
     if page == DIRECTORY:
         page = address(page, name=problem.subject)

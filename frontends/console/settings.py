@@ -10,11 +10,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.settings.declarations import DECLARATIONS, Group, Range
+from cluster.state.settings.declarations import DECLARATIONS, Group, Range, remedy_of
 from frontends.console.pages import Console, Staff, signed_in
 from frontends.console.setting_hints import HINTS
 from frontends.web.forms import form_of
-from frontends.web.languages import said
+from frontends.web.languages import said, translated
 from watchword import errors
 from watchword.v1.settings_pb2 import Settings
 
@@ -155,3 +155,12 @@ def set_text(wanted: Settings, name: str, text: str) -> None:
 def _choice(field: FieldDescriptor, value: str) -> str:
     """OATH_PIN_REQUIRED of `oath_pin` is `required`."""
     return value.removeprefix(f"{field.name.upper()}_").lower()
+
+
+def risk_of(name: str) -> str:
+    """Explain a setting's unsafe value and its remedy. Empty for a setting of a later release."""
+    declared = DECLARATIONS.get(name)
+    if declared is None or not declared.risk:
+        return ""
+    text = translated(said("Risk: %(risk)s. To prevent this, run “watchword %(command)s”."))
+    return text % {"risk": translated(declared.risk), "command": remedy_of(name)}

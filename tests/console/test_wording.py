@@ -7,6 +7,9 @@ from functools import partial
 
 import pytest
 
+from cluster.state.challenges.jobs import BACKUP_MARK
+from cluster.state.rules.requirements import ALLOWED, SKIPPED
+from cluster.state.users.fraud_reports import REPORTED
 from frontends.console.attempts import described
 from frontends.console.clock import Clock
 from frontends.console.problems import PROBLEMS, shown
@@ -49,8 +52,10 @@ async def test_a_lost_phone_asks_where_a_passkey_is(desk, monkeypatch):
     ("token_id", "note", "expected"),
     [
         ("phone-call", "pressed (from +4930123456)", "Phone call"),
-        ("phone-call", "busy (486), then backup phone: pressed", "Phone call · Backup phone"),
+        ("phone-call", f"busy (486), then {BACKUP_MARK}pressed", "Phone call · Backup phone"),
         ("remembered-browser", "Office (EU) (revision 2)", "Remembered browser · rule “Office (EU)”"),
+        (SKIPPED, "Office (revision 2)", "No second factor required · rule “Office”"),
+        (ALLOWED, REPORTED, "No second factor required · reported as fraud by the user"),
         ("bypass", "ticket 7 (urgent)", "Bypass · ticket 7 (urgent)"),
     ],
 )

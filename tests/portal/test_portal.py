@@ -575,3 +575,13 @@ def test_the_portal_says_beforehand_what_needs_approval_and_which_keys_work(
     cluster.own.devices[0].needs_approval = True
     assert all("Some applications" in visitor.get(each).text for each in pages)
     assert visitor.get("/me").text.count("Needs approval") == 1
+
+
+def test_a_passkey_is_not_offered_as_the_default_for_vpns(site: Web, cluster: FakePortalCluster) -> None:
+    visitor = signed_in(site)
+    option = f'<option value="{people.METHOD_PASSKEY}"'
+    cluster.own = settled_user()
+    cluster.own.methods.append(people.METHOD_PASSKEY)
+    assert option not in visitor.get("/me").text
+    cluster.own.method = people.METHOD_PASSKEY
+    assert f"{option} selected" in visitor.get("/me").text
