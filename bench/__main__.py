@@ -3,7 +3,9 @@
     python -m bench                            all parts: about half an hour
     python -m bench --only calls --rounds 1    one part
     python -m bench --quick                    ratios alone, a JSON object each, in a few minutes
-    python -m bench --quick --only front-ends  some of them: pin, calls, front-ends or data-files
+    python -m bench --quick --only front-ends  some of them: pin, calls, front-ends, sign-ins or data-files
+    python -m bench --targets                  the same against the previous release and etcd
+    python -m bench --targets --only radius    some of them: radius, first-pin or library
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed
 calls            fdatasync, an empty gRPC call, sign-ins
@@ -25,7 +27,7 @@ pages            portal, console and Entra pages with 100,000 people, and sign-i
 ldap             a search through the LDAP proxy, and directly
 overload         twice the rate that the cluster can take
 slow-disk        half that rate, with slower syncs
-endurance        half that rate for twenty minutes, with rules, the agent and backups; runs only if it is named
+endurance        an hour of the usual sign-ins, with backups, scrubs and synchronization; runs only if it is named
 """
 
 from __future__ import annotations
@@ -37,8 +39,7 @@ import os
 import platform
 import tempfile
 import time
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -68,7 +69,7 @@ from bench import (
     stream,
     user_changes,
 )
-from bench.cluster_under_test import ClusterUnderTest
+from bench.cluster_under_test import ClusterUnderTest, running
 from bench.expectations import expectations
 from bench.figures import StolenTime, median, medians
 
@@ -122,17 +123,6 @@ def processor() -> str:
 
 def by_level(rounds: Rounds) -> dict[str, dict[str, float]]:
     return {level: medians([each[level] for each in rounds]) for level in rounds[0]}
-
-
-@asynccontextmanager
-async def running(cluster: ClusterUnderTest) -> AsyncIterator[None]:
-    """Run all nodes: from the moment when they serve, to the end of the block."""
-    cluster.start()
-    try:
-        await cluster.ready()
-        yield
-    finally:
-        await asyncio.to_thread(cluster.stop)
 
 
 async def measure_calls(directory: Path, rounds: int) -> dict[str, Any]:
@@ -267,9 +257,9 @@ async def measure_slow_disk(directory: Path) -> dict[str, Any]:
     return {"slow_disk": await slow_disk.measure_new(directory / "slow-disk")}
 
 
-async def measure_endurance(directory: Path, seconds: float) -> dict[str, Any]:
-    print(f"  half the rate that the cluster can take, for {seconds:.0f} s", flush=True)
-    return {"endurance": await endurance.measure_new(directory / "endurance", seconds)}
+async def measure_endurance(directory: Path, seconds: float, a_second: float) -> dict[str, Any]:
+    print(f"  {a_second:.0f} sign-ins a second for {seconds:.0f} s", flush=True)
+    return {"endurance": await endurance.measure_new(directory / "endurance", seconds, a_second)}
 
 
 async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any]:
@@ -308,15 +298,23 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
     if "slow-disk" in parts:
         results |= await measure_slow_disk(directory)
     if "endurance" in parts:
-        results |= await measure_endurance(directory, options.endurance_seconds)
+        results |= await measure_endurance(directory, options.endurance_seconds, options.endurance_rate)
     results["machine"]["stolen_share"] = stolen.share()
     results["expectations"] = [each.as_figures() for each in expectations(results)]
     return results
 
 
 async def print_ratios(directory: Path, rounds: int, parts: Sequence[str]) -> None:
-    async for figure in quick.measure(directory, rounds, parts):
-        print(json.dumps(figure), flush=True)
+    """A part that fails does not keep the others from running."""
+    errors = []
+    for part in parts:
+        try:
+            async for figure in quick.measure(directory, rounds, part):
+                print(json.dumps(figure), flush=True)
+        except Exception as error:  # noqa: BLE001 - it is raised at the end
+            errors.append(error)
+    if errors:
+        raise ExceptionGroup("some parts have failed; is the machine idle?", errors)
 
 
 def main() -> None:
@@ -325,6 +323,7 @@ def main() -> None:
     )
     parser.add_argument("--only", action="append", metavar="PART", help="run this part; may be repeated")
     parser.add_argument("--quick", action="store_true", help="print a few ratios only, as JSON lines")
+    parser.add_argument("--targets", action="store_true", help="like --quick, against the previous release and etcd")
     parser.add_argument(
         "--rounds", type=int, help=f"rounds of calls, streams and pin (default {ROUNDS}; {quick.ROUNDS} with --quick)"
     )
@@ -346,19 +345,23 @@ def main() -> None:
         default=endurance.SECONDS,
         help=f"length of the endurance (default {endurance.SECONDS:.0f})",
     )
+    parser.add_argument(
+        "--endurance-rate", type=float, default=endurance.A_SECOND, help="its sign-ins a second (default %(default).0f)"
+    )
     parser.add_argument("--kills", type=int, default=KILLS, help=f"times that the leader is killed (default {KILLS})")
     parser.add_argument("--dir", type=Path, help="directory for the clusters' files (default: the temporary directory)")
     parser.add_argument("--json", type=Path, help="file for the figures (default: bench/results/TIME.json)")
     options = parser.parse_args()
-    known = quick.PARTS if options.quick else PARTS + ONLY_IF_NAMED
+    ratios = (quick.PARTS if options.quick else ()) + (quick.TARGET_PARTS if options.targets else ())
+    known = ratios or PARTS + ONLY_IF_NAMED
     if unknown := [part for part in options.only or () if part not in known]:
         parser.error(f"there is no part {unknown[0]}; choose from {', '.join(known)}")
-    options.rounds = options.rounds or (quick.ROUNDS if options.quick else ROUNDS)
+    options.rounds = options.rounds or (quick.ROUNDS if ratios else ROUNDS)
     with tempfile.TemporaryDirectory(prefix="watchword-bench-", dir=options.dir) as directory:
-        if options.quick:
-            asyncio.run(print_ratios(Path(directory), options.rounds, options.only or quick.PARTS))
+        if ratios:
+            asyncio.run(print_ratios(Path(directory).resolve(), options.rounds, options.only or ratios))
             return
-        results = asyncio.run(measure(options, Path(directory)))
+        results = asyncio.run(measure(options, Path(directory).resolve()))
     print(*report.lines(results), sep="\n")
     file = options.json or RESULTS / f"{results['at'].replace(':', '')}.json"
     file.parent.mkdir(parents=True, exist_ok=True)

@@ -8,6 +8,8 @@ import socket
 import subprocess
 import sys
 import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -35,6 +37,8 @@ KEK_FILE = "kek.key"
 POLL_S = 0.01
 READY_S = 120.0
 END_S = 90.0
+NO_DATA_FILES: dict[str, str | int] = {"age_s": 86_400, "journal_bytes": 1 << 30}
+SOURCE = Path(__file__).resolve().parents[1]
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,22 +50,24 @@ class Started:
 
 
 class ClusterUnderTest:
-    """The nodes are named node-1 to node-3. `endpoints` has this order."""
+    """The nodes are named node-1 to node-3. `endpoints` has this order. They run the packages in `source`."""
 
     def __init__(
         self,
         directory: Path,
         endpoints: dict[str, str],
         metrics: dict[str, str],
-        credentials: grpc.ChannelCredentials,
+        source: Path = SOURCE,
     ) -> None:
-        self.directory = directory
+        self.directory = directory.resolve()
         self.endpoints = endpoints
         self.metrics = metrics
+        self.source = source
         self.sync_delay_ms = 0  # added to each sync of the nodes that start from now on
         self.in_sessions = False  # each node has one, with the weight of its systemd unit
         self._killed_s = 0.0  # processor time of the nodes that were killed
-        self._credentials = credentials
+        own = (f"node-1/{bootstrap.CA_FILE}", f"{CLIENT}.key", f"{CLIENT}.pem")
+        self._credentials = grpc.ssl_channel_credentials(*((directory / name).read_bytes() for name in own))
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._began: dict[str, float] = {}
 
@@ -86,18 +92,15 @@ class ClusterUnderTest:
         ]
         cluster = bootstrap.new_cluster(new, {CLIENT: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
         cluster = replace(cluster, state=populated(cluster.state, users, pin))
-        certificate, key = bootstrap.write_client_files(files, directory, cluster, CLIENT, now_ms)
+        bootstrap.write_client_files(files, directory, cluster, CLIENT, now_ms)
         for member_id, node in cluster.members.items():
             keys = KeyRing.generate(kek, os.urandom)
             place = directory / node.name
             bootstrap.write_first_files(files, place, cluster, member_id, keys, os.urandom, now_ms)
             text = bootstrap.configuration_text(node, f"file:../{KEK_FILE}", log={"file": "log"}, **tables)
             write_file(files, place / bootstrap.CONFIGURATION_FILE, text.encode())
-        credentials = grpc.ssl_channel_credentials(
-            cluster.root.chain_pem, (directory / key).read_bytes(), (directory / certificate).read_bytes()
-        )
         endpoints = {node.name: str(node.client) for node in new}
-        return cls(directory, endpoints, {node.name: str(node.metrics) for node in new}, credentials)
+        return cls(directory, endpoints, {node.name: str(node.metrics) for node in new})
 
     # Processes
 
@@ -112,6 +115,7 @@ class ClusterUnderTest:
                     [*self._command(), "serve", "--config", str(file)],
                     stdin=subprocess.DEVNULL,
                     stderr=stderr,
+                    cwd=self.source,
                     start_new_session=self.in_sessions,
                 )
             if self.in_sessions:
@@ -203,6 +207,17 @@ class ClusterUnderTest:
                     if status.leader:
                         return str(status.leader)
             await asyncio.sleep(POLL_S)
+
+
+@asynccontextmanager
+async def running(cluster: ClusterUnderTest) -> AsyncIterator[None]:
+    """Run all nodes: from the moment when they serve, to the end of the block."""
+    cluster.start()
+    try:
+        await cluster.ready()
+        yield
+    finally:
+        await asyncio.to_thread(cluster.stop)
 
 
 def _listens(endpoint: str) -> bool:

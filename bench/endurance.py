@@ -1,155 +1,260 @@
-"""Whether memory and open files level off: twenty minutes at half the rate that the cluster can take, with access
-rules, snapshots, an archive and backups. A tenth of the sign-ins go through a RADIUS server that an agent runs.
+"""An hour of the usual sign-ins, with access rules, data files, backups, scrubs and directory synchronization.
 
-Data that the nodes keep up to a limit (each user's last attempts, the end of the journal) is complete long before the
-second half. The figures of each quarter are medians, since a backup needs memory for a moment.
+It shows whether any sign-in is refused or unanswered, what the background work does to the p99, and whether memory and
+open files level off. Users type in no time, so a sign-in's duration is that of all its requests together. Their tokens
+are HOTP, which never run out of codes. A RADIUS request is repeated every 3 s, and is unanswered after 12 s.
 
-Virtual machines are slower at times. So the speed of the machine is measured too: for the whole run, and for the
-samples in which calls were refused.
+Virtual machines are slower at times, so the speed of the machine is measured too.
 """
 
 from __future__ import annotations
 
 import asyncio
-import secrets
+import gc
+import json
+import random
+import re
+import resource
 import time
-from collections.abc import Mapping, Sequence
-from contextlib import AsyncExitStack, ExitStack
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass
+from datetime import datetime
+from itertools import count, islice
 from pathlib import Path
 from typing import Any
 
+import httpx
 import psutil
 
-from bench import agent, callers, open_loop, rules
-from bench.cluster_under_test import ClusterUnderTest
-from bench.figures import median, pace_ms, percentile
-from bench.overload import MIB, OK, Load
-from bench.population import IdleUsers
-from bench.ports import LOOPBACK
-from bench.stream import profile_of
-from watchword.client import Client
+from bench import callers, front_ends, open_loop, organization, rules
+from bench.cluster_under_test import ClusterUnderTest, running
+from bench.figures import median, pace_ms, percentile, processor_time_s
+from bench.open_loop import Call
+from bench.overload import MIB
+from watchword.errors import WatchwordError
 
-SECONDS = 1_200.0
+SECONDS = 3_600.0
+A_SECOND = 100.0
+MIX = {"password-and-code": 80, "code": 10, "saml": 5, "oidc": 5}
+# Each user signs in this often. That is longer than any sign-in waits, so one user is always idle, and short enough
+# that each user's recent attempts are complete in the first half of the run.
+EVERY_S = 60
+CHANGED_SHARE = 0.03  # of the users, before each synchronization, which compares all of them
 SAMPLE_S = 2.0
+PROGRESS_S = 60.0
+# The periods differ, so that the jobs sometimes coincide.
 SNAPSHOTS: dict[str, str | int] = {"age_s": 30, "tail_bytes": 4 << 20}
 BACKUPS: dict[str, str | int] = {"directory": "../backups", "schedule_s": 60}
-USERS = 3_000  # so few that the attempts of each user reach their limit within minutes
-RADIUS_USERS = 1_000
-RADIUS_SHARE = 0.1
-GATEWAYS = 64
+SCRUB: dict[str, str | int] = {"interval_s": 60}
+SYNCHRONIZATION_PAUSE_S = 45.0
 SEED = 300
-# With this last rule, an acceptance proves that a sign-in has matched the rule before it.
-DENY_THE_REST = b'[[rules]]\nname = "The rest"\naction = "deny"\n'
+# With the last rule, an acceptance proves that a sign-in has matched one of the two rules before it.
+LAST_RULES = b"""[[rules]]
+name = "Other applications"
+applications = ["codes", "wiki", "gate"]
+[[rules]]
+name = "The rest"
+action = "deny"
+"""
+
+Period = tuple[float, float]  # in seconds from the start of the load
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """The memory and the open files of a process."""
+    """The memory, the open files and the processor time of a process."""
 
     resident_mib: float
     open_files: int
+    used_s: float
 
 
 def sample(pid: int) -> Sample:
     process = psutil.Process(pid)
-    return Sample(process.memory_info().rss / MIB, process.num_fds())
+    return Sample(process.memory_info().rss / MIB, process.num_fds(), processor_time_s(pid))
 
 
-async def _sampled(pids: Mapping[str, int], samples: dict[str, list[Sample]], paces_ms: list[float]) -> None:
-    while True:
-        paces_ms.append(pace_ms())
-        for name, pid in pids.items():
-            samples[name].append(sample(pid))
-        await asyncio.sleep(SAMPLE_S)
-
-
-async def measure_new(directory: Path, seconds: float = SECONDS) -> dict[str, Any]:
+async def measure_new(directory: Path, seconds: float = SECONDS, a_second: float = A_SECOND) -> dict[str, Any]:
     """Measure a new cluster."""
-    users = USERS + RADIUS_USERS
+    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 65_536), most))  # each waiting sign-in has a socket
+    users = round(a_second * EVERY_S)
     cluster = await asyncio.to_thread(
-        ClusterUnderTest.make, directory, users, snapshots=SNAPSHOTS, backups=BACKUPS, scrub={"interval_s": 60}
+        ClusterUnderTest.make, directory, users, snapshots=SNAPSHOTS, backups=BACKUPS, scrub=SCRUB
     )
     (directory / "backups").mkdir(mode=0o700)
-    cluster.start()
-    try:
-        await cluster.ready()
-        async with AsyncExitStack() as stack:
-            secret = secrets.token_hex(16)
-            site = {"applications": {"bench": {"kind": "radius", "addresses": [LOOPBACK], "secret": "secret:bench"}}}
-            machine = await stack.enter_async_context(agent.running(cluster, site, {"bench": secret.encode()}))
-            async with Client(profile_of(cluster, agent.MACHINE)) as operator:
-                await operator.replace_rules(rules.rule_file() + DENY_THE_REST)
-            people = IdleUsers(RADIUS_USERS, first=USERS)
-            radius = await stack.enter_async_context(callers.by_radius(people, machine.radius_port, secret))
-            pids = {name: cluster.pid(name) for name in cluster.endpoints}
-            pids |= {name: pid for name, (pid,) in machine.programs().items()}
-            return await _measure(
-                cluster, Load(cluster, stack.enter_context(ExitStack()), USERS), radius, pids, seconds
+    async with running(cluster), organization.running(cluster, users) as site:
+        await site.operator.replace_rules(rules.rule_file() + LAST_RULES, (await site.operator.get_rules()).revision)
+        await front_ends.until_leader_is_known(site.sign_ins.values())
+        return await Run(cluster, site, seconds, a_second).measure()
+
+
+class Run:
+    """The load, and what is observed meanwhile. A failed observation is reported, and does not end the run."""
+
+    def __init__(
+        self, cluster: ClusterUnderTest, site: organization.Organization, seconds: float, a_second: float
+    ) -> None:
+        self._cluster, self._site, self._seconds = cluster, site, seconds
+        self._due = open_loop.arrivals(a_second, seconds, SEED)
+        self._kinds = random.Random(SEED + 1).choices(list(MIX), list(MIX.values()), k=len(self._due))
+        self._ended: dict[int, Call] = {}
+        self._samples = defaultdict[str, list[Sample]](list)
+        self._paces_ms: list[float] = []
+        self._synchronizations: list[Period] = []
+        self._scrubs = 0
+        self._problems: list[tuple[str, float]] = []
+        self._scraper = httpx.AsyncClient(trust_env=False)
+        self._began = time.time()
+
+    def _now_s(self) -> float:
+        return time.time() - self._began
+
+    async def measure(self) -> dict[str, Any]:
+        async with self._scraper, asyncio.TaskGroup() as group:
+            jobs = (self._sample(), self._count_scrubs(), self._synchronize(), self._show_progress())
+            tasks = [group.create_task(each) for each in jobs]
+            calls = await open_loop.run(self._due, lambda n: self._site.sign_ins[self._kinds[n]](n), self._ended)
+            for each in tasks:
+                each.cancel()
+        return await asyncio.to_thread(self._figures, calls)
+
+    async def _sample(self) -> None:
+        pids = {name: self._cluster.pid(name) for name in self._cluster.endpoints}
+        pids |= {name: each[-1] for name, each in self._site.machine.programs().items()}
+        while True:
+            gc.freeze()  # otherwise this process would pause for longer and longer, as its results grow
+            self._paces_ms.append(pace_ms())
+            for name, pid in list(pids.items()):
+                try:
+                    self._samples[name].append(sample(pid))
+                except psutil.Error:
+                    self._problems.append((f"{name} has ended", self._now_s()))
+                    del pids[name], self._samples[name]
+            await asyncio.sleep(SAMPLE_S)
+
+    async def _count_scrubs(self) -> None:
+        """Read the nodes' metrics as often as Prometheus would. The age of the last scrub falls with each new one."""
+        ages_s = defaultdict[str, float](float)
+        while True:
+            for name, address in self._cluster.metrics.items():
+                try:
+                    text = (await self._scraper.get(f"http://{address}/metrics")).raise_for_status().text
+                except httpx.HTTPError as error:
+                    self._problems.append((f"no metrics from {name}: {error!r}", self._now_s()))
+                    continue
+                if found := re.search(r"^watchword_read_back_age_seconds (\S+)", text, re.MULTILINE):
+                    self._scrubs += float(found[1]) < ages_s[name]
+                    ages_s[name] = float(found[1])
+            await asyncio.sleep(15)
+
+    async def _synchronize(self) -> None:
+        source = random.Random(SEED)
+        for number in count():
+            changed = source.sample(range(self._site.users), round(self._site.users * CHANGED_SHARE))
+            await asyncio.to_thread(self._site.directory.set_display_names, changed, f"Name {number}")
+            asked_ms = time.time() * 1e3
+            try:
+                await self._site.operator.request_sync(organization.LEASE)
+                run = await organization.synchronized(self._site.operator, asked_ms)
+            except (WatchwordError, TimeoutError) as error:
+                self._problems.append((f"a synchronization has failed: {error!r}", self._now_s()))
+            else:
+                self._synchronizations.append((run.full_ms / 1e3 - self._began, run.ended_ms / 1e3 - self._began))
+                if run.done != len(changed):
+                    self._problems.append((f"a synchronization has changed {run.done} users", self._now_s()))
+            await asyncio.sleep(SYNCHRONIZATION_PAUSE_S)
+
+    async def _show_progress(self) -> None:
+        shown = failed = 0
+        psutil.cpu_percent()
+        while True:
+            await asyncio.sleep(PROGRESS_S)
+            new = dict(islice(self._ended.items(), shown, None))
+            reasons = Counter(f"{self._kinds[number]}: {each.error}" for number, each in new.items() if each.error)
+            shown, failed = shown + len(new), failed + reasons.total()
+            print(
+                f"  {self._now_s() / 60:2.0f} min: {described(_of_calls(list(new.values())))}",
+                f"processor {psutil.cpu_percent():.0f}% busy; {failed} failed since the start",
+                *(f"{number} x {reason}" for reason, number in reasons.most_common(5)),
+                sep="\n          ",
+                flush=True,
             )
-    finally:
-        await asyncio.to_thread(cluster.stop)
+
+    def _logged(self, name: str) -> Iterator[tuple[dict[str, Any], float]]:
+        """The events in a node's or the agent's log since the start of the load, with their times."""
+        with (self._cluster.directory / name / "log").open("rb") as log:
+            for line in log:
+                with suppress(ValueError, KeyError):  # HAProxy's lines are plain text
+                    event = json.loads(line[line.index(b"{") :])
+                    if (at_s := datetime.fromisoformat(event["time"]).timestamp() - self._began) >= 0:
+                        yield event, at_s
+
+    def _figures(self, calls: Sequence[Call]) -> dict[str, Any]:
+        backups, warnings, events, begun_s = list[Period](), [], Counter[str](), defaultdict[str, float](float)
+        for name in (*self._cluster.endpoints, "agent"):
+            for event, at_s in self._logged(name):
+                events[event["event"]] += 1
+                if event["event"] == "backup_begun":
+                    begun_s[name] = at_s
+                elif event["event"] == "backup_written":  # after the archive files are merged
+                    backups.append((begun_s[name], at_s))
+                elif event["level"] != "info" or "reject" in event.get("answer", "").lower():
+                    words = (
+                        str(event[key]) for key in ("event", "because", "why", "reason", "problem") if key in event
+                    )
+                    warnings.append((f"{name}: {', '.join(words)}", at_s))
+        with_kinds = list(zip(self._kinds, calls, strict=True))
+        processes = {
+            name: quarters(each) | {"cores": (each[-1].used_s - each[0].used_s) / self._seconds}
+            for name, each in self._samples.items()
+        }
+        return {
+            "seconds": self._seconds,
+            "all": _of_calls(calls),
+            "kinds": {kind: _of_calls([each for its, each in with_kinds if its == kind]) for kind in MIX},
+            "during": {"backups": _during(backups, calls), "synchronizations": _during(self._synchronizations, calls)},
+            "slower_than_resend": sum(each.took_s > callers.RESEND_S for each in calls if not each.error),
+            "failures": _times((f"{kind}: {each.error}", each.due_s) for kind, each in with_kinds if each.error),
+            "warnings": _times(warnings),
+            "problems": _times(self._problems),
+            "scrubs": self._scrubs,
+            "data_files": events["data_file_written"],
+            "processes": processes,
+            "pace_ms": {"p50": percentile(self._paces_ms, 50), "p90": percentile(self._paces_ms, 90)},
+            "memory_ratio": max(each["resident_mib"][3] / each["resident_mib"][2] for each in processes.values()),
+            "more_open_files": max(each["open_files"][3] - each["open_files"][2] for each in processes.values()),
+        }
 
 
-async def _by_radius(sign_in: callers.SignIn, a_second: float, seconds: float) -> dict[str, float]:
-    """Run an open loop, in which each request takes a gateway that is not waiting for an answer."""
-    idle = asyncio.Queue[int]()
-    for number in range(GATEWAYS):
-        idle.put_nowait(number)
-
-    async def call(_: int) -> None:
-        gateway = await idle.get()
-        try:
-            await sign_in(gateway)
-        finally:
-            idle.put_nowait(gateway)
-
-    calls = await open_loop.run(open_loop.arrivals(a_second, seconds, SEED + 1), call)
+def _of_calls(calls: Sequence[Call]) -> dict[str, Any]:
+    """There are no durations unless a call was accepted."""
     failed = sum(each.answered_s is None for each in calls)
-    assert failed < len(calls), f"RADIUS has accepted no sign-in: {calls[0].error}"
-    return {"calls": len(calls), "a_second": len(calls) / seconds, "failed": failed, **asdict(open_loop.spread(calls))}
+    return {"calls": len(calls), "failed": failed} | (asdict(open_loop.spread(calls)) if failed < len(calls) else {})
 
 
-async def _measure(
-    cluster: ClusterUnderTest, load: Load, radius: callers.SignIn, pids: Mapping[str, int], seconds: float
-) -> dict[str, Any]:
-    await load.closed()  # connections, caches
-    rate = (await load.closed()).as_figures()["accepted_a_second"] / 2
-    samples: dict[str, list[Sample]] = {name: [] for name in pids}
-    paces_ms = list[float]()
-    used_s, began = cluster.used_s(), time.monotonic()
-    sampler = asyncio.create_task(_sampled(pids, samples, paces_ms))
-    try:
-        seen, by_radius = await asyncio.gather(
-            load.open(rate * (1 - RADIUS_SHARE), seconds, SEED), _by_radius(radius, rate * RADIUS_SHARE, seconds)
-        )
-    finally:
-        sampler.cancel()
-    refused = {int(due_s / SAMPLE_S) for due_s, code in seen.ends if code != OK}
-    paces_refused_ms = [pace for number, pace in enumerate(paces_ms) if number in refused]
-    processes = {name: quarters(each) for name, each in samples.items()}
-    return {
-        "seconds": seconds,
-        "seen": seen.as_figures() | {"nodes_cores": (cluster.used_s() - used_s) / (time.monotonic() - began)},
-        "radius": by_radius,
-        "rules": rules.RULES + 1,
-        "processes": processes,
-        "pace_ms": {
-            "p50": percentile(paces_ms, 50),
-            "p90": percentile(paces_ms, 90),
-            "samples": len(paces_ms),
-            "samples_refused": len(refused),
-            "refused_p50": median(paces_refused_ms) if paces_refused_ms else None,
-        },
-        "memory_ratio": max(each["resident_mib"][3] / each["resident_mib"][2] for each in processes.values()),
-        "more_open_files": max(each["open_files"][3] - each["open_files"][2] for each in processes.values()),
-        "data_files": await asyncio.to_thread(cluster.log_count, "data_file_written"),
-        "backups": await asyncio.to_thread(cluster.log_count, "backup_begun"),
-    }
+def described(calls: dict[str, Any]) -> str:
+    durations = "; p50 {p50_ms:.0f}, p99 {p99_ms:.0f}, slowest {max_ms:.0f} ms" if "p50_ms" in calls else ""
+    return ("{calls} sign-ins, {failed} failed" + durations).format(**calls)
 
 
-def quarters(samples: Sequence[Sample]) -> dict[str, list[float]]:
-    """The medians of each quarter of the samples."""
+def _during(periods: Sequence[Period], calls: Sequence[Call]) -> dict[str, Any]:
+    """The figures of the calls that overlap one of the periods."""
+    found = [c for c in calls if any(c.due_s <= end and begin <= (c.answered_s or c.due_s) for begin, end in periods)]
+    return _of_calls(found) | {"periods_s": sorted(periods)}
+
+
+def _times(happened: Iterable[tuple[str, float]]) -> dict[str, list[float]]:
+    found = defaultdict[str, list[float]](list)
+    for what, at_s in happened:
+        found[what].append(round(at_s, 1))
+    return found
+
+
+def quarters(samples: Sequence[Sample]) -> dict[str, Any]:
+    """The medians of each quarter of the samples, since a backup needs memory for a moment."""
     each = len(samples) // 4
     parts = [samples[number * each : (number + 1) * each] for number in range(4)]
     return {

@@ -8,8 +8,8 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
 from grpc import aio
@@ -30,8 +30,14 @@ def program() -> str | None:
 
 
 async def measure(files: ClusterUnderTest) -> dict[str, dict[str, float]]:
-    """The figures of each level. The members have the certificates of the cluster's nodes, which do not run."""
-    figures = {}
+    """The figures of each level."""
+    async with putting(files) as (put, pids):
+        return {str(level[0]): (await closed_loop(*level, put, pids)).as_figures() for level in LEVELS}
+
+
+@asynccontextmanager
+async def putting(files: ClusterUnderTest) -> AsyncIterator[tuple[Callable[[int], Awaitable[None]], list[int]]]:
+    """Yields a call and the members' pids. They have the certificates of the cluster's nodes, which do not run."""
     with _members(files) as running:
         channels = [files.channel_to(f"{LOOPBACK}:{port}") for port in running]
         puts: list[aio.UnaryUnaryMultiCallable[bytes, bytes]] = [channel.unary_unary(PUT) for channel in channels]
@@ -42,13 +48,10 @@ async def measure(files: ClusterUnderTest) -> dict[str, dict[str, float]]:
         try:
             for each in puts:
                 await each(_request(b"ready"), wait_for_ready=True, timeout=READY_S)
-            for in_flight, seconds in LEVELS:
-                load = await closed_loop(in_flight, seconds, put, list(running.values()))
-                figures[str(in_flight)] = load.as_figures()
+            yield put, list(running.values())
         finally:
             for channel in channels:
                 await channel.close()
-    return figures
 
 
 def _request(key: bytes) -> bytes:
@@ -60,7 +63,8 @@ def _request(key: bytes) -> bytes:
 def _members(files: ClusterUnderTest) -> Iterator[dict[int, int]]:
     """Run the members. Yields their pids by port."""
     names = list(files.endpoints)
-    clients, peers = free_ports(len(names)), free_ports(len(names))
+    ports = free_ports(2 * len(names))
+    clients, peers = ports[::2], ports[1::2]
     together = ",".join(f"{name}=https://{LOOPBACK}:{port}" for name, port in zip(names, peers, strict=True))
     processes = {}
     try:

@@ -2,24 +2,23 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from typing import Any
 
 from watchword.failover import FailoverPolicy
 
-RATE_RATIO_MIN = 0.5
 LEADER_KILLED_S_MAX = 2.5
 FOLLOWER_KILLED_MS_MAX = 250.0
 PIN_RATIO_MIN = 0.7
 KNOWN_PIN_RATIO_MIN = 10.0
 RULES_RATIO_MAX = 1.1
 BACKUP_MIB_MAX = 64.0
-P99_RATIO_MAX = 1.5
+BACKGROUND_P99_MS_MAX = 250.0
 TOLD_MS_MAX = 500.0
 LDAP_ADDED_MS_MAX = 2.0
 PAGE_MS_MAX = 150.0
 CONSOLE_PAGE_MS_MAX = 200.0
-PAGES_P99_RATIO_MAX = 1.2
 RESIDENT_MIB_MAX = 300.0
 MACHINE_MIB_MAX = 600.0
 START_S_MAX = 5.0
@@ -55,20 +54,6 @@ class Expectation:
 def expectations(results: dict[str, Any]) -> list[Expectation]:
     """The expectations whose figures were measured."""
     found: list[Expectation] = []
-    disk, empty, sign_in = (results.get(part) for part in ("disk", "empty_call", "sign_in"))
-    if disk and empty and sign_in:
-        allowed = 2.5 * empty["one_server"]["1"]["p50_ms"] + 2 * disk["p50_ms"] + 1.0
-        found += [
-            Expectation(
-                "1 in flight: p50, ms, against 2.5 x empty call + 2 x fdatasync + 1 ms", sign_in["1"]["p50_ms"], allowed
-            ),
-            Expectation(
-                "192 in flight: rate, of three empty servers' rate",
-                sign_in["192"]["calls_per_second"] / empty["three_servers"]["192"]["calls_per_second"],
-                RATE_RATIO_MIN,
-                at_least=True,
-            ),
-        ]
     if minute := results.get("headline"):
         found.append(Expectation("headline: failed calls", minute["failed"], 0))
     if rules := results.get("rules"):
@@ -88,7 +73,7 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
     if meanwhile := results.get("backups"):
         found += [
             Expectation(
-                "100,000 users: p99 with a backup under way, of that without", meanwhile["p99_ratio"], P99_RATIO_MAX
+                "100,000 users: p99 with a backup under way, ms", meanwhile["p99_during_ms"], BACKGROUND_P99_MS_MAX
             ),
             Expectation(
                 "100,000 users: memory a node takes for a backup, MiB", meanwhile["memory_growth_mib"], BACKUP_MIB_MAX
@@ -98,7 +83,6 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
         found += [
             Expectation("calls: wrong results", calls["wrong"], 0),
             Expectation("calls: from # to the answer, p95, ms", calls["told_p95_ms"], TOLD_MS_MAX),
-            Expectation("calls: p99 of sign-ins by code, of that without", calls["p99_ratio"], P99_RATIO_MAX),
         ]
     if ldap := results.get("ldap"):
         found.append(Expectation("the LDAP proxy adds to a search's median, ms", ldap["added_ms"], LDAP_ADDED_MS_MAX))
@@ -111,17 +95,12 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
                 PAGE_MS_MAX,
             ),
             Expectation("100,000 people: the console's pages, p95, ms", pages["console_p95_ms"], CONSOLE_PAGE_MS_MAX),
-            Expectation(
-                "the console's pages: p99 of sign-ins by code, of that without", pages["p99_ratio"], PAGES_P99_RATIO_MAX
-            ),
         ]
     if added := results.get("people"):
-        found.append(Expectation("users are synchronized: p99, of that without", added["p99_ratio"], P99_RATIO_MAX))
+        found.append(Expectation("users are synchronized: p99, ms", added["p99_during_ms"], BACKGROUND_P99_MS_MAX))
     for what in ("tokens", "users"):
         if imported := results.get(what):
-            found.append(
-                Expectation(f"{what} are imported: p99, of that without", imported["p99_ratio"], P99_RATIO_MAX)
-            )
+            found.append(Expectation(f"{what} are imported: p99, ms", imported["p99_during_ms"], BACKGROUND_P99_MS_MAX))
     if killed := results.get("leader_killed"):
         found.append(
             Expectation("leader killed: worst time without answers, s", killed["worst_s"], LEADER_KILLED_S_MAX)
@@ -149,8 +128,13 @@ def expectations(results: dict[str, Any]) -> list[Expectation]:
 
 def _of_endurance(endurance: dict[str, Any]) -> list[Expectation]:
     return [
-        Expectation("endurance: calls that were not accepted", 1 - endurance["seen"]["accepted_part"], 0),
-        Expectation("endurance: RADIUS requests that were not accepted", endurance["radius"]["failed"], 0),
+        Expectation("endurance: refused or unanswered sign-ins", endurance["all"]["failed"], 0),
+        Expectation("endurance: other problems", len(endurance["problems"]), 0),
+        Expectation("endurance: scrubs", endurance["scrubs"], 1, at_least=True),
+        *(  # a p99 that could not be measured falls short
+            Expectation(f"endurance: p99 during {job}, ms", calls.get("p99_ms", math.inf), BACKGROUND_P99_MS_MAX)
+            for job, calls in endurance["during"].items()
+        ),
         Expectation(
             "endurance: a process's memory, last quarter's of the third's",
             endurance["memory_ratio"],

@@ -25,38 +25,27 @@ import psutil
 from agent.program_files import HAPROXY_PATH
 from bench import agent, callers
 from bench.cluster_under_test import READY_S, ClusterUnderTest
+from bench.directory import Directory
 from bench.overload import MIB
-from bench.population import user_id
+from bench.population import PASSWORD, user_id
 from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
 from frontends.web.signing import new_key_file
-from tests.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
 from watchword.client import Client
 
-USERS = 400  # by default, OpenLDAP returns at most 500
+USERS = 400
 VISITS = 20
 SETTLE_S = 5.0
-PASSWORD = "a password"
 PROGRAMS = {"agent", "haproxy", "portal", "console", "radius", "directory", "mail"}
-ENTRY = """
-dn: uid={user},dc=example
-objectClass: inetOrgPerson
-cn: A user
-sn: bench
-mail: {user}
-userPassword: {password}
-"""
 
 
 async def measure_new(directory: Path) -> dict[str, Any]:
     """The figures of each program in MiB, and their sums under `total`."""
     assert Path(HAPROXY_PATH).exists(), "HAProxy is missing: apt-get install haproxy"  # noqa: ASYNC240
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, 0, 1)
-    for name in ("ldap", "backups"):
-        (directory / name).mkdir(mode=0o700)
-    entries = "".join(ENTRY.format(user=user_id(number), password=PASSWORD) for number in range(USERS))
+    (directory / "backups").mkdir(mode=0o700)
     with (
-        closing(await asyncio.to_thread(OpenLdap, directory / "ldap", PEOPLE + entries)) as ldap,
+        closing(await asyncio.to_thread(Directory, directory / "ldap", USERS)) as ldap,
         socket.socket() as mail,
     ):
         mail.bind((LOOPBACK, 0))  # it refuses connections, and no other program can take its port
@@ -68,29 +57,21 @@ async def measure_new(directory: Path) -> dict[str, Any]:
             await asyncio.to_thread(cluster.stop)
 
 
-async def _measure(cluster: ClusterUnderTest, ldap: OpenLdap, mail_port: int) -> dict[str, Any]:
+async def _measure(cluster: ClusterUnderTest, ldap: Directory, mail_port: int) -> dict[str, Any]:
     (port,), secret = free_ports(1), secrets.token_hex(16).encode()
     tables = {
         "organization": {"name": "Example"},
         "web": {"address": f"https://localhost:{port}", "certificate_file": "secret:web", "key": "secret:web-key"},
         "portal": {},
         "console": {},
-        "directory": {
-            "kind": "ldap",
-            "servers": [ldap.tls],
-            "base": "dc=example",
-            "ca_file": "secret:directory-ca",
-            "bind_name": "cn=service,dc=example",
-            "password": "secret:directory",
-            "items": [{"name": "Users", "filter": "(sn=bench)"}],
-        },
+        "directory": ldap.table,
         "mail": {"sender": "mfa@example.org", "server": {"host": LOOPBACK, "port": mail_port, "tls": "none"}},
         "backups": {"directory": str(cluster.directory / "backups")},
         "applications": {
             "vpn": {"kind": "radius", "addresses": [LOOPBACK], "secret": "secret:vpn", "password": "ldap"}
         },
     }
-    stored = {"vpn": secret, "directory": SERVICE_PASSWORD.encode(), "directory-ca": ldap.ca_file.read_bytes()}
+    stored = ldap.secrets | {"vpn": secret}
     stored |= dict.fromkeys(("web", "web-key"), new_key_file("localhost", datetime.now(UTC)))
     options = {"haproxy": True, "web_listen": [f"{LOOPBACK}:{port}"], "backup_folders": [str(cluster.directory)]}
     async with agent.running(cluster, tables, stored, **options) as machine:
@@ -116,7 +97,7 @@ async def _use(port: int, radius_port: int, secret: bytes) -> None:
             for number in range(VISITS):
                 for path in ("/", "/console"):
                     (await browser.get(path, follow_redirects=True)).raise_for_status()
-                await callers.is_accepted(gateway, callers.access_request(user_id(number), PASSWORD, secret), secret)
+                await callers.answer_to(gateway, callers.access_request(user_id(number), PASSWORD, secret), secret)
 
 
 def _sizes(pids: list[int]) -> dict[str, float]:

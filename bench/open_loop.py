@@ -38,24 +38,30 @@ def arrivals(a_second: float, seconds: float, seed: int) -> list[float]:
     return found
 
 
-async def run(due: Sequence[float], call: Callable[[int], Awaitable[None]]) -> list[Call]:
-    """Run `call(number)` at each of the times. A call that raises an error has failed. The result keeps the order."""
-    began = time.perf_counter()
-    calls: list[asyncio.Task[Call]] = []
+async def run(
+    due: Sequence[float], call: Callable[[int], Awaitable[None]], ended: dict[int, Call] | None = None
+) -> list[Call]:
+    """Run `call(number)` at each of the times. A call that raises an error has failed. The result keeps the order.
 
-    async def one(number: int, due_s: float) -> Call:
+    `ended` gets each call by its number, as soon as it has ended.
+    """
+    began, calls = time.perf_counter(), {} if ended is None else ended
+
+    async def one(number: int, due_s: float) -> None:
         try:
             await call(number)
         except Exception as error:  # noqa: BLE001 - any error is a failed call
-            return Call(due_s, None, type(error).__name__)
-        return Call(due_s, time.perf_counter() - began)
+            calls[number] = Call(due_s, None, f"{type(error).__name__}: {error}".removesuffix(": "))
+        else:
+            calls[number] = Call(due_s, time.perf_counter() - began)
 
-    for number, due_s in enumerate(due):
-        late = due_s - (time.perf_counter() - began)
-        if late > 0:
-            await asyncio.sleep(late)
-        calls.append(asyncio.create_task(one(number, due_s)))
-    return list(await asyncio.gather(*calls))
+    async with asyncio.TaskGroup() as group:
+        for number, due_s in enumerate(due):
+            late = due_s - (time.perf_counter() - began)
+            if late > 0:
+                await asyncio.sleep(late)
+            group.create_task(one(number, due_s))
+    return [calls[number] for number in range(len(due))]
 
 
 def longest_gap_s(calls: Sequence[Call]) -> float:

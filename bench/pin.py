@@ -18,6 +18,7 @@ from pathlib import Path
 from bench.cluster_under_test import ClusterUnderTest
 from bench.load import closed_loop
 from bench.population import LoadUser
+from bench.rounds import one_round
 from bench.sign_ins import verify_until_taken
 from cluster.state.sign_in.records import PinHash
 from factors.pin import COST, SALT_BYTES, hash_pin
@@ -80,16 +81,14 @@ class Office:
         answer = await verify_until_taken(self._stubs[number % len(self._stubs)], request)
         assert answer.decision == DECISION_ACCEPT, "a right PIN with a right code was rejected"
 
+    def arriving(self) -> Callable[[int], Awaitable[None]]:
+        """A function that signs in the next user who has not signed in yet."""
+        numbers = count()
+        return lambda _caller: self._sign_in(next(numbers))
+
     async def arrive(self) -> float:
         """Everybody signs in once; returns the rate."""
-
-        async def caller(first: int) -> None:
-            for number in range(first, len(self._people), FIRST_IN_FLIGHT):
-                await self._sign_in(number)
-
-        began = time.perf_counter()
-        await asyncio.gather(*map(caller, range(FIRST_IN_FLIGHT)))
-        return len(self._people) / (time.perf_counter() - began)
+        return (await one_round(self.arriving(), FIRST_IN_FLIGHT, len(self._people), self._pids)).rate
 
     def signing_in(self) -> Callable[[int], Awaitable[None]]:
         """A function for each of IN_FLIGHT callers to sign its own users in, in turn."""

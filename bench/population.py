@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from collections import deque
 from collections.abc import Iterator
+from contextlib import contextmanager
 
 import msgspec
 
@@ -14,6 +15,7 @@ from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users.records import USERS, User
 from factors.otp import Algorithm, Otp, code_at
 
+PASSWORD = "a password"  # of all users, in the directory
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -91,3 +93,12 @@ class IdleUsers:
 
     def put_back(self, person: LoadUser) -> None:
         self._idle.append(person)
+
+    @contextmanager
+    def one(self) -> Iterator[LoadUser]:
+        """Take a user for one sign-in, whether it succeeds or not."""
+        person = self.take()
+        try:
+            yield person
+        finally:
+            self.put_back(person)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from bench.endurance import SAMPLE_S
+from bench.endurance import described
 
 LOADS = (
     ("empty call, one server", "empty_call", "one_server"),
@@ -158,29 +158,22 @@ def _slow_disk(slow_disk: dict[str, Any]) -> Iterator[str]:
 def _endurance(endurance: dict[str, Any]) -> Iterator[str]:
     if not endurance:
         return
-    seen = endurance["seen"]
-    codes = ", ".join(f"{code} {number}" for code, number in sorted(seen["codes"].items()))
-    yield (
-        f"\n{endurance['seconds']:.0f} s at {seen['a_second']:.0f} sign-ins a second: {codes}; p50"
-        f" {seen['p50_ms']:.0f} ms, p99 {seen['p99_ms']:.0f} ms; {endurance['data_files']} data files,"
-        f" {endurance['backups']} backups"
-    )
-    radius = endurance["radius"]
-    yield (
-        f"  also by RADIUS: {radius['a_second']:.0f} a second, {radius['failed']} of {radius['calls']} not accepted;"
-        f" p50 {radius['p50_ms']:.0f} ms, p99 {radius['p99_ms']:.0f} ms; {endurance['rules']} access rules"
-    )
+    yield f"\n{endurance['seconds']:.0f} s: {described(endurance['all'])}"
+    for kind, calls in endurance["kinds"].items():
+        yield f"  {kind}: {described(calls)}"
+    for job, calls in endurance["during"].items():
+        yield f"  during {len(calls['periods_s'])} {job}: {described(calls)}"
+    yield f"  {endurance['slower_than_resend']} took longer than a gateway waits before it repeats a request"
+    yield f"  the nodes made {endurance['scrubs']} scrubs and wrote {endurance['data_files']} data files"
+    for title in ("failures", "warnings", "problems"):
+        yield f"  {title}: {sum(map(len, endurance[title].values()))}"
+        for what, times_s in list(endurance[title].items())[:20]:  # the JSON has all of them, with all times
+            yield f"    {len(times_s)} from {min(times_s):.0f} to {max(times_s):.0f} s: {what}"
     for name, process in endurance["processes"].items():
         memory = ", ".join(f"{each:.1f}" for each in process["resident_mib"])
         files = ", ".join(f"{each:.0f}" for each in process["open_files"])
-        yield f"  {name}, by quarters: {memory} MiB; {files} open files"
-    pace = endurance["pace_ms"]
-    yield _pace(pace)
-    if pace["refused_p50"]:
-        yield (
-            f"  calls were refused in {pace['samples_refused']} of {pace['samples']} samples ({SAMPLE_S:.0f} s each);"
-            f" the same work took {pace['refused_p50']:.2f} ms then"
-        )
+        yield f"  {name}, by quarters: {memory} MiB; {files} open files; {process['cores']:.2f} cores"
+    yield _pace(endurance["pace_ms"])
 
 
 def _backups(meanwhile: dict[str, Any]) -> Iterator[str]:

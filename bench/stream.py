@@ -31,7 +31,7 @@ def profile_of(cluster: ClusterUnderTest, name: str) -> Profile:
     )
 
 
-def streaming(idle: IdleUsers, verifiers: Sequence[CoalescingVerifier]) -> Callable[[int], Awaitable[None]]:
+def streaming(idle: IdleUsers, verifiers: Sequence[CoalescingVerifier | Client]) -> Callable[[int], Awaitable[None]]:
     """Makes a function for `closed_loop`, which signs a person in on a stream and expects acceptance."""
 
     async def sign_in(caller: int) -> None:

@@ -148,7 +148,7 @@ userPassword: {PASSWORD}
 class OpenLdap:
     """`plain`: the URL for plain text and StartTLS. `tls`: the URL for LDAPS. `further`: configuration lines."""
 
-    def __init__(self, directory: Path, people: str = PEOPLE, further: str = "") -> None:
+    def __init__(self, directory: Path, people: str = PEOPLE, further: str = "", log_level: str = "256") -> None:
         slapd = program("slapd", "slapd")
         authority = Authority()
         leaf = authority.leaf()
@@ -164,7 +164,7 @@ class OpenLdap:
         port = free_ports()
         self.plain, self.tls = f"ldap://127.0.0.1:{port}", f"ldaps://127.0.0.1:{port + 1}"
         urls = f"{self.plain} {self.tls}"
-        self._process = Process("-f", str(configuration), "-h", urls, "-d", "256", program=[slapd])
+        self._process = Process("-f", str(configuration), "-h", urls, "-d", log_level, program=[slapd])
         try:
             self._process.says("slapd starting")
         except BaseException:

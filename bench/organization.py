@@ -1,0 +1,81 @@
+"""What most organizations run: a synchronized directory, and an agent with RADIUS, SAML and OpenID Connect."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager, closing
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+
+from bench import agent, browsers, callers
+from bench.cluster_under_test import ClusterUnderTest
+from bench.directory import Directory
+from bench.population import IdleUsers
+from bench.ports import LOOPBACK, free_ports
+from bench.stream import profile_of
+from connectors.directory.run_state import Memory, unpacked
+from frontends.web.signing import new_key_file
+from tests.debian_packages import program
+from watchword.client import Client
+
+LEASE = "directory"
+SYNCHRONIZED_S = 600.0
+APPLICATIONS = {
+    "bench": {"kind": "radius", "addresses": [callers.VPN_ADDRESS], "secret": "secret:bench", "password": "ldap"},
+    "codes": {"kind": "radius", "addresses": [LOOPBACK], "secret": "secret:codes"},
+    **browsers.APPLICATIONS,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Organization:
+    """`sign_ins` has a load generator for each kind of sign-in."""
+
+    sign_ins: dict[str, callers.SignIn]
+    machine: agent.Agent
+    directory: Directory
+    operator: Client
+    users: int
+
+
+@asynccontextmanager
+async def running(cluster: ClusterUnderTest, users: int) -> AsyncIterator[Organization]:
+    """Run the services from the end of the first synchronization. Later ones happen only on request."""
+    program("haproxy", "haproxy")
+    async with AsyncExitStack() as stack:
+        enter = stack.enter_async_context
+        ldap = stack.enter_context(closing(await asyncio.to_thread(Directory, cluster.directory / "ldap", users)))
+        (port,), secret, people = free_ports(1), secrets.token_hex(32), IdleUsers(users)
+        web = {"address": f"https://localhost:{port}", "certificate_file": "secret:web", "key": "secret:web-key"}
+        tables = {
+            "web": web | {"posts_per_second": 1_000},  # one application's server makes all token requests
+            "directory": ldap.table | {"interval_s": 86_400, "full_interval_s": 86_400},
+            "applications": APPLICATIONS,
+        }
+        stored = ldap.secrets | dict.fromkeys(("bench", "codes", "wiki"), secret.encode())
+        stored |= dict.fromkeys(("web", "web-key"), new_key_file("localhost", datetime.now(UTC)))
+        machine = await enter(agent.running(cluster, tables, stored, haproxy=True, web_listen=[f"{LOOPBACK}:{port}"]))
+        profile = replace(profile_of(cluster, agent.MACHINE), endpoints=tuple(cluster.endpoints.values()))
+        operator = await enter(Client(profile, timeout_s=30.0))
+        first = await synchronized(operator, 0)
+        assert (first.people, first.problems) == (users, 0), f"the first synchronization is incomplete: {first}"
+        pages = browsers.Browsers(people, port, secret)
+        sign_ins = {
+            "code": await enter(callers.by_radius(people, machine.radius_port, secret)),
+            "password-and-code": await enter(callers.by_radius(people, machine.radius_port, secret, password=True)),
+            "saml": pages.by_saml,
+            "oidc": pages.by_oidc,
+        }
+        yield Organization(sign_ins, machine, ldap, operator, users)
+
+
+async def synchronized(operator: Client, after_ms: float) -> Memory:
+    """Wait for the end of a comparison of all users that began after this time. Raises TimeoutError."""
+    async with asyncio.timeout(SYNCHRONIZED_S):
+        while True:
+            connector = await operator.get_connector(LEASE)
+            if connector and (memory := unpacked(connector.memory)).full_ms > after_ms:
+                return memory
+            await asyncio.sleep(1.0)
