@@ -107,7 +107,7 @@ class Engine:
         sender = Sender(incarnation, member_id, session, journal.current_term, journal.last_index)
         self._wire = Wire(sender, journal, self._log, clock, outbound, self._digests.for_frame)
         self._elections = Elections(self._membership, journal, self._wire, settings, clock, random.random)
-        self._follower = Follower(journal, self._wire, clock, self._elections, log_event)
+        self._follower = Follower(journal, self._wire, clock, self._elections, log_event, settings.heartbeat)
         self._sender = SnapshotSender(self._wire, snapshots, settings, clock.monotonic)
         self._receiver = SnapshotReceiver(journal, self._wire, snapshots, self._follower, self._snapshot_installed)
         self._replication = Replication(

@@ -30,6 +30,7 @@ class Follower:
         clock: Clock,
         elections: Elections,
         log_event: Callable[..., None],
+        heartbeat_s: float,
     ) -> None:
         self._journal = journal
         self._wire = wire
@@ -40,6 +41,9 @@ class Follower:
         self.leader_commit_index: int | None = None  # the highest commit index that a leader has sent since the start
         self.filled_to = 0  # the index of the last snapshot that a leader began to send
         self._acknowledges: Matched | None = None
+        self._heartbeat_s = heartbeat_s
+        self._acknowledged = (0, 0)  # the term and index of the last acknowledgement
+        self._acknowledged_at = 0.0
 
     def leader_committed(self, index: int) -> None:
         self.leader_commit_index = max(self.leader_commit_index or 0, index)
@@ -83,6 +87,7 @@ class Follower:
             return
         if not message["success"]:
             raise SafetyViolation("the engine refused entries that match")
+        self._acknowledged, self._acknowledged_at = (self.core.term, matched.index), self._clock.monotonic()
         self._wire.post(peer, AppendReply(True, matched.index), claims=True)
 
     def _append(self, peer: str, term: int, matched: Matched, commit_index: int) -> None:
@@ -91,7 +96,7 @@ class Follower:
         else:
             # There are no new entries, and no conflict: the rest of the log must stay.
             prev_index, prev_term = self._journal.last_index, self._journal.last_term
-        self._acknowledges = matched
+        self._acknowledges = None if self._is_commit_notice(term, matched, commit_index) else matched
         try:
             self.core.deliver(
                 peer,
@@ -106,6 +111,18 @@ class Follower:
             )
         finally:
             self._acknowledges = None
+
+    def _is_commit_notice(self, term: int, matched: Matched, commit_index: int) -> bool:
+        """Whether an append only commits entries that were just acknowledged, so that an answer would say nothing new.
+
+        Heartbeats commit nothing and are always answered, which makes up for a lost acknowledgement. Notices postpone
+        the leader's heartbeats, so they go unanswered for one heartbeat interval at most.
+        """
+        return (
+            self._acknowledged == (term, matched.index)
+            and min(commit_index, matched.index) > self.core.commit_index
+            and self._clock.monotonic() - self._acknowledged_at < self._heartbeat_s
+        )
 
     @staticmethod
     def _check_terms(entries: list[JournalEntry], prev_term: int, term: int) -> None:
