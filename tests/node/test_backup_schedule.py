@@ -255,6 +255,25 @@ async def test_small_archive_files_are_merged(stage: Stage) -> None:
     stage.restored()
 
 
+async def test_merging_pauses_while_it_reads_writes_and_verifies(stage: Stage) -> None:
+    run_nodes(stage, [Node(stage, 1, leads=True)], 200, stage.commit)
+    pauses = []
+    directory = BackupDirectory(
+        stage.files,
+        PATH,
+        IDENTITY,
+        "2" * 32,
+        keys=lambda: KEYS,
+        random=stage.chance.randbytes,
+        wall_ms=stage.clock.wall_ms,
+        pause=lambda: pauses.append(None),
+    )
+    directory.merge()
+    merged = max(each.last_index + 1 - each.first_index for each in list_archives(stage.files, PATH, IDENTITY))
+    assert merged > 100
+    assert len(pauses) >= 3 * merged / 100, "too few pauses"
+
+
 async def test_files_are_merged_up_to_a_size_and_never_over_a_gap(
     stage: Stage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
