@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from argon2.low_level import Type, hash_secret_raw
+from nacl.pwhash import argon2id
 
 DIGITS_MIN: Final = 4
 DIGITS_MAX: Final = 16
@@ -104,6 +105,8 @@ def _has_run(pin: str, step: int) -> bool:
 
 def hash_pin(pin: str, salt: bytes, cost: Cost = COST) -> bytes:
     """Hash a PIN with Argon2id. Takes tens of milliseconds and `memory_kib` of memory, and releases the GIL."""
+    if cost.lanes == 1 and len(salt) == argon2id.SALTBYTES:  # libsodium is faster, but supports nothing else
+        return argon2id.kdf(HASH_BYTES, pin.encode(), salt, opslimit=cost.passes, memlimit=cost.memory_kib * 1024)
     # Not OpenSSL's Argon2id: that deadlocks or fails if two threads compute hashes with several lanes at once.
     return hash_secret_raw(pin.encode(), salt, cost.passes, cost.memory_kib, cost.lanes, HASH_BYTES, Type.ID)
 

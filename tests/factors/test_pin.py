@@ -83,6 +83,13 @@ def test_a_hash_is_that_of_its_pin_its_salt_and_its_cost() -> None:
     assert len(kept) == 32
 
 
+@pytest.mark.parametrize("cost", [COST, CHEAP, Cost(11, 10, 1), Cost(1025, 1, 1), Cost(16, 1, 2)])
+@pytest.mark.parametrize(("typed", "salt"), [("2468", SALT), ("", SALT), ("ä\0b", SALT), ("2468", bytes(8))])
+def test_both_libraries_give_the_standard_hash(typed: str, salt: bytes, cost: Cost) -> None:
+    standard = Argon2id(salt=salt, length=32, iterations=cost.passes, lanes=cost.lanes, memory_cost=cost.memory_kib)
+    assert hash_pin(typed, salt, cost) == standard.derive(typed.encode())
+
+
 @pytest.mark.timeout(60)
 def test_imported_hashes_with_several_lanes_can_be_checked_side_by_side() -> None:
     cost = Cost(memory_kib=4096, passes=3, lanes=4)

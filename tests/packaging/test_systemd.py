@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.services.sign_in.hashing import NICENESS
 from tests.debian_packages import program
 from tests.packaging.environments import ROOT
 
@@ -26,6 +27,22 @@ SERVICES = (
 OF_THE_AGENT = tuple(f"watchword-{each}.service" for each in ("service@", "lowport@", "job@", "haproxy", "offsite"))
 
 RATINGS = {"OK", "SAFE", "PERFECT"}
+# Hashes a PIN in a process that may only make the system calls in its arguments, and prints the thread's niceness.
+FILTERED = """
+import asyncio, ctypes, errno, os, sys
+from cluster.services.sign_in import hashing
+from tests.steady_network import ALLOW, FAIL_WITH
+library = ctypes.CDLL("libseccomp.so.2")
+library.seccomp_init.restype = ctypes.c_void_p
+rules = ctypes.c_void_p(library.seccomp_init(FAIL_WITH | errno.EPERM))
+for name in sys.argv[1:]:
+    library.seccomp_rule_add_array(rules, ALLOW, library.seccomp_syscall_resolve_name(name.encode()), 0, None)
+assert library.seccomp_load(rules) == 0
+def work():
+    hashing.check("2468", None)
+    return os.getpriority(os.PRIO_PROCESS, 0)
+print(asyncio.run(hashing.HashPool(1).run(work, 1)))
+"""
 
 
 @pytest.fixture
@@ -109,3 +126,18 @@ def test_systemd_rates_the_hardening_ok(systemd_analyze: str, tmp_path: Path, na
     assert match is not None, done.stdout + done.stderr
     assert match["rating"] in RATINGS, done.stdout
     assert float(match["level"]) < 2.0
+
+
+def test_the_system_call_filter_of_a_node_lets_pin_threads_lower_their_priority(systemd_analyze: str) -> None:
+    listing = re.sub(r" *#.*\n", "", run(systemd_analyze, "syscall-filter", "--no-pager").stdout)
+    groups = {words[0]: words[1:] for part in listing.split("\n\n") if (words := part.split())}
+
+    def expanded(names: list[str]) -> set[str]:
+        return {call for name in names for call in (expanded(groups[name]) if name.startswith("@") else [name])}
+
+    allowed = set[str]()
+    for denies, names in re.findall(r"^SystemCallFilter=(~?)(.*)", (UNITS / NODE).read_text(), re.MULTILINE):
+        allowed = allowed - expanded(names.split()) if denies else allowed | expanded(names.split())
+    done = run(sys.executable, "-c", FILTERED, *allowed)
+    assert done.returncode == 0, done.stderr
+    assert int(done.stdout) >= NICENESS
