@@ -33,6 +33,7 @@ from tests.mutants import (
     site,
     site_file,
     site_guards,
+    speed,
     web_tokens,
 )
 from tests.mutants.mutant import Mutant, Scenario
@@ -66,6 +67,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *offsite.OFFSITE,
     *problems.PROBLEMS,
     *saml.SAML,
+    *speed.MUTANTS,
     *call_stream.MUTANTS,
     *locations.MUTANTS,
     *web_tokens.MUTANTS,

@@ -4,12 +4,16 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from bench.endurance import A_SECOND, MIX
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.sign_in import continuations
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation
 from cluster.state.sign_in.continuations import CONTENTS_BYTES_MAX, OF_USER_MAX, TTL_MS_MAX, continuation_of
 from cluster.state.sign_in.records import CONTINUATIONS
+from frontends.oidc import codes as oidc_codes
+from frontends.radius import shared_answers
+from frontends.web import questions
 from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
 from tests.state.restored import restore
 
@@ -82,6 +86,28 @@ def test_one_front_end_cannot_use_up_the_room_of_others(monkeypatch: pytest.Monk
     assert codes == [Code.OK] * 2 + [Code.FAILED_PRECONDITION]
     driver.pass_time(120)
     assert put(driver).code is Code.OK, "some are over"
+
+
+@pytest.mark.parametrize(("version", "kept"), [(7, 5), (8, 8)])
+def test_the_larger_limits_begin_with_version_8(monkeypatch: pytest.MonkeyPatch, version: int, kept: int) -> None:
+    assert continuations.EARLIER_LIMITS == (8_192, 4_096), "released logs depend on them"
+    monkeypatch.setattr(continuations, "EARLIER_LIMITS", (5, 3))
+    driver = Driver(new_state(roles={client: [Role.FRONTEND] for client in (FRONTEND, OTHER)}, command_version=version))
+    for number in range(8):
+        put(driver, f"user-{number}", client=FRONTEND if number < 4 else OTHER)
+    assert driver.state.count(CONTINUATIONS) == kept, "the limits of another version apply"
+
+
+def test_there_is_room_for_the_endurance_run() -> None:
+    """A record stays until the end of the minute in which it expires."""
+    seconds = {
+        "password-and-code": (1, shared_answers.KEPT_S),
+        "saml": (questions.VALID_S,),
+        "oidc": (questions.VALID_S, oidc_codes.VALID_S),
+    }
+    needed = [A_SECOND * MIX[kind] / sum(MIX.values()) * sum(s + 60 for s in each) for kind, each in seconds.items()]
+    assert max(needed) < continuations.OF_CLIENT_MAX
+    assert sum(needed) < continuations.CONTINUATIONS_MAX
 
 
 def test_a_users_next_record_replaces_the_first() -> None:

@@ -18,11 +18,13 @@ from cluster.state.sign_in.records import CONTINUATIONS
 
 CONTENTS_BYTES_MAX: Final = 4_608  # a RADIUS packet has 4,096
 TTL_MS_MAX: Final = 660_000
-CONTINUATIONS_MAX: Final = 8_192  # of all clients: 38 MB at most
+CONTINUATIONS_MAX: Final = 32_768  # of all clients: 151 MB at most, but most records have under 300 bytes
 # Above these limits a new record replaces the one that expires first, because anyone can start sign-ins and never
 # answer.
-OF_CLIENT_MAX: Final = 4_096
+OF_CLIENT_MAX: Final = 16_384  # each sign-in a second takes 180 with RADIUS, 360 with SAML, 480 with OpenID Connect
 OF_USER_MAX: Final = 8  # at one client
+LARGER_SINCE: Final = 8  # the command version
+EARLIER_LIMITS: Final = (8_192, 4_096)  # of all clients, and of one
 FORGOTTEN_MAX: Final = 256  # with each log entry, which takes about a millisecond
 
 # The key consists of the expiry minute (8 bytes), client, user, milliseconds in that minute (2 bytes), and request.
@@ -43,9 +45,11 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
     order = transaction.before(CONTINUATIONS)
     client = _short(context.client, _OWNER_BYTES)
     of_client = [places for places in _places(order, client, context.now_ms) if places]
-    if sum(map(len, of_client)) >= OF_CLIENT_MAX:
+    is_larger = context.command_version >= LARGER_SINCE
+    of_all_max, of_client_max = (CONTINUATIONS_MAX, OF_CLIENT_MAX) if is_larger else EARLIER_LIMITS
+    if sum(map(len, of_client)) >= of_client_max:
         transaction.delete(CONTINUATIONS, order[of_client[0][0]])
-    elif len(order) >= CONTINUATIONS_MAX:
+    elif len(order) >= of_all_max:
         raise Refused(Code.FAILED_PRECONDITION, "continuations_max")
     owner = client + _short(command.user_id, _OWNER_BYTES)
     of_user = [order[place] for places in _places(order, owner, context.now_ms) for place in places]
