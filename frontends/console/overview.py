@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import charts, problems
+from frontends.console import charts, checklist, problems
 from frontends.console.application_names import names_of
 from frontends.console.pages import START, Console, Staff, address, number_in, signed_in
 from frontends.console.sign_ins import SIGN_INS
@@ -48,6 +48,7 @@ class Overview:
             "overview",
             staff,
             problems=[problems.shown(each, staff.clock) for each in found.problems],
+            is_unfinished=staff.is_operator and await checklist.is_unfinished(staff, found.problems),
             people=found.people,
             states=STATES,
             counts={each.state: each.count for each in found.states},

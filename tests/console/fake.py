@@ -20,6 +20,8 @@ from watchword.v1 import console_pb2 as console
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import phones_pb2 as phones
 from watchword.v1 import settings_pb2
+from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.site_pb2 import ListMachinesResponse
 
 NOW_MS = 1_798_000_000_000
 HOUR_MS, MINUTE_MS = 3_600_000, 60_000
@@ -196,6 +198,12 @@ class FakeConsoleCluster(FakeCluster):
                 signed_in_ms=NOW_MS,
             )
         return found
+
+    async def get_status(self) -> GetStatusResponse:
+        return GetStatusResponse()
+
+    async def list_machines(self) -> ListMachinesResponse:
+        return ListMachinesResponse()
 
     async def get_overview(self, *, since_ms: int = 0) -> console.GetOverviewResponse:
         self._check()

@@ -78,6 +78,18 @@ def test_a_new_site_has_everything_to_do_with_commands_that_exist():
         assert run(["help", *command.split()[1:]]) == 0
 
 
+async def test_the_dashboard_links_to_the_checklist_until_it_is_finished(desk: Desk, monkeypatch) -> None:
+    async def is_linked() -> bool:
+        return "Continue the setup" in (await desk.get("")).text
+
+    assert await is_linked()
+    monkeypatch.setattr("frontends.console.checklist.Facts", lambda *found: Facts(*finished_site()[:3], found[3]))
+    await desk.cluster.add("bert", token=False)
+    assert await is_linked()
+    await desk.operator.disable_user("bert")
+    assert not await is_linked()
+
+
 async def test_the_consoles_actions_leave_the_site_as_a_certificate_wrote_it(desk: Desk) -> None:
     before = await desk.operator.get_site()
     tested = await desk.post("/checklist")
