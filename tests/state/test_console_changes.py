@@ -60,6 +60,7 @@ def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
             desk.check()
         expected["organization"] = expected.get("organization", {}) | {"name": text, "logo": f"secret:{LOGO}"}
         assert parsed(desk.file) == expected
+        assert desk.change("berlin", VPN, details=Details()) == desk.change("berlin", VPN) == "ok"
         assert desk.change("wiki", None) == desk.change("nas", None) == "ok"
         desk.check()
 

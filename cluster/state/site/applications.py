@@ -105,7 +105,9 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     if details is None and _needs_details(command, index):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     if context.command_version >= upgrades.SINCE:
-        index = _with_details(transaction, _check_console(command, index, context), name, details)
+        is_simple = details is None or options_of(name, wanted, details) == options_of(name, wanted)
+        stored = None if is_simple and wanted.kind in KINDS_WITH_SECRET else details
+        index = _with_details(transaction, _check_console(command, index, context), name, stored)
     if secret and (command.application is None or command.new_secret):
         kept.before_secret_changes(transaction, secret, context)
     if command.application is not None:
