@@ -2,11 +2,11 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from urllib.parse import urljoin
 
 import pytest
-from playwright.sync_api import Page, expect
+from playwright.sync_api import Error, Page, expect
 
 from frontends.mailbox.service import codes_of
 from tests.chromium import chromium
@@ -104,12 +104,17 @@ def test_investigating_the_sample_history(console: Page) -> None:
 
 
 def test_branding_the_pages(demo: Page, console: Page) -> None:
+    def is_branded() -> bool:
+        with suppress(Error):  # the only web server restarts
+            return "Northwind" in demo.request.get(urljoin(console.url, "/")).text()
+        return False
+
     go_to(console, "Branding")
     console.get_by_label("Organization name").fill("Northwind")
     press(console, "Save")
-    portal = opened(demo, "the sign-in page")
-    portal.wait_for_url("https://**")
-    wait_for(lambda: portal.reload() and "Northwind" in portal.inner_text("header"), "the new name")
+    console.locator(".note.done").wait_for()
+    wait_for(is_branded, "the new name")
+    expect(opened(demo, "the sign-in page").locator("header")).to_contain_text("Northwind", timeout=WAIT_MS)
 
 
 def test_verifying_a_caller_who_has_only_an_authenticator_app(cluster: Cluster, console: Page) -> None:
