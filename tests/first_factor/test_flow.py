@@ -141,9 +141,9 @@ async def test_refusals_do_not_reveal_who_exists(wiki, monkeypatch):
     page = await wiki.arrive()
     monkeypatch.setattr(Client, "_call", AsyncMock(side_effect=Unavailable("no quorum")))
     for name in ("alice", "nobody"):
-        began_s = time.monotonic()
+        monkeypatch.setattr(pages._Pace, "wait", wait := AsyncMock())
         assert says(await wiki.send(page, user=name, password="guess"), pages.NO_ANSWER), LET_IN
-        assert time.monotonic() - began_s >= 0.2, LET_IN
+        assert wait.await_count == 1, LET_IN
 
 
 async def test_a_slow_bind_slows_the_refusal_of_unknown_names_too(wiki, binds):
