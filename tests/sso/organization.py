@@ -142,6 +142,10 @@ class Organization:
         """`method` is PASSKEY or CODE."""
         self.page.locator("[name=not_me]").wait_for()
         if (other := self.page.locator(f"button[name=way][value={method}]")).count():
+            if method == "PASSKEY":  # choosing it also starts it
+                with self.page.expect_response(lambda each: each.request.method == "POST" and "?passkey" in each.url):
+                    other.dispatch_event("click")
+                return
             with self.page.expect_navigation():
                 other.dispatch_event("click")
         if method == "CODE":
