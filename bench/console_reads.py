@@ -82,10 +82,10 @@ def first_state() -> State:
         ),
         USERS_COUNT,
     )
-    return State.load(state.position, sorted([*state.records(), *_known()]))
+    return State.load(state.position, sorted([*state.records(), *user_records()]))
 
 
-def _known() -> Iterator[Record]:
+def user_records() -> Iterator[Record]:
     """What a directory knows of people. Three of four have signed in."""
     encode = msgspec.msgpack.encode
     for number in range(USERS_COUNT):

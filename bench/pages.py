@@ -106,7 +106,7 @@ async def measure_new(directory: Path) -> dict[str, Any]:
             load = Load(cluster, stack.enter_context(ExitStack()), SIGNING_IN)
             operator = await stack.enter_async_context(Client(profile))
             microsoft = StandIn()
-            base, web = await stack.enter_async_context(_web_program(cluster, operator, microsoft))
+            base, web = await stack.enter_async_context(web_program(cluster, operator, microsoft))
             await operator.set_settings(Settings(console_code_alone=True))
             for number in AT_PAGES[:READERS]:
                 await operator.set_user_role(user_id(number), ROLE_OPERATOR)
@@ -127,6 +127,11 @@ async def _fill_pages(operator: Client) -> None:
             for number in range(start, start + 100)
         }
         await operator.put_people([people_pb2.PersonChange(user_id=user, person=each) for user, each in names.items()])
+    await add_applications(operator)
+
+
+async def add_applications(operator: Client) -> None:
+    """Add 50 applications, each with a rule."""
     addresses = {f"gateway-{number}": f"192.0.2.{number}" for number in range(50)}
     gateways = {
         name: {"kind": "radius", "addresses": [each], "secret": f"secret:{name}"} for name, each in addresses.items()
@@ -139,7 +144,7 @@ async def _fill_pages(operator: Client) -> None:
 
 
 @asynccontextmanager
-async def _web_program(
+async def web_program(
     cluster: ClusterUnderTest, operator: Client, microsoft: StandIn
 ) -> AsyncIterator[tuple[str, int]]:
     """Start it. Returns its address and its process id."""
@@ -164,8 +169,9 @@ async def _web_program(
         weigh(program.pid, WEB)
     base = f"https://{LOOPBACK}:{port}"
     try:
-        async with asyncio.timeout(WAIT_S), _browser(base) as browser:
+        async with asyncio.timeout(WAIT_S), browser_at(base) as browser:
             while not await _answers(browser):  # noqa: ASYNC110 - another process
+                assert program.returncode is None, f"the web program ended: {(own / 'log').read_text()}"
                 await asyncio.sleep(0.1)
         yield base, program.pid
     finally:
@@ -173,7 +179,7 @@ async def _web_program(
         await program.wait()
 
 
-def _browser(base: str) -> httpx.AsyncClient:
+def browser_at(base: str) -> httpx.AsyncClient:
     headers = {"sec-fetch-site": "same-origin"}
     return httpx.AsyncClient(base_url=base, verify=False, headers=headers, timeout=WAIT_S)
 
@@ -254,7 +260,7 @@ async def _keep_on(visit: Visit, pages: Figures, after_s: float) -> None:
 async def _at_the_portal(base: str, people: Iterator[LoadUser], pages: Figures) -> None:
     """Sign in with a name and a code, and look at the own page."""
     person = next(people)
-    async with _browser(base) as browser:
+    async with browser_at(base) as browser:
         await _open(browser, "/", pages)
         await _post(browser, "/", pages, user=person.user_id)
         await _open(browser, "/code", pages)
@@ -266,7 +272,7 @@ async def _at_the_portal(base: str, people: Iterator[LoadUser], pages: Figures) 
 async def _at_microsoft(base: str, microsoft: StandIn, people: Iterator[LoadUser], pages: Figures) -> None:
     """Answer Microsoft's question with a code. The second page's time has that of `Verify` in it."""
     person = next(people)
-    async with _browser(base) as browser:
+    async with browser_at(base) as browser:
         microsoft.person = person.user_id
         asked = await _send(browser, "/entra/authorize", pages, httpx.codes.OK, microsoft.form())
         form = form_in(asked)[1] | {"code": person.next_code()}
@@ -278,7 +284,7 @@ async def _at_microsoft(base: str, microsoft: StandIn, people: Iterator[LoadUser
 
 async def _at_the_console(base: str, person: LoadUser, turns: Iterator[str], dry_run: DryRun, pages: Figures) -> None:
     """A period is too short for all pages, so each visit continues where the others have stopped."""
-    async with _browser(base) as browser:
+    async with browser_at(base) as browser:
         await _open(browser, "/console/sign-in", pages)
         await _post(browser, "/console/sign-in", pages, user=person.user_id, code=person.next_code())
         for page in islice(turns, len(CONSOLE)):

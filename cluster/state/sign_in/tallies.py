@@ -66,16 +66,19 @@ def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int)
             counted[event.reason, proof, event.application] += 1
 
 
-def add(store: Store, counted: Counted, now_ms: int, version: int = MONTH_SINCE) -> None:
+def key_of(at_ms: int, reason: Reason, proof: Proof, application: str) -> bytes:
+    return (at_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big") + bytes((reason, proof)) + application.encode()
+
+
+def add(store: Store, counted: Counted, now_ms: int, version: int) -> None:
     """Add the counts of a log entry to the records."""
     transaction = Transaction(store)
     most = TALLIES_MAX if version >= MONTH_SINCE else RECENT_TALLIES_MAX
     for (reason, proof, application), number in counted.items():
-        head = (now_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big") + bytes((reason, proof))
-        key = head + application.encode()
+        key = key_of(now_ms, reason, proof, application)
         before = transaction.read(TALLIES, key)
         if before is None and transaction.count(TALLIES) >= most:
-            key = head
+            key = key_of(now_ms, reason, proof, "")
             before = transaction.read(TALLIES, key)
         transaction.write(TALLIES, key, (before or 0) + number)
     store.commit(transaction.writes)
