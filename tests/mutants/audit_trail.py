@@ -8,8 +8,10 @@ import pytest
 import typer
 
 from cluster.node.consensus import observation
-from cluster.node.events import addresses, verification
+from cluster.node.events import addresses, pages, verification
 from cluster.state.core import event_details
+from cluster.state.staff import console
+from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Patch, Test
 from tests.raft.remedies import replacing
 
@@ -41,6 +43,18 @@ def _row(name: str, patch: Patch, test: str, complaint: str) -> Mutant:
 
 _SEALED = "node/test_event_addresses.py::test_addresses_are_sealed_on_disk_and_opened_for_readers"
 AUDIT_TRAIL: tuple[Mutant, ...] = (
+    _row(
+        "show_a_gap_as_no_entries",
+        replacing(pages._Gaps, "_lacks", lambda _: None),
+        "console/test_history.py::test_pages_and_exports_say_what_is_missing",
+        "the gap is reported",
+    ),
+    _row(
+        "guess_the_address_of_a_change",
+        editing(console.with_address, "len(addresses) != 1", "not (addresses := sorted(addresses)[:1])"),
+        "console/test_history.py::test_the_history_of_a_rule_says_who_changed_what",
+        "the address is not guessed",
+    ),
     _row(
         "record_sessions_without_an_address",
         replacing(event_details, "with_address", lambda result, *_: result),
