@@ -2,10 +2,8 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
-from ipaddress import ip_address
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from starlette.requests import Request
@@ -92,13 +90,10 @@ class Search:
             until_ms = max(1, clock.start_ms(date.fromisoformat(asked["last"]) + timedelta(days=1)))
         if 0 < until_ms <= since_ms:
             raise ValueError("the period ends before it begins")
-        source = asked.get("address", "")
-        with suppress(ValueError):  # a gateway may report something else, such as a MAC address
-            source = str(ip_address(source))
         return {
             "user_id": asked.get("user", ""),
             "applications": self._applications(),
-            "address": source,
+            "address": asked.get("address", ""),
             "since_ms": since_ms,
             "until_ms": until_ms,
         }

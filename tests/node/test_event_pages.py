@@ -99,7 +99,7 @@ async def test_a_line_that_is_being_written_is_left_out(written: Written) -> Non
 
 
 async def test_an_encrypted_address_is_found_in_a_block_that_has_grown(written: Written) -> None:
-    state, wanted = written.driver.state, Wanted(address="192.0.2.2")
+    state, wanted = written.driver.state, Wanted(address="::ffff:192.0.2.2")
     assert not all_pages(written, wanted, 5)
     events = [replace(sign_in(), address=f"192.0.2.{number}") for number in (1, 2, 22)]
     written.trail.append(lines_of(99, NOW_MS + 99, events, state.pseudonyms.of, PREFIX, key_of(state)))

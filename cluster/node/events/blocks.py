@@ -12,7 +12,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.node.events.addresses import AddressKey
+from cluster.node.events.addresses import AddressKey, comparable
 from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, address_of, peek
 from cluster.node.events.trail import file_name, number_of
 from cluster.services.audit.event_source import TERMS, Wanted
@@ -86,7 +86,7 @@ class Summary(NamedTuple):
 
 
 def hashes_of(wanted: Wanted) -> dict[str, frozenset[str]]:
-    terms = {"address": {wanted.address}, **wanted.terms} if wanted.address else wanted.terms
+    terms = {"address": {comparable(wanted.address)}, **wanted.terms} if wanted.address else wanted.terms
     return {term: frozenset(_hashed(values)) for term, values in terms.items()}
 
 
@@ -106,7 +106,8 @@ def _indexed(data: bytes, key: AddressKey) -> Summary:
     lines = [peek(each) for each in data.split(b"\n")[:-1]]
     readable = [line or Line(0, "", "") for line in lines]
     hashes = {term: _hashed(map(value_of, readable)) for term, value_of in TERMS.items()}
-    return Summary(_outline(lines), {**hashes, "address": _hashed(address_of(line, key) for line in readable)})
+    hashes["address"] = _hashed(comparable(address_of(line, key)) for line in readable)
+    return Summary(_outline(lines), hashes)
 
 
 def _outline(lines: Sequence[Line | None]) -> list[Line | None]:
