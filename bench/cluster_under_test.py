@@ -8,7 +8,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -23,6 +23,7 @@ from bench.ports import LOOPBACK, free_ports
 from bench.priority import NODE, weigh
 from cluster.node import bootstrap
 from cluster.node.clock import system_wall_ms
+from cluster.state.apply import State
 from cluster.state.core.names import Address
 from cluster.state.core.records import Role
 from cluster.state.sign_in.records import PinHash
@@ -78,6 +79,7 @@ class ClusterUnderTest:
         users: int,
         nodes: int = 3,
         pin: PinHash | None = None,
+        amended: Callable[[State], State] = lambda state: state,
         **tables: dict[str, str | int],
     ) -> ClusterUnderTest:
         """Make the files of a new cluster with `users` users, as `watchword up` does. `tables` are configuration."""
@@ -91,7 +93,7 @@ class ClusterUnderTest:
             for n in range(1, nodes + 1)
         ]
         cluster = bootstrap.new_cluster(new, {CLIENT: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
-        cluster = replace(cluster, state=populated(cluster.state, users, pin))
+        cluster = replace(cluster, state=amended(populated(cluster.state, users, pin)))
         bootstrap.write_client_files(files, directory, cluster, CLIENT, now_ms)
         for member_id, node in cluster.members.items():
             keys = KeyRing.generate(kek, os.urandom)

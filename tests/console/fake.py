@@ -226,6 +226,9 @@ class FakeConsoleCluster(FakeCluster):
             )
         return found
 
+    async def list_applications(self) -> dict[str, str]:
+        return {}
+
     async def list_changes(self, request: console.ListChangesRequest) -> console.ListChangesResponse:
         self._check()
         found = console.ListChangesResponse(next_page_token="older")
