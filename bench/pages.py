@@ -170,7 +170,7 @@ async def web_program(
     base = f"https://{LOOPBACK}:{port}"
     try:
         async with asyncio.timeout(WAIT_S), browser_at(base) as browser:
-            while not await _answers(browser):  # noqa: ASYNC110 - another process
+            while not await _answers(browser):
                 assert program.returncode is None, f"the web program ended: {(own / 'log').read_text()}"
                 await asyncio.sleep(0.1)
         yield base, program.pid
