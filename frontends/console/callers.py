@@ -45,7 +45,7 @@ class CallerPages:
         return (
             *self.console.route(VERIFY, self.console_verify_caller, self.console_caller_challenged),
             *self.console.route(f"{VERIFY}/approval", self.console_caller_approval),
-            self.console.form(f"{VERIFY}/word", self.console_caller_word),
+            *self.console.route(f"{VERIFY}/word", self.console_verify_caller, self.console_caller_word),
             *self.console.route(LOST, self.console_lost_phone, self.console_phone_reported),
         )
 

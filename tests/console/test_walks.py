@@ -295,3 +295,10 @@ def test_an_administrator_brands_the_pages_and_imports_tokens(office: Office) ->
     for path in ("application/edit?kind=entra", "application/edit?kind=saml", "settings?group=security", "staff"):
         assert page.goto(f"{office.url}/console/{path}").url.endswith(path)
         seen(page, path.rpartition("=")[2])
+
+
+def test_a_caller_who_has_only_a_passkey_is_verified(office: Office) -> None:
+    caller = as_administrator(office, "pia")
+    caller.goto(office.call("begin_caller_check", "pia").portal_url + "/verify")
+    press(caller, "Use a passkey")
+    assert office.call("finish_caller_check", "pia", caller.inner_text(".number")).verified

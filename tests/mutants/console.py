@@ -10,6 +10,7 @@ from cluster.state.site import applications, branding, peers, writing
 from cluster.state.staff import caller_checks, console
 from cluster.state.users import resolver
 from frontends.ldap_proxy.second_factor import SecondFactor
+from frontends.mailbox import service as mailbox
 from frontends.site import editable
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -250,6 +251,14 @@ CONSOLE = (
             },
         }.items()
         for name, patch in patches.items()
+    ),
+    _row(
+        "demo_in_production",
+        "the demo's sign-in runs only on loopback",
+        _never(mailbox.mailbox_service, "urlsplit(site.base).hostname not in HOSTS"),
+        "the_demo_sign_in_cannot_be_switched_on_in_production",
+        "DID NOT RAISE",
+        "end_to_end/test_demo_samples",
     ),
     _row(
         "text_a_lost_phone",
