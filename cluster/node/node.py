@@ -221,11 +221,7 @@ class Node:
             self._consensus.journal, self._options.snapshots, prepared.opened.data_file.position.index
         )
         self._backups = backups_of(self._consensus, log)
-        self._trail = TrailReader(
-            prepared.opened.directory / DIRECTORY,
-            lambda: self._consensus.state,
-            is_current=lambda: self._views.is_ready() and not self._events.trouble,
-        )
+        self._trail = self._trail_reader()
         self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
         self._views.offsite = self._site.offsite_copy
         self._console = self._console_service()
@@ -248,6 +244,13 @@ class Node:
         self._metrics = metrics_responder(self._metric_sources())
         self._health = Health(HEALTH_NAMES)
         self._tasks: list[asyncio.Task[None]] = []
+
+    def _trail_reader(self) -> TrailReader:
+        return TrailReader(
+            self._opened.directory / DIRECTORY,
+            lambda: self._consensus.state,
+            is_current=lambda: self._views.is_ready() and not self._events.trouble,
+        )
 
     def _console_service(self) -> ConsoleService:
         passkeys = Passkeys(self._gateway, self._hashes, os.urandom, self._clock.wall_ms)
