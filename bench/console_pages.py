@@ -164,7 +164,7 @@ async def _indexed(cluster: ClusterUnderTest) -> None:
 async def _took_s(browser: httpx.AsyncClient, url: str) -> float:
     began, rows = time.perf_counter(), 0
     while True:
-        page = await browser.get(url)
+        page = await browser.get(url, timeout=600)
         assert page.status_code == httpx.codes.OK, f"{url}: {page.status_code}; does it need an entry in QUERIES?"
         rows += page.content.count(b'<th scope="row">')
         older = re.search(rb'href="([^"]+)">Search older entries', page.content)
