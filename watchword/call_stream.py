@@ -24,7 +24,15 @@ from watchword.verify_stream import BATCH_BYTES_MAX
 # The beginnings of the paths that a stream carries. Other methods may have large responses, which would delay sign-ins.
 CARRIED: Final = tuple(
     f"/watchword.v1.{each}"
-    for each in ("Authentication/", "Challenges/", "SelfService/", "App/", "StoreApp/", "Console/SignIn")
+    for each in (
+        "Authentication/",
+        "Challenges/",
+        "SelfService/",
+        "App/",
+        "StoreApp/",
+        "Console/SignIn",
+        "Site/CheckServiceAccount",
+    )
 )
 BATCH_CALLS_MAX: Final = 128
 # A stream takes calls for this long. So it never holds on to a connection that the node or a new certificate replaces.

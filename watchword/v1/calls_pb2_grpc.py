@@ -45,8 +45,9 @@ class CallsServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Stream(self, request_iterator, context):
-        """Carries Console.SignIn and the unary methods of Authentication, Challenges, SelfService, App and StoreApp. Each call
-        is authorized, limited and counted as a single call is, and gets one result. Results come in any order.
+        """Carries Console.SignIn, Site.CheckServiceAccount, and the unary methods of Authentication, Challenges, SelfService,
+        App and StoreApp. Each call is authorized, limited and counted as a single call is, and gets one result.
+        Results come in any order.
 
         The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
         calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.

@@ -32,8 +32,9 @@ class CallsStub:
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> CallsAsyncStub: ...
     Stream: _grpc.StreamStreamMultiCallable[_calls_pb2.CallBatch, _calls_pb2.CallResults]
-    """Carries Console.SignIn and the unary methods of Authentication, Challenges, SelfService, App and StoreApp. Each call
-    is authorized, limited and counted as a single call is, and gets one result. Results come in any order.
+    """Carries Console.SignIn, Site.CheckServiceAccount, and the unary methods of Authentication, Challenges, SelfService,
+    App and StoreApp. Each call is authorized, limited and counted as a single call is, and gets one result.
+    Results come in any order.
 
     The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
     calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.
@@ -43,8 +44,9 @@ class CallsStub:
 class CallsAsyncStub(CallsStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
     Stream: _aio.StreamStreamMultiCallable[_calls_pb2.CallBatch, _calls_pb2.CallResults]  # type: ignore[assignment]
-    """Carries Console.SignIn and the unary methods of Authentication, Challenges, SelfService, App and StoreApp. Each call
-    is authorized, limited and counted as a single call is, and gets one result. Results come in any order.
+    """Carries Console.SignIn, Site.CheckServiceAccount, and the unary methods of Authentication, Challenges, SelfService,
+    App and StoreApp. Each call is authorized, limited and counted as a single call is, and gets one result.
+    Results come in any order.
 
     The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
     calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.
@@ -57,8 +59,9 @@ class CallsServicer(metaclass=_abc_1.ABCMeta):
         request_iterator: _MaybeAsyncIterator[_calls_pb2.CallBatch],
         context: _ServicerContext,
     ) -> _typing.Union[_abc.Iterator[_calls_pb2.CallResults], _abc.AsyncIterator[_calls_pb2.CallResults]]:
-        """Carries Console.SignIn and the unary methods of Authentication, Challenges, SelfService, App and StoreApp. Each call
-        is authorized, limited and counted as a single call is, and gets one result. Results come in any order.
+        """Carries Console.SignIn, Site.CheckServiceAccount, and the unary methods of Authentication, Challenges, SelfService,
+        App and StoreApp. Each call is authorized, limited and counted as a single call is, and gets one result.
+        Results come in any order.
 
         The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
         calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.
