@@ -257,9 +257,9 @@ async def measure_slow_disk(directory: Path) -> dict[str, Any]:
     return {"slow_disk": await slow_disk.measure_new(directory / "slow-disk")}
 
 
-async def measure_endurance(directory: Path, seconds: float, a_second: float) -> dict[str, Any]:
+async def measure_endurance(directory: Path, seconds: float, a_second: float, plain_ldap: bool) -> dict[str, Any]:
     print(f"  {a_second:.0f} sign-ins a second for {seconds:.0f} s", flush=True)
-    return {"endurance": await endurance.measure_new(directory / "endurance", seconds, a_second)}
+    return {"endurance": await endurance.measure_new(directory / "endurance", seconds, a_second, plain_ldap)}
 
 
 async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any]:
@@ -298,7 +298,9 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
     if "slow-disk" in parts:
         results |= await measure_slow_disk(directory)
     if "endurance" in parts:
-        results |= await measure_endurance(directory, options.endurance_seconds, options.endurance_rate)
+        results |= await measure_endurance(
+            directory, options.endurance_seconds, options.endurance_rate, options.plain_ldap
+        )
     results["machine"]["stolen_share"] = stolen.share()
     results["expectations"] = [each.as_figures() for each in expectations(results)]
     return results
@@ -348,6 +350,7 @@ def main() -> None:
     parser.add_argument(
         "--endurance-rate", type=float, default=endurance.A_SECOND, help="its sign-ins a second (default %(default).0f)"
     )
+    parser.add_argument("--plain-ldap", action="store_true", help="the endurance run asks its directory without TLS")
     parser.add_argument("--kills", type=int, default=KILLS, help=f"times that the leader is killed (default {KILLS})")
     parser.add_argument("--dir", type=Path, help="directory for the clusters' files (default: the temporary directory)")
     parser.add_argument("--json", type=Path, help="file for the figures (default: bench/results/TIME.json)")

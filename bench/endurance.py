@@ -76,7 +76,7 @@ def sample(pid: int) -> Sample:
     return Sample(process.memory_info().rss / MIB, process.num_fds(), processor_time_s(pid))
 
 
-async def measure_new(directory: Path, seconds: float = SECONDS, a_second: float = A_SECOND) -> dict[str, Any]:
+async def measure_new(directory: Path, seconds: float, a_second: float, plain_ldap: bool) -> dict[str, Any]:
     """Measure a new cluster."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 65_536), most))  # each waiting sign-in has a socket
@@ -85,10 +85,10 @@ async def measure_new(directory: Path, seconds: float = SECONDS, a_second: float
         ClusterUnderTest.make, directory, users, snapshots=SNAPSHOTS, backups=BACKUPS, scrub=SCRUB
     )
     (directory / "backups").mkdir(mode=0o700)
-    async with running(cluster), organization.running(cluster, users) as site:
+    async with running(cluster), organization.running(cluster, users, plain_ldap) as site:
         await site.operator.replace_rules(rules.rule_file() + LAST_RULES, (await site.operator.get_rules()).revision)
         await front_ends.until_leader_is_known(site.sign_ins.values())
-        return await Run(cluster, site, seconds, a_second).measure()
+        return await Run(cluster, site, seconds, a_second).measure() | {"plain_ldap": plain_ldap}
 
 
 class Run:

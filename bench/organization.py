@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from typing import Any
 
 from bench import agent, browsers, callers
 from bench.cluster_under_test import ClusterUnderTest
@@ -41,7 +42,7 @@ class Organization:
 
 
 @asynccontextmanager
-async def running(cluster: ClusterUnderTest, users: int) -> AsyncIterator[Organization]:
+async def running(cluster: ClusterUnderTest, users: int, plain_ldap: bool = False) -> AsyncIterator[Organization]:
     """Run the services from the end of the first synchronization. Later ones happen only on request."""
     program("haproxy", "haproxy")
     async with AsyncExitStack() as stack:
@@ -49,11 +50,13 @@ async def running(cluster: ClusterUnderTest, users: int) -> AsyncIterator[Organi
         ldap = stack.enter_context(closing(await asyncio.to_thread(Directory, cluster.directory / "ldap", users)))
         (port,), secret, people = free_ports(1), secrets.token_hex(32), IdleUsers(users)
         web = {"address": f"https://localhost:{port}", "certificate_file": "secret:web", "key": "secret:web-key"}
-        tables = {
+        tables: dict[str, Any] = {
             "web": web | {"posts_per_second": 1_000},  # one application's server makes all token requests
             "directory": ldap.table | {"interval_s": 86_400, "full_interval_s": 86_400},
             "applications": APPLICATIONS,
         }
+        if plain_ldap:
+            tables["directory"] |= {"servers": [ldap.plain], "allow_plain": True}
         stored = ldap.secrets | dict.fromkeys(("bench", "codes", "wiki"), secret.encode())
         stored |= dict.fromkeys(("web", "web-key"), new_key_file("localhost", datetime.now(UTC)))
         machine = await enter(agent.running(cluster, tables, stored, haproxy=True, web_listen=[f"{LOOPBACK}:{port}"]))

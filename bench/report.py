@@ -159,6 +159,7 @@ def _endurance(endurance: dict[str, Any]) -> Iterator[str]:
     if not endurance:
         return
     yield f"\n{endurance['seconds']:.0f} s: {described(endurance['all'])}"
+    yield f"  the directory was asked {'without' if endurance['plain_ldap'] else 'with'} TLS"
     for kind, calls in endurance["kinds"].items():
         yield f"  {kind}: {described(calls)}"
     for job, calls in endurance["during"].items():
