@@ -4,7 +4,9 @@ import json
 
 import pytest
 
+from cluster.state.core.codec import pack
 from cluster.state.core.commands import VERSION
+from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Code, Reason
 from cluster.state.invariants import violations
 from cluster.state.sign_in.bound_codes import CODES_KEPT
@@ -40,6 +42,14 @@ def test_repeated_codes_are_refused_without_a_failure():
         assert office.bind(hotp(counter)) is Reason.ACCEPTED
     assert len(office.state.read(BOUND_CODES, b"anna")) == CODES_KEPT
     assert list(violations(reloaded(office.state))) == []
+
+
+def test_a_display_name_does_not_make_repetitions_count():
+    office, access = Office(), AccessContext("files", "", True)
+    for shown, reason in (("File server", Reason.ACCEPTED), ("Renamed", Reason.REPLAYED)):
+        packed = pack(Verify("anna", hotp(0), "", shown, ""), request_id=shown, client=FRONTEND, access=access)
+        assert office.entry([packed])[0][0].reason is reason
+    assert not office.has_failures
 
 
 @pytest.mark.parametrize(

@@ -171,7 +171,7 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
             found = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
     accepted = found.reason is Reason.ACCEPTED
     if (accepted or found.reason in _FAILURES) and bound_codes.note(
-        transaction, key, command.application, typed.code, context, accepted=accepted
+        transaction, key, context.access.key or command.application, typed.code, context, accepted=accepted
     ):
         found, repeated = _Found(Reason.REPLAYED), True
     locked_now = False
