@@ -106,6 +106,13 @@ def test_a_console_takes_over_no_name_account_or_address():
     assert desk.change("vpn", VPN, details=Details(groups=("local:a",))) == "groups", INVALID
 
 
+def test_an_entity_id_that_looks_like_a_path_is_refused():
+    desk = Desk().sign_in()
+    answer = desk.change("gateway", SAML, details=Details(("file:a\\b",)))
+    desk.check()
+    assert answer == "entity_ids", INVALID
+
+
 def test_older_nodes_get_an_index_that_they_can_read():
     file = FILE + b'application = "Paris"\n'
     index = editable.index_of(file, services.validated(file), extended=False)

@@ -67,7 +67,7 @@ def _are_accounts(names: tuple[str, ...]) -> bool:
 
 def _are_entity_ids(ids: tuple[str, ...]) -> bool:
     return 0 < len(ids) <= URIS_MAX and all(
-        _ENTITY_ID.fullmatch(each) and each.count(".") <= URI_PERIODS_MAX for each in ids
+        _ENTITY_ID.fullmatch(each) and is_plain_text(each, URI_CHARACTERS_MAX) for each in ids
     )
 
 
