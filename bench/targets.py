@@ -87,6 +87,6 @@ async def client_library(directory: Path, rounds: int) -> AsyncIterator[list[Fig
         enter = stack.enter_async_context
         old, new = await _both(stack, directory, USERS)
         put, pids = await enter(etcd.putting(await asyncio.to_thread(ClusterUnderTest.make, directory / "etcd", 0)))
-        loads = {"library/etcd": await enter(library.running(new))}
-        loads[f"library-{OLD}/etcd"] = await enter(library.running(old))
-        yield await alternate(partial(one_round, put, library.IN_FLIGHT, library.CALLS, pids), loads, rounds)
+        puts = partial(one_round, put, library.IN_FLIGHT, library.CALLS, pids)
+        for name, cluster in (("library/etcd", new), (f"library-{OLD}/etcd", old)):
+            yield await alternate(puts, {name: await enter(library.running(cluster))}, rounds)
