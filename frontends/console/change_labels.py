@@ -160,7 +160,10 @@ def activity(event: AuditEvent) -> str:
 def author(event: AuditEvent) -> tuple[str, str]:
     """Return the name of the caller who made a change, and the kind of caller."""
     kind, _, rest = event.client.partition("/")
-    return rest.partition("/")[0], translated(_AUTHORS.get(kind, said("server")))
+    name = rest.partition("/")[0]
+    if kind == "service" and "+" in name:  # all services of one process, which does not say which of them acted
+        name = ""
+    return name, translated(_AUTHORS.get(kind, said("server")))
 
 
 def details(event: AuditEvent) -> str:

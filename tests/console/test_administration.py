@@ -276,6 +276,7 @@ async def test_the_servers_page_has_the_age_of_the_off_site_copy(desk: Desk, mon
     assert "off-site" not in text_of(await desk.get("/servers"))
     monkeypatch.setattr(OffsiteCopies, "newest", lambda *_: OffsiteCopy(age_ms=12_000, confirmed=True))
     assert "Newest off-site copy 12 s ago" in text_of(await desk.get("/servers"))
+    assert "Last off-site restore drill never" in text_of(await desk.get("/servers"))
     monkeypatch.setattr(OffsiteCopies, "newest", lambda *_: OffsiteCopy(age_ms=90_000, confirmed=True, overdue=True))
     assert re.search(r'off-site copy</dt><dd class="bad">.*\d', (await desk.get("/servers")).text)
 

@@ -36,6 +36,17 @@ async def test_import_errors_are_translated_and_headings_stay_text(desk):
     assert "der Benutzer existiert nicht" in text_of(await desk.browser.post("/console/tokens/import", files=tokens))
 
 
+async def test_messages_about_other_formats_and_lost_tokens_are_translated(desk):
+    desk.browser.headers["accept-language"] = "de"
+    for data, expected in (
+        (b"otpauth://totp/bert?counter=50&secret=" + b"JBSWY3DP" * 4, "nennt totp, hat aber einen Zähler"),
+        (b"serial,secret,status\nA1," + b"a9" * 20 + b",lost", "kennzeichnet dieses Token als verloren"),
+        (b'{"realm": "staff"', "kein vollständiger Export eines Keycloak-Realms"),
+    ):
+        page = await desk.browser.post("/console/tokens/import", files={"file": ("tokens", data + b"\n")})
+        assert expected in text_of(page)
+
+
 async def test_a_lost_phone_asks_where_a_passkey_is(desk, monkeypatch):
     monkeypatch.setattr(organization, "Browser", partial(organization.Browser, backup_flags=0))
     await desk.cluster.add("bert", token=False)

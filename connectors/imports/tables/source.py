@@ -168,7 +168,11 @@ class SourceFile:
     def encoding(self) -> str:
         """Python's name of the encoding. Raises FileRefused if the file isn't text, or its encoding can't be found."""
         head = self._head(HEAD_BYTES)
-        what = "a ZIP archive" if self.is_zip else next((OTHERS[each] for each in OTHERS if head.startswith(each)), "")
+        what = (
+            worded("a ZIP archive")
+            if self.is_zip
+            else next((OTHERS[each] for each in OTHERS if head.startswith(each)), "")
+        )
         if what:
             raise FileRefused(
                 worded("%(name)s is %(what)s", name=self.path.name, what=what), advice=worded("save it as CSV or .xlsx")

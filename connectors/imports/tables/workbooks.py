@@ -43,7 +43,7 @@ SHEETS: Final = "xl/worksheets/"
 OTHERS: Final = {  # other kinds of ZIP files, by a part that identifies them
     "mimetype": worded("an OpenDocument file"),
     "xl/workbook.bin": worded("a binary Excel file (.xlsb)"),
-    WORKBOOK: "a Strict Open XML spreadsheet",
+    WORKBOOK: worded("a Strict Open XML spreadsheet"),
 }
 PIECE_BYTES: Final = 1 << 20
 OVERLAP_BYTES: Final = 1_000  # more than the longest tag that is looked for

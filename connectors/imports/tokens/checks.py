@@ -193,7 +193,7 @@ def _shared(
 
 def _unless_lost(each: FoundToken | Problem) -> FoundToken | Problem:
     status = next(filter(None, map(status_in, each.remarks)), None) if isinstance(each, FoundToken) else None
-    return Verdict(status, "a remark").refusal(each.line) if status else each
+    return Verdict(status, worded("a remark")).refusal(each.line) if status else each
 
 
 def _warnings(tokens: Sequence[FoundToken]) -> list[str]:

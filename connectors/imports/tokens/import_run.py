@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from connectors.imports.errors import Problem
-from connectors.imports.line_lists import WARNING_LINES_MAX
+from connectors.imports.line_lists import WARNING_LINES_MAX, lines_in_words, with_more
 from connectors.imports.pace import CHANGED_MAX, Pace, batches, with_retries
 from connectors.imports.plan import UNCHANGED, Confirm, Outcome, Plan, Progress, Report
 from connectors.imports.proposals import HasSettings
@@ -17,7 +17,7 @@ from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
 from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, TokenFile, valid
 from connectors.imports.tokens.owners import OwnerCalls, Owners
-from connectors.messages import labeled, message_of, worded
+from connectors.messages import joined, labeled, message_of, worded
 from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
@@ -28,11 +28,7 @@ ADDED, ASSIGNED, THERE = "added", "assigned", "there already"  # values of "chan
 RESTORES: Final = worded(
     "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
 )
-OTHER_SETTINGS: Final = (
-    "the cluster has this token with {other}, so its codes may be rejected; if the file is right, delete the token "
-    "with `watchword token delete`, and import it again"
-)
-STILL_WORKS: Final = (
+STILL_WORKS: Final = worded(
     "these tokens no longer work on the old server, but are active here; disable them with `watchword token disable`"
 )
 
@@ -118,8 +114,8 @@ class TokenImport:
                 new[normalised_name(token.user)] += 1
             elif isinstance(result, WatchwordError):
                 self._report(_refusal(token, result))
-            elif result.settings and (other := "; ".join(_differences(token, result.settings))):
-                self._report(Problem(token.line, OTHER_SETTINGS.format(other=other)))
+            elif result.settings and (other := joined("; ", _differences(token, result.settings))):
+                self._report(Problem(token.line, _other_settings(other)))
             else:
                 checked.append((token, result))
                 new[normalised_name(token.user)] += not result.token_id
@@ -156,7 +152,7 @@ class TokenImport:
             if isinstance(result, StoredToken) and result.settings and result.settings.state == TOKEN_STATE_ACTIVE
         ]
         if active:
-            self.plan.warn_of_file(f"{_entries(active, self._file.labels)}: {STILL_WORKS}")
+            self.plan.warn_of_file(labeled(_entries(active, self._file.labels), STILL_WORKS))
 
     async def _results(
         self,
@@ -187,12 +183,15 @@ def _left_behind(file: TokenFile) -> list[str]:
     lines: dict[str, list[int]] = {}
     for each in file.left_behind:
         lines.setdefault(each.why, []).append(each.line)
-    return [f"not imported, {why}: {_entries(found, file.labels)}" for why, found in lines.items()]
+    return [
+        worded("not imported, %(why)s: %(entries)s", why=why, entries=_entries(found, file.labels))
+        for why, found in lines.items()
+    ]
 
 
 def _entries(lines: Sequence[int], labels: Mapping[int, str]) -> str:
-    more = f" and {len(lines) - WARNING_LINES_MAX:,} more" if len(lines) > WARNING_LINES_MAX else ""
-    return ", ".join(labels.get(line, f"line {line}") for line in lines[:WARNING_LINES_MAX]) + more
+    names = (labels.get(line, lines_in_words([line])) for line in lines[:WARNING_LINES_MAX])
+    return with_more(joined(", ", names), len(lines) - WARNING_LINES_MAX)
 
 
 def _completed(token: FoundToken, assigner: Assigner, domain: str) -> FoundToken | Problem:
@@ -202,7 +201,7 @@ def _completed(token: FoundToken, assigner: Assigner, domain: str) -> FoundToken
     except ValueError as error:
         return Problem(token.line, message_of(error))
     token = replace(token, user=_without_domain(token.user, domain))
-    errors = "; ".join(limit_errors(token))
+    errors = joined("; ", limit_errors(token))
     return Problem(token.line, errors) if errors else token
 
 
@@ -233,19 +232,35 @@ def _request(token: FoundToken) -> AddTokenRequest:
     )
 
 
+def _other_settings(other: str) -> str:
+    return worded(
+        "the cluster has this token with %(other)s, so its codes may be rejected; if the file is right, delete the "
+        "token with `watchword token delete`, and import it again",
+        other=other,
+    )
+
+
 def _differences(token: FoundToken, stored: Token) -> Iterator[str]:
     """Yield the stored settings with which the cluster would reject the token's codes. Its counter may be ahead."""
     if token.type != stored.type:
-        yield f"type {_name_of(stored.type, TYPES)} instead of {_name_of(token.type, TYPES)}"
+        yield worded(
+            "type %(stored)s instead of %(given)s",
+            stored=_name_of(stored.type, TYPES),
+            given=_name_of(token.type, TYPES),
+        )
         return
     if token.period_s != stored.period:
-        yield f"{stored.period} s instead of {token.period_s} s"
+        yield worded("%(stored)s s instead of %(given)s s", stored=stored.period, given=token.period_s)
     if token.digits != stored.digits:
-        yield f"{stored.digits} digits instead of {token.digits}"
+        yield worded("%(stored)s digits instead of %(given)s", stored=stored.digits, given=token.digits)
     if token.algorithm != stored.algorithm:
-        yield f"{_name_of(stored.algorithm, ALGORITHMS)} instead of {_name_of(token.algorithm, ALGORITHMS)}"
+        yield worded(
+            "%(stored)s instead of %(given)s",
+            stored=_name_of(stored.algorithm, ALGORITHMS),
+            given=_name_of(token.algorithm, ALGORITHMS),
+        )
     if token.counter > stored.counter:
-        yield f"counter {stored.counter} instead of {token.counter}"
+        yield worded("counter %(stored)s instead of %(given)s", stored=stored.counter, given=token.counter)
 
 
 def _name_of(number: int, names: Mapping[str, int]) -> str:

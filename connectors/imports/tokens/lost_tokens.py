@@ -20,6 +20,7 @@ from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.mentions import titles_of
 from connectors.imports.vocabulary import CELL_WORDS, FLAGS, USER_HEADINGS, any_of, token_words
+from connectors.messages import worded
 
 CHARACTERS_MAX: Final = 500  # at the beginning of a text
 TITLE_WORDS_MAX: Final = 4
@@ -28,8 +29,8 @@ EMPTY_CELLS: Final = frozenset({"", "-", *map(str.lower, EMPTY)})
 
 
 class Status(Enum):
-    UNUSABLE = "lost, broken or disabled"
-    RETURNED = "returned"
+    UNUSABLE = worded("lost, broken or disabled")
+    RETURNED = worded("returned")
 
 
 class Verdict(NamedTuple):
@@ -39,8 +40,13 @@ class Verdict(NamedTuple):
     where: str
 
     def refusal(self, line: int) -> Problem:
-        how = "use --partial to import the others, or --ignore-remarks to import all"
-        return Problem(line, f"{self.where} marks this token as {self.status.value}; {how}")
+        how = worded("use --partial to import the others, or --ignore-remarks to import all")
+        return Problem(
+            line,
+            worded(
+                "%(where)s marks this token as %(status)s; %(how)s", where=self.where, status=self.status.value, how=how
+            ),
+        )
 
 
 _WORDS: Final = CELL_WORDS["tokens"]
@@ -126,8 +132,8 @@ class LostTokens:
         self._enabled = _ENABLED | {"confirmed"} if "secret" in table.columns else _ENABLED
         self._marks = {place: _status_in_heading(table.headings[place], word) for place, word in self._unused.items()}
         self._date_out = next((place for place, word in self._unused.items() if word == "dateout"), None)
-        titles = [(f"line {line}", text) for line, text in titles_of(table)] + [
-            ("the sheet's name", table.source.sheet)
+        titles = [(worded("line %(line)s", line=line), text) for line, text in titles_of(table)] + [
+            (worded("the sheet's name"), table.source.sheet)
         ]
         self._of_all = next(
             (Verdict(status, where) for where, text in titles if (status := status_in_title(text))), None
@@ -135,7 +141,7 @@ class LostTokens:
         self._of_section: Verdict | None = None
         self._follows_title = False
         self.in_sheets = {
-            comparable(serial[0]): Verdict(Status.UNUSABLE, f"the sheet {quoted(name)}")
+            comparable(serial[0]): Verdict(Status.UNUSABLE, worded("the sheet %(name)s", name=quoted(name)))
             for name, rows in table.source.other_sheets.items()
             if name != known_sheet and status_in_title(name) is Status.UNUSABLE
             for _, cells in islice(rows(), SHEET_ROWS_MAX)
@@ -146,7 +152,7 @@ class LostTokens:
         """Take note of a row without a token, which may be the title of a section."""
         status = status_in_title(" ".join(" ".join(row.all_cells).split()))
         if status or not self._follows_title:
-            self._of_section = Verdict(status, f"the title in line {row.line}") if status else None
+            self._of_section = Verdict(status, worded("the title in line %(line)s", line=row.line)) if status else None
         self._follows_title = True
 
     def verdict(self, row: Row) -> Verdict | None:
@@ -156,7 +162,10 @@ class LostTokens:
         own = self._in_cells(row.all_cells)
         verdict = own if own and (own.status is Status.UNUSABLE or not around) else around
         if verdict and verdict.status is Status.RETURNED:
-            self._returned.add(row.line, f"these tokens get no user, since {verdict.where} marks them as returned")
+            self._returned.add(
+                row.line,
+                worded("these tokens get no user, since %(where)s marks them as returned", where=verdict.where),
+            )
         return verdict
 
     def notes(self) -> list[str]:
@@ -165,9 +174,9 @@ class LostTokens:
     def _in_cells(self, cells: Sequence[str]) -> Verdict | None:
         named = None if self._user is None else _IN_USER_CELL.search(cells[self._user].strip())
         if named and (status := status_in(named[1] or named[2])):
-            return Verdict(status, "the user's cell")
+            return Verdict(status, worded("the user's cell"))
         found = {
-            status: Verdict(status, f"the column {quoted(self._headings[place])}")
+            status: Verdict(status, worded("the column %(heading)s", heading=quoted(self._headings[place])))
             for place in reversed(self._unused)
             if (status := self._status(place, cells))
         }

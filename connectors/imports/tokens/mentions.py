@@ -16,6 +16,7 @@ from connectors.imports.proposals import Proposal
 from connectors.imports.tables.headings import quoted
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.model import PERIOD_S, TokenDefaults
+from connectors.messages import worded
 
 USUAL: Final = {"type": "totp", "interval": str(PERIOD_S), "digits": "6", "algorithm": "SHA1"}
 CHARACTERS_MAX: Final = 500  # at the beginning of a text
@@ -78,18 +79,18 @@ def is_sentence(cells: Sequence[str]) -> bool:
 
 def proposed_settings(table: Table, columns: Sequence[str], file_name: str, given: TokenDefaults) -> list[Proposal]:
     """Propose the settings that texts about the whole table mention, unless a column or an option provides them."""
-    texts = [(f"line {line}", text) for line, text in titles_of(table)]
+    texts = [(worded("line %(line)s", line=line), text) for line, text in titles_of(table)]
     texts += [
-        (f"the heading {quoted(text)}", text)
+        (worded("the heading %(heading)s", heading=quoted(text)), text)
         for text, name in zip(table.headings, columns, strict=True)
         if name == "secret" or (not name and text.isalnum())  # such as a column "sha256" with yes or no
     ]
-    texts.append(("the sheet's name", table.source.sheet))
+    texts.append((worded("the sheet's name"), table.source.sheet))
     for sheet, rows in table.source.other_sheets.items():
         lines = [" ".join(cells) for _, cells in islice(rows(), SHEET_ROWS_MAX + 1)]
         if len(lines) <= SHEET_ROWS_MAX and not any(map(_SECRET.search, lines)):
-            texts += [(f"the sheet {quoted(sheet)}", line) for line in lines]
-    by_name = "the file's name"
+            texts += [(worded("the sheet %(name)s", name=quoted(sheet)), line) for line in lines]
+    by_name = worded("the file's name")
     texts.append((by_name, file_name.rpartition(".")[0] or file_name))
     provided = {*columns, *(["type"] if "interval" in columns else [])}
     places: dict[str, dict[str, str]] = {}
@@ -98,7 +99,12 @@ def proposed_settings(table: Table, columns: Sequence[str], file_name: str, give
             if name not in provided and not getattr(given, name):
                 places.setdefault(name, {}).setdefault(value, where)
     return [
-        Proposal(f"{where} mentions {name} {value}", name, value, by_setting=where != by_name)
+        Proposal(
+            worded("%(where)s mentions %(name)s %(value)s", where=where, name=name, value=value),
+            name,
+            value,
+            by_setting=where != by_name,
+        )
         for name, values in places.items()
         for value, where in values.items()
         # In a list without a header, the type decides whether a number is an interval or a counter.

@@ -9,6 +9,7 @@ from typing import Final
 from connectors.imports.errors import Problem
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.model import PERIOD_S, TYPES, FoundToken, TokenFile, TokenMapping, algorithm_of
+from connectors.messages import message_of, worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, TokenType
 
 HEAD_LINES: Final = 100  # comments and the container entry come first
@@ -33,27 +34,27 @@ def _tokens(lines: Iterable[str]) -> Iterator[FoundToken | Problem]:
     for line, entry in _entries(lines):
         kinds = [_TYPES[name] for each in entry.get("objectclass", ()) if (name := each.lower()) in _TYPES]
         if not entry.get("result", ["0"])[0].startswith("0"):
-            yield Problem(line, "the search has ended with an error, so tokens may be missing; search again")
+            yield Problem(line, worded("the search has ended with an error, so tokens may be missing; search again"))
         if kinds:
             try:
                 yield _token(line, kinds[0], {name: values[0] for name, values in entry.items()})
             except ValueError as error:
-                yield Problem(line, str(error))
+                yield Problem(line, message_of(error))
 
 
 def _token(line: int, kind: TokenType.ValueType, entry: dict[str, str]) -> FoundToken:
     """Convert a FreeIPA entry to a token. Raises ValueError if it cannot be imported."""
     algorithm = algorithm_of(entry.get("ipatokenotpalgorithm", "sha1"))
     if _KEY not in entry:
-        raise ValueError("it has no secret; only the Directory Manager can read that, so use ldapsearch -D")
+        raise ValueError(worded("it has no secret; only the Directory Manager can read that, so use ldapsearch -D"))
     if entry.get("ipatokendisabled", "").upper() == "TRUE":
-        raise ValueError("it is disabled; remove its entry, or enable it")
+        raise ValueError(worded("it is disabled; remove its entry, or enable it"))
     if entry.get("ipatokennotafter", "9999") < datetime.now(UTC).strftime(_TIME):
-        raise ValueError("it has expired; remove its entry")
+        raise ValueError(worded("it has expired; remove its entry"))
     if entry.get("ipatokennotbefore", "") > datetime.now(UTC).strftime(_TIME):
-        raise ValueError("it is not valid yet; import it when it is")
+        raise ValueError(worded("it is not valid yet; import it when it is"))
     if algorithm is None:
-        raise ValueError("its algorithm is not one of SHA1, SHA256 and SHA512")
+        raise ValueError(worded("its algorithm is not one of SHA1, SHA256 and SHA512"))
     try:
         secret = b64decode(entry[_KEY], validate=True)
         digits, step, offset, last_step, counter = (
@@ -67,7 +68,7 @@ def _token(line: int, kind: TokenType.ValueType, entry: dict[str, str]) -> Found
             )
         )
     except ValueError:
-        raise ValueError("its secret or a number can't be read") from None
+        raise ValueError(worded("its secret or a number can't be read")) from None
     owner = _OWNER.match(entry.get("ipatokenowner", ""))
     serial = entry.get("ipatokenserial") or entry.get("ipatokenuniqueid", "")
     is_timed = kind == TOKEN_TYPE_TOTP

@@ -7,6 +7,7 @@ from typing import Final
 
 from connectors.imports.errors import Problem
 from connectors.imports.tokens.model import ALGORITHMS, FoundToken
+from connectors.messages import worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 
 # Each QR code holds one protocol buffer. These are its field numbers:
@@ -33,7 +34,7 @@ class Exports:
         except (IndexError, binascii.Error):
             found = []
         if not found:
-            raise ValueError("this export of Google Authenticator is damaged; scan its QR code again")
+            raise ValueError(worded("this export of Google Authenticator is damaged; scan its QR code again"))
         about = dict(payload)
         codes = about.get(_CODES, 1)
         known = self._codes.setdefault(about.get(_EXPORT, 0), (line, codes if isinstance(codes, int) else 1, set()))
@@ -42,12 +43,19 @@ class Exports:
             try:
                 yield _exported(line, each, user_in)
             except (KeyError, UnicodeDecodeError):
-                yield Problem(line, "its codes are of an unsupported kind")
+                yield Problem(line, worded("its codes are of an unsupported kind"))
 
     def missing(self) -> Iterator[Problem]:
         for line, codes, found in self._codes.values():
             if len(found) < codes:
-                yield Problem(line, f"the export has {codes} QR codes, and the file only {len(found)}; add the others")
+                yield Problem(
+                    line,
+                    worded(
+                        "the export has %(codes)s QR codes, and the file only %(found)s; add the others",
+                        codes=codes,
+                        found=len(found),
+                    ),
+                )
 
 
 def _exported(line: int, fields: dict[int, int | bytes], user_in: UserIn) -> FoundToken:

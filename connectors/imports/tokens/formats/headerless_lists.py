@@ -13,6 +13,7 @@ from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import DETECTED, Layout, Table, read_table, table_in_lines
 from connectors.imports.tokens.formats.yubico import LOG_START, not_oath
 from connectors.imports.tokens.secrets import SEED
+from connectors.messages import worded
 
 COMMENT: Final = re.compile(f"#|{LOG_START}")
 # Each column is a field and the pattern of its cells.
@@ -112,8 +113,8 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
         return ()
     if all(re.fullmatch(_SLOT_USE[1], "".join(cells[:1])) for cells in filled):
         raise FileRefused(
-            "this is a log of the YubiKey Personalization Tool, whose rows must have 18 cells",
-            advice="use the original file",
+            worded("this is a log of the YubiKey Personalization Tool, whose rows must have 18 cells"),
+            advice=worded("use the original file"),
         )
     first = ["".join(cells[:1]) for cells in filled]
     if _says_nothing(first) and (others := _with_texts([cells[1:] for cells in filled])):

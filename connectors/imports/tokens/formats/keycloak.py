@@ -21,11 +21,12 @@ from connectors.imports.tokens.model import (
     printable,
 )
 from connectors.imports.tokens.secrets import base32
+from connectors.messages import worded
 
 FILE_BYTES_MAX: Final = 512 << 20
 _HEAD_BYTES: Final = 512
 _REALM: Final = re.compile(rb'\s*(?:\[\s*)?\{\s*(?:"id"\s*:\s*"[^"]*"\s*,\s*)?"realm"\s*:')
-_EXPORT: Final = (
+_EXPORT: Final = worded(
     "export one realm with `kc.sh export --realm NAME --file FILE`; the admin console's export has no users"
 )
 
@@ -70,17 +71,19 @@ def read(file: SourceFile, _mapping: TokenMapping, /) -> TokenFile:
     try:
         realm = msgspec.json.decode(file.contents(FILE_BYTES_MAX), type=_Realm)
     except (msgspec.MsgspecError, ValueError, RecursionError):
-        raise FileRefused(f"{file.name} is not a complete export of one Keycloak realm", advice=_EXPORT) from None
+        raise FileRefused(
+            worded("%(name)s is not a complete export of one Keycloak realm", name=file.name), advice=_EXPORT
+        ) from None
     # The id of a federated user is f:PROVIDER:NAME. The directory decides whether such a user is enabled.
     federated = [_User(each.id.split(":", 2)[-1], "", True, each.credentials) for each in realm.federated_users]
     if not (users := realm.users + federated):
-        raise FileRefused(f"{file.name} has no users", advice=_EXPORT)
+        raise FileRefused(worded("%(name)s has no users", name=file.name), advice=_EXPORT)
     found = TokenFile("realm export of Keycloak", [])
     credentials = ((user, each) for user in users for each in user.credentials if not each.type.startswith("password"))
     for line, (user, credential) in enumerate(credentials, 1):
         found.labels[line] = printable(user.username)
         if credential.type != "otp":
-            why = f"since the type {printable(credential.type, 30)} is not supported"
+            why = worded("since the type %(type)s is not supported", type=printable(credential.type, 30))
             found.left_behind.append(LeftBehind(line, why))
             continue
         token = _token(line, user.username, credential)
@@ -88,7 +91,7 @@ def read(file: SourceFile, _mapping: TokenMapping, /) -> TokenFile:
             found.found.append(token)
         else:
             retired = token if isinstance(token, FoundToken) else None
-            found.left_behind.append(LeftBehind(line, "since the user is disabled in Keycloak", retired))
+            found.left_behind.append(LeftBehind(line, worded("since the user is disabled in Keycloak"), retired))
     return found
 
 
@@ -97,11 +100,11 @@ def _token(line: int, user: str, credential: _Credential) -> FoundToken | Proble
         value = msgspec.json.decode(credential.secret_data, type=_Secret).value
         settings = msgspec.json.decode(credential.credential_data, type=_Settings)
     except (msgspec.MsgspecError, ValueError, RecursionError):
-        return Problem(line, "its secretData or credentialData can't be read; export the realm again")
+        return Problem(line, worded("its secretData or credentialData can't be read; export the realm again"))
     secret = {None: value.encode(), "BASE32": base32(value)}.get(settings.secret_encoding)
     kind, algorithm = TYPES.get(settings.sub_type), algorithm_of(settings.algorithm)
     if secret is None or kind is None or algorithm is None:
-        return Problem(line, "its type, its algorithm or the encoding of its secret is not supported")
+        return Problem(line, worded("its type, its algorithm or the encoding of its secret is not supported"))
     period_s, counter = (settings.period, 0) if kind == TYPES["totp"] else (0, settings.counter)
     remarks = (credential.user_label or "",)
     return FoundToken(line, secret, user, "", kind, algorithm, settings.digits, period_s, counter, remarks=remarks)

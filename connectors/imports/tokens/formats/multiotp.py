@@ -20,6 +20,7 @@ from connectors.imports.tokens.model import (
     algorithm_of,
     printable,
 )
+from connectors.messages import worded
 from factors.pin import has_shape
 
 FILE_BYTES_MAX: Final = 1 << 20
@@ -36,23 +37,27 @@ def read(file: SourceFile, mapping: TokenMapping, /) -> TokenFile:
     try:
         values = _values(file, mapping.password)
         if "request_prefix_pin" not in values:
-            raise FileRefused(f"{file.name} is not the file of a user", advice="import multiOTP's folder `users`")
+            raise FileRefused(
+                worded("%(name)s is not the file of a user", name=file.name), advice="import multiOTP's folder `users`"
+            )
         if values["algorithm"].lower() not in TYPES:
-            why = f"since the type {printable(values['algorithm'], 20)} is not supported"
+            why = worded("since the type %(type)s is not supported", type=printable(values["algorithm"], 20))
             return replace(found, left_behind=[LeftBehind(1, why)])
         token = _token(values, file.name.removesuffix(".db"))
         is_off = values["desactivated"] != "0" or values["locked"] != "0"
     except (KeyError, ValueError, ArithmeticError):
-        raise FileRefused(f"{file.name} is truncated or damaged", advice="copy it again") from None
+        raise FileRefused(
+            worded("%(name)s is truncated or damaged", name=file.name), advice=worded("copy it again")
+        ) from None
     if is_off:
-        return replace(found, left_behind=[LeftBehind(1, "since disabled or locked in multiOTP", token)])
+        return replace(found, left_behind=[LeftBehind(1, worded("since disabled or locked in multiOTP"), token)])
     if values["request_prefix_pin"] == "1" and values.get("request_ldap_pwd") != "1":
         if has_shape(pin := values.get("user_pin", "")):
             token = replace(token, pin=pin)
         else:
-            found.left_behind.append(LeftBehind(1, "its PIN only, since that is not 4 to 16 digits"))
+            found.left_behind.append(LeftBehind(1, worded("its PIN only, since that is not 4 to 16 digits")))
     if values.get("scratch_passwords"):
-        found.notes.append("scratch passwords are not imported; issue new ones with `watchword token recovery`")
+        found.notes.append(worded("scratch passwords are not imported; issue new ones with `watchword token recovery`"))
     return replace(found, found=[token])
 
 
@@ -64,7 +69,7 @@ def _values(file: SourceFile, password: str) -> dict[str, str]:
     key = next(keys, "").encode()
     if not key:
         raise FileRefused(
-            f"{file.name} is encrypted with another key",
+            worded("%(name)s is encrypted with another key", name=file.name),
             advice="add --password, and enter the encryption key of this multiOTP installation",
         )
     for name in [name[:-1] for name in values if name.endswith(":")]:

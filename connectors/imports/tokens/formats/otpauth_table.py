@@ -22,6 +22,7 @@ from connectors.imports.tokens.mapping import COLUMNS
 from connectors.imports.tokens.mentions import mentioned_in
 from connectors.imports.tokens.model import SETTINGS, FoundToken, TokenDefaults, TokenFile, TokenMapping, settings_of
 from connectors.imports.tokens.secrets import FORMS, base32
+from connectors.messages import worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
 _PRIVACYIDEA_SERIAL: Final = re.compile(r"(?:[HT]OTP|OATH)[0-9A-F]{8}")  # the label in its URIs
@@ -47,15 +48,15 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
         places = {place for row in table.first_rows() for place, cell in enumerate(row.all_cells) if SCHEME in cell}
     if len(places) != 1 or any(SCHEME in heading for heading in table.headings):
         raise FileRefused(
-            f"{file.name} has {SCHEME}:// URIs, and other text on their lines",
-            advice="save the URIs alone, one on each line, or write user or serial above the other columns",
+            worded("%(name)s has %(scheme)s:// URIs, and other text on their lines", name=file.name, scheme=SCHEME),
+            advice=worded("save the URIs alone, one on each line, or write user or serial above the other columns"),
         )
     table = replace(table, columns=["secret" if place in places else name for place, name in enumerate(table.columns)])
     issuers: set[str] = set()
     found = token_table.read_rows(table, mapping, lambda row: _token(row, mapping.defaults, issuers))
     if "user" not in table.columns and table.unused:
         found.notes.append(
-            "the names in the URIs are used as users; if a column has the users, add --column user=HEADING"
+            worded("the names in the URIs are used as users; if a column has the users, add --column user=HEADING")
         )
     found.notes += notes_on(found.found, issuers)
     return found
@@ -75,10 +76,16 @@ def _token(row: Row, defaults: TokenDefaults, issuers: set[str]) -> FoundToken:
     token = token_in_cell(row.line, uri, replace(defaults, **stated), issuers)
     for name, used in settings_of(token).items():
         if used not in ("", stated.get(name, used)):
-            raise ValueError(f"its URI gives {name} {used}, and a column gives another value; correct one of them")
+            raise ValueError(
+                worded(
+                    "its URI gives %(name)s %(used)s, and a column gives another value; correct one of them",
+                    name=name,
+                    used=used,
+                )
+            )
     if token.type != TOKEN_TYPE_TOTP:  # the URI has the initial counter
         token = replace(token, counter=max(token.counter, integer("counter", cells.get("counter") or "0")))
-    serial = identifier("serial number", cells.get("serial", ""), serial_number)
+    serial = identifier(worded("serial number"), cells.get("serial", ""), serial_number)
     if (
         "serial" not in cells
         and cells.get("user", token.user) != token.user

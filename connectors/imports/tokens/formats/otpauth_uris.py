@@ -30,6 +30,7 @@ from connectors.imports.tokens.model import (
     valid,
 )
 from connectors.imports.tokens.secrets import FORMS, base32
+from connectors.messages import labeled, message_of, worded
 from watchword.errors import one_line
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 
@@ -44,14 +45,16 @@ _OF_IMAGES: Final = frozenset({"image", "imageurl", "icon"})  # URLs with their 
 ISSUERS_SHOWN: Final = 3
 COMMENT_LINES_MAX: Final = 1_000  # above the first URI
 _GIVEN: Final = re.compile(r"[?&](\w+)=[^&]")
-_CUT: Final = "the last line has no line break and fewer parameters than others, so the file may be truncated"
+_CUT: Final = worded("the last line has no line break and fewer parameters than others, so the file may be truncated")
 SCANNED: Final = "QR-Code:"  # as zbarimg writes it before a URI
 _OF_SCANNER: Final = re.compile(r"scanned \d+ barcode symbols ")
 _TRASHED: Final = re.compile(r'"trashed":\s*true')  # Ente Auth exports deleted tokens, too
 _NOTE: Final = re.compile(r'"note":\s*"([^"]*)"')
 _PARAMETER: Final = re.compile(rf"(?:{'|'.join(KNOWN)})=", re.IGNORECASE)
 _WORD: Final = re.compile("[a-z_]{3,12}")
-_BEHIND: Final = "other text follows the URI; write one URI on each line, with %20 for a space"
+_BEHIND: Final = worded(
+    "other text follows the URI; write one URI on each line, with %(space)s for a space", space="%20"
+)
 _BREAKS: Final = re.compile(r"[\s\ufffd\"'<>]")
 
 
@@ -68,7 +71,11 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
     found = without_truncated(found, is_unfinished=ends_in_secret and not file.has_last_end)
     notes = notes_on(found, issuers)
     if ends_in_secret and (tokens := valid(found[-1:])) and len(tokens[0].secret) not in USUAL_SECRET_BYTES:
-        notes.append(f"line {tokens[0].line} ends with a secret of an unusual length; check that it is complete")
+        notes.append(
+            worded(
+                "line %(line)s ends with a secret of an unusual length; check that it is complete", line=tokens[0].line
+            )
+        )
     return TokenFile("otpauth:// URIs", found, notes)
 
 
@@ -77,9 +84,15 @@ def notes_on(found: Iterable[FoundToken | Problem], issuers: set[str]) -> list[s
     notes = []
     if len(named := sorted(filter(None, issuers))) > 1:
         some = one_line(", ".join(named[:ISSUERS_SHOWN]))
-        notes.append(f"these tokens belong to {len(named)} services, such as {some}; remove those that are not yours")
+        notes.append(
+            worded(
+                "these tokens belong to %(number)s services, such as %(some)s; remove those that are not yours",
+                number=len(named),
+                some=some,
+            )
+        )
     if lines := [token.line for token in valid(found) if token.type == TOKEN_TYPE_HOTP and not token.counter]:
-        notes.append(f"{lines_in_words(lines)}: {NO_COUNTER}")
+        notes.append(labeled(lines_in_words(lines), NO_COUNTER))
     return notes
 
 
@@ -100,17 +113,20 @@ def _tokens(lines: Iterable[str], defaults: TokenDefaults, issuers: set[str]) ->
             above = "" if SCHEME in uri else uri.lstrip("# ")
         else:
             if not uri.lower().startswith(SCHEME):  # this may be the rest of the previous line's secret
-                raise FileRefused(f"line {number} does not begin with {SCHEME}", advice="write each URI on one line")
+                raise FileRefused(
+                    worded("line %(line)s does not begin with %(scheme)s", line=number, scheme=SCHEME),
+                    advice=worded("write each URI on one line"),
+                )
             kind, names = uri.partition("/")[2][:5].lower(), KNOWN.intersection(_GIVEN.findall(uri.lower()))
             if usual.setdefault(kind, names) - names and not line.endswith(("\n", "\r")):
-                yield Problem(number, f"{_CUT}; if it is complete, add a line break")
+                yield Problem(number, worded("%(what)s; if it is complete, add a line break", what=_CUT))
                 break
             usual[kind] &= names
             try:
                 for each in _tokens_of(number, uri, defaults, exports, issuers):
                     yield replace(each, remarks=(*each.remarks, above)) if isinstance(each, FoundToken) else each
             except ValueError as error:
-                yield Problem(number, str(error))
+                yield Problem(number, message_of(error))
             above = above if is_section_comment(above) else ""
     yield from exports.missing()
 
@@ -118,7 +134,7 @@ def _tokens(lines: Iterable[str], defaults: TokenDefaults, issuers: set[str]) ->
 def token_in_cell(line: int, uri: str, defaults: TokenDefaults, issuers: set[str]) -> FoundToken:
     """Read the URI in a cell of a table. Raises ValueError."""
     if _has_break(uri):
-        raise ValueError("other text follows the URI; write only the URI into its cell, without < and >")
+        raise ValueError(worded("other text follows the URI; write only the URI into its cell, without < and >"))
     return _single(line, uri.replace("&amp;", "&"), defaults, issuers)
 
 
@@ -147,9 +163,9 @@ def _parameters(query: str) -> dict[str, str]:
         name, _, value = part.partition("=")
         name = name.lower()
         if name in found:
-            raise ValueError("its URI has a parameter twice")
+            raise ValueError(worded("its URI has a parameter twice"))
         if name in KNOWN and not value:
-            raise ValueError(f"its {name} is empty")
+            raise ValueError(worded("its %(name)s is empty", name=name))
         found[name] = unquote(value)  # a plus sign stays: in a secret, it is an error
     return found
 
@@ -157,46 +173,56 @@ def _parameters(query: str) -> dict[str, str]:
 def _single(line: int, uri: str, defaults: TokenDefaults, issuers: set[str]) -> FoundToken:
     """Parse the otpauth URI of a single token. Raises ValueError."""
     if uri.lower().count(f"{SCHEME}://") > 1:
-        raise ValueError("the line has several URIs; write each on its own line")
+        raise ValueError(worded("the line has several URIs; write each on its own line"))
     parts = urlsplit(uri)
     kind = TYPES.get(parts.netloc.lower())
     if parts.scheme != SCHEME or kind is None:
-        raise ValueError("its URI does not begin with otpauth://totp/ or otpauth://hotp/")
+        raise ValueError(worded("its URI does not begin with otpauth://totp/ or otpauth://hotp/"))
     said = _parameters(parts.query)
     if parts.fragment or said.keys() - KNOWN - IGNORED:
         # Without a value, it may be a part of the secret.
         others = (name for name in said.keys() - KNOWN - IGNORED if _WORD.fullmatch(name) and said[name].strip("="))
         named = ", ".join(sorted(others)[:3])
+        named = named and f" ({named})"
         raise ValueError(
-            f"its URI has unknown parameters{named and f' ({named})'}; remove those that don't change "
-            "its codes, and in a name write %26 for & and %23 for #"
+            worded(
+                "its URI has unknown parameters%(named)s; remove those that don't change its codes, and in a name "
+                "write %(ampersand)s for & and %(hash)s for #",
+                named=named,
+                ampersand="%26",
+                hash="%23",
+            )
         )
     if any(map(_PARAMETER.search, (unquote(parts.path), *(said[name] for name in said.keys() - _OF_IMAGES)))):
-        raise ValueError("one parameter is inside another; write a ? before the first, and an & before the others")
+        raise ValueError(
+            worded("one parameter is inside another; write a ? before the first, and an & before the others")
+        )
     if re.search(rf"&issuer={re.escape(parts.path[1:].partition(':')[0])}[,;][a-z][\w.@-]*\w$", parts.query):
         raise ValueError(_BEHIND)
     # Some programs write counter=0 or counter=1 into each URI, and others both parameters.
     has_counter = said.get("counter", "0") not in ("0", "1")
     if kind == TOKEN_TYPE_TOTP and has_counter and "period" not in said:
-        raise ValueError("its URI says totp, but has a counter; write hotp, or remove the counter")
+        raise ValueError(worded("its URI says totp, but has a counter; write hotp, or remove the counter"))
     if kind == TOKEN_TYPE_HOTP and "period" in said and "counter" not in said:
-        raise ValueError("its URI says hotp, but has a period and no counter; write totp, or add &counter=0")
+        raise ValueError(worded("its URI says hotp, but has a period and no counter; write totp, or add &counter=0"))
     algorithm = algorithm_of(said.get("algorithm") or defaults.algorithm or "sha1")
     if algorithm is None:
-        raise ValueError(f"its algorithm is not one of {', '.join(ALGORITHMS)}")
+        raise ValueError(worded("its algorithm is not one of %(known)s", known=", ".join(ALGORITHMS)))
     if _TRASHED.search(display := said.get("codedisplay", "")):
-        raise ValueError("it is in the trash of its app; use --partial to import the others")
+        raise ValueError(worded("it is in the trash of its app; use --partial to import the others"))
     text = said.get("secret", "")
     secret = base32(text)
     if text.startswith("3D") and len(secret or "") not in USUAL_SECRET_BYTES and base32(text[2:]):
         raise ValueError(
-            "it was copied from the source of an email, which writes = as =3D; copy it from the displayed message"
+            worded(
+                "it was copied from the source of an email, which writes = as =3D; copy it from the displayed message"
+            )
         )
     if not secret:
-        why = ": a part may be missing; if not, remove the = at its end" if base32(text.rstrip("=")) else ""
-        why = ", but hexadecimal: write a list with the headings user and secret" if FORMS["hex"](text) else why
-        why = ": a program has truncated it to the width of its column" if text.endswith(("...", "…")) else why
-        raise ValueError(f"its secret is not valid base32{why}")
+        why = worded(": a part may be missing; if not, remove the = at its end") if base32(text.rstrip("=")) else ""
+        why = worded(", but hexadecimal: write a list with the headings user and secret") if FORMS["hex"](text) else why
+        why = worded(": a program has truncated it to the width of its column") if text.endswith(("...", "…")) else why
+        raise ValueError(worded("its secret is not valid base32%(why)s", why=why))
     return FoundToken(
         line,
         secret,
@@ -216,15 +242,15 @@ def _user(label: str, issuer: str, issuers: set[str]) -> str:
     issuers.add((issuer or label.rpartition(":")[0]).strip())
     user = label.removeprefix(f"{issuer}:") if issuer else label
     if user.count(":") > 1:
-        raise ValueError("the name in its URI has several colons: write ISSUER:USER")
+        raise ValueError(worded("the name in its URI has several colons: write ISSUER:USER"))
     user = user.rpartition(":")[2].strip()
     if not user or "\ufffd" in user:
-        raise ValueError("its URI has no username, or a garbled one")
+        raise ValueError(worded("its URI has no username, or a garbled one"))
     return user
 
 
 def _number(said: dict[str, str], name: str, default: str) -> int:
     text = said.get(name) or default
     if not (text.isascii() and text.isdecimal() and len(text) < 20):
-        raise ValueError(f"its {name} is not a number")
+        raise ValueError(worded("its %(name)s is not a number", name=name))
     return int(text)

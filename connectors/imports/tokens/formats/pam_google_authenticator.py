@@ -10,6 +10,7 @@ from connectors.imports.errors import FileRefused
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.model import PERIOD_S, TYPES, FoundToken, TokenFile, TokenMapping, printable
 from connectors.imports.tokens.secrets import base32
+from connectors.messages import worded
 
 FILE_BYTES_MAX: Final = 64 * 1024
 NAME: Final = ".google_authenticator"
@@ -29,10 +30,12 @@ def read(file: SourceFile, _mapping: TokenMapping, /) -> TokenFile:
     try:
         token = _token(base32(first) if text.endswith("\n") else None, user, options)
     except (ValueError, LookupError):
-        raise FileRefused(f"{file.name} is truncated or damaged", advice="copy it again") from None
+        raise FileRefused(
+            worded("%(name)s is truncated or damaged", name=file.name), advice=worded("copy it again")
+        ) from None
     found = TokenFile("file of google-authenticator", [token], labels={1: printable(file.name)})
     if any(map(str.isdecimal, lines)):
-        found.notes.append("scratch codes are not imported; issue new ones with `watchword token recovery`")
+        found.notes.append(worded("scratch codes are not imported; issue new ones with `watchword token recovery`"))
     return found
 
 

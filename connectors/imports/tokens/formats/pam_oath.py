@@ -9,6 +9,7 @@ from connectors.imports.line_lists import lines_in_words
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.lost_tokens import is_section_comment
 from connectors.imports.tokens.model import DIGITS, TYPES, FoundToken, TokenDefaults, TokenFile, TokenMapping
+from connectors.messages import worded
 
 # The type with the time step and the digits; the user, a PIN, the secret; then the last counter and code.
 LINE: Final = re.compile(
@@ -26,7 +27,11 @@ def recognizes(file: SourceFile) -> bool:
 def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
     with_pins: list[int] = []
     found = [*_tokens(file.lines(), mapping.defaults, with_pins)]
-    notes = [f"{lines_in_words(with_pins)}: the PINs of pam_oath are not imported"] if with_pins else []
+    notes = (
+        [worded("%(lines)s: the PINs of pam_oath are not imported", lines=lines_in_words(with_pins))]
+        if with_pins
+        else []
+    )
     return TokenFile("users.oath of pam_oath", found, notes)
 
 
@@ -39,7 +44,7 @@ def _tokens(lines: Iterable[str], defaults: TokenDefaults, with_pins: list[int])
             continue
         found = LINE.fullmatch(line.strip())
         if found is None:
-            yield Problem(number, "this is not a pam_oath token; write TYPE USER PIN SECRET")
+            yield Problem(number, worded("this is not a pam_oath token; write TYPE USER PIN SECRET"))
             continue
         step, digits, user, pin, secret, counter, last_code, comment = found.groups()
         if pin not in NO_PIN:

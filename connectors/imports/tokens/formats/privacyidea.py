@@ -8,10 +8,12 @@ from contextlib import suppress
 from typing import Final
 from xml.etree import ElementTree as ET
 
+from connectors.messages import worded
+
 ROOT: Final = "keycontainer"
-WITHOUT_STATES: Final = (
-    "privacyIDEA's PSKC and CSV exports don't show which tokens are disabled or revoked, so these would work again; "
-    "export in the default format instead, with `pi-tokenjanitor find export --file FILE`"
+WITHOUT_STATES: Final = worded(
+    "privacyIDEA's PSKC and CSV exports don't show which tokens are disabled or revoked, so these would"
+    " work again; export in the default format instead, with `pi-tokenjanitor find export --file FILE`"
 )
 _NAMES: Final = {
     name.lower(): name

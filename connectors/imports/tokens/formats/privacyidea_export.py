@@ -29,20 +29,21 @@ from connectors.imports.tokens.model import (
     printable,
 )
 from connectors.imports.tokens.secrets import ENCODED, form_of
+from connectors.messages import message_of, worded
 from connectors.phones import e164
 from factors.pin import Cost, is_importable
 from watchword.v1.codes_pb2 import PinHash
 
 FILE_BYTES_MAX: Final = 256 << 20
 YAML_DEPTH_MAX: Final = 8
-AGAIN: Final = "export the tokens again"
+AGAIN: Final = worded("export the tokens again")
 _FERNET: Final = re.compile(rb"gAAAAA[A-Za-z0-9_-]{50}")  # the version, and the first bytes of the time
 _YAML: Final = re.compile(rb"- (?:_hashed_pin|active): ")  # the keys are sorted
 _ARGON2ID: Final = re.compile(
     r"\$argon2id\$v=19\$m=(\d{1,9}),t=(\d{1,9}),p=(\d{1,9})\$([A-Za-z0-9+/]{22})\$([A-Za-z0-9+/]{43})"
 )
 _HEAD_BYTES: Final = 64
-_PIN_LEFT: Final = "its PIN only, since that is encrypted or has a hash that Watchword cannot verify"
+_PIN_LEFT: Final = worded("its PIN only, since that is encrypted or has a hash that Watchword cannot verify")
 
 
 class _User(msgspec.Struct):
@@ -89,14 +90,16 @@ def read(file: SourceFile, mapping: TokenMapping, /) -> TokenFile:
         plain = _from_yaml(data) if _YAML.match(data) else msgspec.json.decode(_decrypted(file.name, data, mapping.key))
         entries = msgspec.convert(plain, list[_Entry])
     except (msgspec.MsgspecError, yaml.YAMLError, ValueError, RecursionError):  # their messages may quote a secret
-        raise FileRefused(f"{file.name} is not a complete export of privacyIDEA", advice=AGAIN) from None
+        raise FileRefused(
+            worded("%(name)s is not a complete export of privacyIDEA", name=file.name), advice=AGAIN
+        ) from None
     return _converted(entries, mapping)
 
 
 def _decrypted(name: str, data: bytes, key: bytes | None) -> bytes:
     if key is None:
         raise FileRefused(
-            f"{name} is an encrypted export of privacyIDEA",
+            worded("%(name)s is an encrypted export of privacyIDEA", name=name),
             advice="save the key that the export printed to a file, and add --key FILE",
         )
     try:
@@ -105,9 +108,12 @@ def _decrypted(name: str, data: bytes, key: bytes | None) -> bytes:
         # A token has 57 bytes besides its blocks of 16 bytes, in base64 with padding.
         size = len(data.strip().rstrip(b"=")) * 3 // 4
         if len(data.strip()) % 4 or (size - 57) % 16:
-            raise FileRefused(f"{name} is truncated", advice=f"copy it again, or {AGAIN}") from None
+            raise FileRefused(
+                worded("%(name)s is truncated", name=name), advice=worded("copy it again, or %(advice)s", advice=AGAIN)
+            ) from None
         raise FileRefused(
-            f"the key does not fit {name}, or the file is damaged", advice="use the key that this export printed"
+            worded("the key does not fit %(name)s, or the file is damaged", name=name),
+            advice=worded("use the key that this export printed"),
         ) from None
 
 
@@ -125,9 +131,11 @@ def _converted(entries: Sequence[_Entry], mapping: TokenMapping) -> TokenFile:
     file = TokenFile("export of privacyIDEA", [])
     realms = {realm for login, realm in (each.login_and_realm for each in entries) if login}
     if len(realms) > 1:
-        file.notes.append("the owners are in several realms, so usernames are USER@REALM; see --without-domain")
+        file.notes.append(worded("the owners are in several realms, so usernames are USER@REALM; see --without-domain"))
     elif realms:
-        file.notes.append(f"all owners are in the realm {printable(min(realms))}, so usernames don't include it")
+        file.notes.append(
+            worded("all owners are in the realm %(realm)s, so usernames don't include it", realm=printable(min(realms)))
+        )
     keys = [each.otpkey for each in entries if each.type.lower() in TYPES]
     form = mapping.defaults.secrets or (form_of(keys, in_doubt="hex") if keys else "hex")  # --b32 writes base32
     for line, entry in enumerate(entries, 1):
@@ -136,7 +144,7 @@ def _converted(entries: Sequence[_Entry], mapping: TokenMapping) -> TokenFile:
         try:
             _add(file, line, entry, f"{login}@{realm}" if login and len(realms) > 1 else login, form)
         except ValueError as error:
-            file.found.append(Problem(line, str(error)))
+            file.found.append(Problem(line, message_of(error)))
     return file
 
 
@@ -145,11 +153,15 @@ def _add(file: TokenFile, line: int, entry: _Entry, user: str, form: str) -> Non
     kind, why = entry.type.lower(), _why_unusable(entry)
     pin = _pin(entry.hashed_pin or "")
     if kind not in (*TYPES, "sms"):
-        file.left_behind.append(LeftBehind(line, f"since the type {printable(kind, 20)} is not supported"))
+        file.left_behind.append(
+            LeftBehind(line, worded("since the type %(type)s is not supported", type=printable(kind, 20)))
+        )
     elif why:
         file.left_behind.append(LeftBehind(line, why, _retired(line, entry, user, form)))
     elif kind == "sms" and not (user and e164(entry.info("phone"), "")):
-        file.left_behind.append(LeftBehind(line, "since there is no owner, or no phone number with a country code"))
+        file.left_behind.append(
+            LeftBehind(line, worded("since there is no owner, or no phone number with a country code"))
+        )
     else:
         if kind == "sms":
             file.phones.append(FoundPhone(line, user, e164(entry.info("phone"), "") or "", pin))
@@ -164,15 +176,17 @@ def _why_unusable(entry: _Entry) -> str:
     """Return why privacyIDEA accepts no code of a token, or an empty text if it does or only awaits a confirmation."""
     now_s = datetime.now(UTC).timestamp()
     reasons = {
-        "revoked": entry.revoked,
-        "locked": entry.locked,
-        "disabled": not entry.active,
-        "not completely enrolled": (entry.rollout_state or "") not in ("", "enrolled", "verify")
+        worded("revoked"): entry.revoked,
+        worded("locked"): entry.locked,
+        worded("disabled"): not entry.active,
+        worded("not completely enrolled"): (entry.rollout_state or "") not in ("", "enrolled", "verify")
         or (entry.rollout_state == "verify" and entry.type.lower() == "sms"),
-        "expired": _time_s(entry.info("validity_period_end"), math.inf) < now_s,
-        "not valid yet": _time_s(entry.info("validity_period_start"), 0) > now_s,
+        worded("expired"): _time_s(entry.info("validity_period_end"), math.inf) < now_s,
+        worded("not valid yet"): _time_s(entry.info("validity_period_start"), 0) > now_s,
     }
-    return next((f"since {reason} in privacyIDEA" for reason, applies in reasons.items() if applies), "")
+    return next(
+        (worded("since %(reason)s in privacyIDEA", reason=reason) for reason, applies in reasons.items() if applies), ""
+    )
 
 
 def _time_s(text: str, default_s: float) -> float:
@@ -180,7 +194,7 @@ def _time_s(text: str, default_s: float) -> float:
     try:
         return datetime.fromisoformat(text).timestamp() if text else default_s
     except (ValueError, OverflowError):
-        raise ValueError("one of its dates can't be read; correct it in privacyIDEA") from None
+        raise ValueError(worded("one of its dates can't be read; correct it in privacyIDEA")) from None
 
 
 def _retired(line: int, entry: _Entry, user: str, form: str) -> FoundToken | None:
@@ -194,7 +208,7 @@ def _token(line: int, entry: _Entry, user: str, form: str) -> FoundToken:
     """Raises ValueError."""
     secret, algorithm = ENCODED.get(form, ENCODED["hex"])(entry.otpkey), algorithm_of(entry.info("hashlib", "sha1"))
     if secret is None or algorithm is None:
-        raise ValueError("its secret or its algorithm can't be read")
+        raise ValueError(worded("its secret or its algorithm can't be read"))
     token = FoundToken(
         line,
         secret,
@@ -214,7 +228,7 @@ def _token(line: int, entry: _Entry, user: str, form: str) -> FoundToken:
         # The shift is measured from the start of a step, so a token with an exact clock has up to minus one step.
         drift_steps = math.ceil(float(entry.info("timeShift", 0)) / period_s)
     except (ValueError, ArithmeticError):
-        raise ValueError("its time step or its time shift can't be read") from None
+        raise ValueError(worded("its time step or its time shift can't be read")) from None
     last_step = entry.counter if entry.counter > 0 else None
     return replace(token, period_s=period_s, last_step=last_step, drift_steps=drift_steps)
 

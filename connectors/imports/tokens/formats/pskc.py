@@ -124,7 +124,7 @@ def tokens_in_container(
     keys = Counter(each.serial for _, each in tokens)
     counters = EncryptedCounters(data, container) if elements.found["EncryptedValue"] > len(tokens) else None
     if counters and counters.unclear:
-        warn(f"{lines_in_words(counters.unclear)}: {_UNCLEAR_COUNTER}")
+        warn(labeled(lines_in_words(counters.unclear), _UNCLEAR_COUNTER))
     for number, each in tokens:
         found = _token(number, each, defaults, now)
         if isinstance(found, FoundToken) and counters and number in counters.corrected:

@@ -21,6 +21,7 @@ from connectors.imports.tokens.model import (
     TokenFile,
     TokenMapping,
 )
+from connectors.messages import worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
 _COLUMNS: Final = {"serial": ("reference",), "secret": ("data",), "user": ("dn",)}
@@ -46,7 +47,7 @@ def _token(row: Row, defaults: TokenDefaults) -> FoundToken:
         secret, kind = fields["TokenKey"], TYPES[fields["TokenType"].decode().lower()]
         state, digits, period = (int(fields.get(name) or 0) for name in ("TokenState", "OTPLength", "TOTPTimeStep"))
     except (KeyError, ValueError, binascii.Error):
-        raise ValueError("its data is not a readable HOTP or TOTP token; it may be encrypted") from None
+        raise ValueError(worded("its data is not a readable HOTP or TOTP token; it may be encrypted")) from None
     is_timed = kind == TOKEN_TYPE_TOTP
     return FoundToken(
         row.line,

@@ -17,6 +17,7 @@ from connectors.imports.tokens.model import (
     TokenFile,
     TokenMapping,
 )
+from connectors.messages import worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 
 SHA256_BYTES: Final = 32
@@ -39,7 +40,7 @@ def _tokens(root: ET.Element, defaults: TokenDefaults) -> Iterator[FoundToken | 
         try:
             (secret,), counter = map(bytes.fromhex, seeds), int(dict(found).get("MovingFactor") or 0)
         except ValueError:
-            yield Problem(number, "the token must have exactly one hexadecimal seed, and a numeric counter")
+            yield Problem(number, worded("the token must have exactly one hexadecimal seed, and a numeric counter"))
             continue
         algorithm = ALGORITHMS[defaults.algorithm.lower() or ("sha256" if len(secret) == SHA256_BYTES else "sha1")]
         kind = TYPES[mentioned_in(dict(found).get("ProductName", "")).get("type") or defaults.type or "hotp"]

@@ -101,7 +101,11 @@ def read_table_of_tokens(table: Table, mapping: TokenMapping, file_name: str = "
     found = read_rows(table, replace(mapping, defaults=defaults), cells.token)
     found.found = without_odd_secrets(without_truncated(found.found, is_unfinished=table.source.is_unfinished))
     found.notes += [
-        f"{name} {getattr(defaults, name)} is used, as a title or heading says; to change that, use --{name}"
+        worded(
+            "%(name)s %(value)s is used, as a title or heading says; to change that, use --%(name)s",
+            name=name,
+            value=getattr(defaults, name),
+        )
         for name in SETTINGS
         if getattr(defaults, name) != getattr(mapping.defaults, name)
     ]
@@ -109,7 +113,9 @@ def read_table_of_tokens(table: Table, mapping: TokenMapping, file_name: str = "
     if not table.header_line and tuple(table.columns[:4]) == ("user", "serial", "secret", "type"):
         found.warnings.append(WITHOUT_STATES)
     if "slot_counter" in table.columns and not defaults.digits:
-        found.notes.append("this log does not give the length of the codes, so 6 is used; for 8, add --digits 8")
+        found.notes.append(
+            worded("this log does not give the length of the codes, so 6 is used; for 8, add --digits 8")
+        )
     return found
 
 
@@ -122,7 +128,9 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
     has_tokens = False
     for row in table.rows():
         if len(found) == TOKENS_MAX:
-            raise FileRefused(f"the file has more than {TOKENS_MAX:,} tokens", advice="split it")
+            raise FileRefused(
+                worded("the file has more than %(number)s tokens", number=format(TOKENS_MAX, ",")), advice="split it"
+            )
         if isinstance(row, Problem):
             found.append(row)
         elif (
@@ -136,7 +144,10 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
             if row.line not in titles and not row.all_cells[0].startswith(yubico.LOG_START):
                 lost.add_title(row)
                 mentioned = mentioned_in(" ".join(row.all_cells))
-                section |= {name: (value, f"the title in line {row.line}") for name, value in mentioned.items()}
+                section |= {
+                    name: (value, worded("the title in line %(line)s", line=row.line))
+                    for name, value in mentioned.items()
+                }
         else:
             has_tokens = True
             unused.add(row)
@@ -159,7 +170,7 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
 def _mentions_in(table: Table, row: Row) -> Iterator[tuple[str, tuple[str, str]]]:
     for place in table.unused:
         for name, value in mentioned_in(row.all_cells[place]).items():
-            yield name, (value, f"the column {quoted(table.headings[place])}")
+            yield name, (value, worded("the column %(heading)s", heading=quoted(table.headings[place])))
 
 
 def _check_mentions(
@@ -171,8 +182,14 @@ def _check_mentions(
         columns = {"type": ("type", "interval"), "interval": ("interval", "interval_or_event")}.get(name, (name,))
         if used != value and not any(map(row.cells.get, columns)):
             raise ValueError(
-                f"{where} mentions {name} {value}, but {used} would be used; "
-                f"add a column {name} or --{name} {value}, or use --ignore-remarks"
+                worded(
+                    "%(where)s mentions %(name)s %(value)s, but %(used)s would be used; add a column %(name)s or "
+                    "--%(name)s %(value)s, or use --ignore-remarks",
+                    where=where,
+                    name=name,
+                    value=value,
+                    used=used,
+                )
             )
 
 
@@ -257,7 +274,7 @@ class _TokenCells:
             row.line,
             secret,
             "" if is_nobody(user) else identifier("user", user).replace("''", "'"),  # Entra ID doubles apostrophes
-            identifier("serial number", cells.get("serial", ""), serial_number),
+            identifier(worded("serial number"), cells.get("serial", ""), serial_number),
             TOKEN_TYPE_TOTP if is_timed else TOKEN_TYPE_HOTP,
             algorithm,
             integer("digits", cells.get("digits") or defaults.digits or "6"),
@@ -357,7 +374,7 @@ def identifier(name: str, cell: str, read_cell: Callable[[str], str] = unformatt
     try:
         return read_cell(plain_name(cell))
     except ValueError as error:
-        raise ValueError(f"its {name}: {error}") from None
+        raise ValueError(worded("its %(name)s: %(error)s", name=name, error=message_of(error))) from None
 
 
 @lru_cache
@@ -366,6 +383,10 @@ def integer(name: str, cell: str) -> int:
     found = _NUMBER.fullmatch(mentioned_in(cell).get(name, cell))
     if found is None:
         raise ValueError(
-            f"its {name} is not a number; write {'seconds, such as 60' if name == 'interval' else 'digits only'}"
+            worded(
+                "its %(name)s is not a number; write %(form)s",
+                name=name,
+                form=worded("seconds, such as 60") if name == "interval" else worded("digits only"),
+            )
         )
     return int(found[1])

@@ -6,13 +6,22 @@ from typing import Final
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.model import TokenFile, TokenMapping
+from connectors.messages import worded
 
 # A pattern for the first lines, what such a file is, and what to do.
 _KINDS: Final = (
-    ("(?i)# ===== safeword|dn: scc", "a file of SafeWord records", "ask the vendor for PSKC or CSV"),
-    ("(?i)scc[a-z]+ ?=", "a .dat file of SafeNet's eToken PASS", "ask the vendor for PSKC, or for its XML file"),
-    ("(?i)-----begin pgp", "encrypted with PGP", "decrypt it first with gpg --decrypt"),
-    (r"[\[{]\s*(?:$|[\[{\"])", "JSON", "convert it to otpauth:// URIs, or to CSV with serial, secret and interval"),
+    ("(?i)# ===== safeword|dn: scc", worded("a file of SafeWord records"), worded("ask the vendor for PSKC or CSV")),
+    (
+        "(?i)scc[a-z]+ ?=",
+        worded("a .dat file of SafeNet's eToken PASS"),
+        worded("ask the vendor for PSKC, or for its XML file"),
+    ),
+    ("(?i)-----begin pgp", worded("encrypted with PGP"), worded("decrypt it first with gpg --decrypt")),
+    (
+        r"[\[{]\s*(?:$|[\[{\"])",
+        "JSON",
+        worded("convert it to otpauth:// URIs, or to CSV with serial, secret and interval"),
+    ),
 )
 
 
@@ -27,4 +36,4 @@ def recognizes(file: SourceFile) -> bool:
 
 def read(file: SourceFile, _mapping: TokenMapping, /) -> TokenFile:
     what, advice = _kind(file) or ("unknown", "")
-    raise FileRefused(f"{file.name} is {what}", advice=advice)
+    raise FileRefused(worded("%(name)s is %(what)s", name=file.name, what=what), advice=advice)

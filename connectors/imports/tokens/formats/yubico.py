@@ -6,6 +6,7 @@ from typing import Final
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables.headings import folded
 from connectors.imports.tables.table import Table
+from connectors.messages import worded
 
 LOG_START: Final = "LOGGING START"
 _COUNTER_DIGITS_MAX: Final = 7
@@ -14,7 +15,9 @@ _VENDOR_CHARACTERS: Final = 4  # at the beginning of a key's identifier
 
 
 def not_oath() -> FileRefused:
-    return FileRefused("these are Yubico OTP keys, not OATH tokens", advice="program them with OATH-HOTP")
+    return FileRefused(
+        worded("these are Yubico OTP keys, not OATH tokens"), advice=worded("program them with OATH-HOTP")
+    )
 
 
 def check_headings(table: Table) -> None:
@@ -32,11 +35,17 @@ def cells_of(cells: Mapping[str, str]) -> Mapping[str, str]:
     counter = (cells.get("slot_counter", cells.get("counter")) or "").removesuffix(".0").removesuffix(",0")
     if cells.get("slot_use", "OATH-HOTP") != "OATH-HOTP" or not 0 < len(counter) <= _COUNTER_DIGITS_MAX:
         is_other = counter or "slot_use" in cells
-        how = "program it with OATH-HOTP" if is_other else "if it does, write its counter into the third cell"
-        raise ValueError(f"this slot of the YubiKey generates no OATH codes; {how}")
+        how = (
+            worded("program it with OATH-HOTP")
+            if is_other
+            else worded("if it does, write its counter into the third cell")
+        )
+        raise ValueError(worded("this slot of the YubiKey generates no OATH codes; %(how)s", how=how))
     serial = cells.get("serial") or _serial_in(cells.get("public_id", ""))
     if not serial:
-        raise ValueError("this form of Yubico's log has no serial numbers; write the key's into the fourth cell")
+        raise ValueError(
+            worded("this form of Yubico's log has no serial numbers; write the key's into the fourth cell")
+        )
     return {**cells, "serial": serial, "counter": counter}
 
 
