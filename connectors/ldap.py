@@ -8,7 +8,7 @@ import asyncio
 import socket
 import ssl
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from enum import IntEnum
 from functools import lru_cache
 from pathlib import Path
@@ -112,11 +112,18 @@ class Session:
                 raise
             return []
 
+    def close(self) -> None:
+        if not self._writer.is_closing():
+            self._writer.write(UNBIND)
+        self._writer.transport.abort()  # an orderly TLS shutdown would wait for the server
+
     async def _exchange(self, expected: type[Response]) -> tuple[list[LdapEntry], Response]:
         """Send the pending request, and return the entries and the final response."""
         entries: list[LdapEntry] = []
         size = 0
         async with asyncio.timeout(self._timeout_s):
+            if self._writer.is_closing():
+                raise ConnectionResetError  # uvloop's write would raise RuntimeError
             self._writer.write(self._codec.data_to_send())
             while size <= RESPONSE_BYTES_MAX:
                 data = await self._reader.read(READ_BYTES)
@@ -152,12 +159,8 @@ async def connected(
 ) -> AsyncIterator[Session]:
     """Connect to a server, as `open_connection` does, until the block ends."""
     reader, writer = await open_connection(server, ca_file=ca_file, allow_plain=allow_plain, timeout_s=timeout_s)
-    try:
-        yield Session(reader, writer, timeout_s)
-    finally:
-        if not writer.is_closing():
-            writer.write(UNBIND)
-        writer.transport.abort()  # an orderly TLS shutdown would wait for the server
+    with closing(Session(reader, writer, timeout_s)) as session:
+        yield session
 
 
 async def open_connection(

@@ -3,8 +3,7 @@
 import asyncio
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
-from functools import partial
+from contextlib import asynccontextmanager, closing
 from typing import TypeVar
 from unicodedata import normalize
 
@@ -17,7 +16,6 @@ from connectors.ldap import (
     LdapError,
     Scope,
     Session,
-    connected,
     endpoint_of,
     open_connection,
 )
@@ -26,6 +24,7 @@ from connectors.outgoing import Failover, NoServerAnswered
 from frontends.errors import AmbiguousName, NoDecision
 from frontends.names import spelt
 from frontends.password.access import LdapAccess
+from frontends.password.connections import Connections
 from frontends.password.domains import split_domain
 from frontends.password.options import LdapOptions
 from frontends.password.refusals import is_barred, refusal_of
@@ -53,6 +52,7 @@ class Directory:
         self._attributes = tuple(dict.fromkeys(filter(None, named)))
         self._wanted = (*self._attributes, "objectClass", _UUID, _GUID)
         self._binds = asyncio.Semaphore(options.binds_max)
+        self._connections = Connections(self._session, options.bind_name, access.password)
         self._domain = domain_of(options.base)
         self._listed = {each.casefold() for each in options.domains}
 
@@ -135,10 +135,7 @@ class Directory:
 
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         """Open a connection to the first server that responds. Raises NoDecision if none does."""
-        options, ca_file = self._options, self._access.ca_file
-        return await self._ask(
-            partial(open_connection, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s)
-        )
+        return await self._ask(self._open)
 
     async def _read(self, session: Session, name: str) -> LdapEntry | None:
         try:
@@ -177,7 +174,7 @@ class Directory:
             short = user
         name = template.replace("{user}", escaped_in_name(short) if "=" in template else short)
         try:
-            async with self._connected(server) as session:
+            with closing(await self._session(server)) as session:
                 if before_bind and (because := await before_bind(RightPassword())):
                     return RefusedPassword(because)
                 await session.bind(name, password)
@@ -192,16 +189,15 @@ class Directory:
         """Find the user's entry with the service account, and then bind as that entry."""
         async with self._service_session(server) as session:
             entry = await self._find(session, _searchable(names))
-        if entry is None:
-            return RefusedPassword("not_in_directory")
-        try:
-            async with self._connected(server) as session:
-                if before_bind and (because := await before_bind(self._right(entry))):
-                    return RefusedPassword(because)
+            if entry is None:
+                return RefusedPassword("not_in_directory")
+            if before_bind and (because := await before_bind(self._right(entry))):
+                return RefusedPassword(because)
+            try:
                 await session.bind(entry.name, password)
-                return self._right(entry)
-        except LdapError as error:
-            return _refused(error)
+            except LdapError as error:
+                return _refused(error)
+            return self._right(entry)
 
     async def _find(self, session: Session, names: Sequence[str]) -> LdapEntry | None:
         """Return the entry for the first name that matches exactly one user, or None. Raises AmbiguousName."""
@@ -282,8 +278,7 @@ class Directory:
     @asynccontextmanager
     async def _service_session(self, server: str) -> AsyncIterator[Session]:
         try:
-            async with self._connected(server) as session:
-                await session.bind(self._options.bind_name, self._access.password)
+            async with self._connections.bound(server) as session:
                 yield session
         except LdapError as error:
             if error.code != Code.INVALID_CREDENTIALS and error.policy is None:
@@ -291,9 +286,14 @@ class Directory:
             self._servers.failed(server, "it refuses ldap.bind_name, or its password")
             raise NoDecision("the directory refuses ldap.bind_name, or its password") from None
 
-    def _connected(self, server: str) -> AbstractAsyncContextManager[Session]:
+    async def _session(self, server: str) -> Session:
+        return Session(*await self._open(server), self._options.timeout_s)
+
+    async def _open(self, server: str) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         options, ca_file = self._options, self._access.ca_file
-        return connected(server, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s)
+        return await open_connection(
+            server, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s
+        )
 
 
 def _refused(error: LdapError) -> RefusedPassword:
