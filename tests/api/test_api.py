@@ -60,6 +60,7 @@ async def test_a_wrong_key_gets_401(scripts):
 
 async def test_an_expired_key_gets_401_while_the_cluster_is_idle(scripts):
     key = await scripts.key()
+    assert await scripts.outcome(key, USERS) == OK  # a key's first use is a read, which advances the cluster's time
     scripts.node.now_ms += HOUR_MS
     outcome = await scripts.outcome(key, "Authentication/Verify", {"userId": "alice", "passcode": "123456"})
     assert outcome == (401, "API_KEY_EXPIRED"), "an expired key was not named"

@@ -70,7 +70,7 @@ HISTORIES = (
     HistoryMutant(
         without.count_a_vote_twice,
         "hazard 15",
-        "lead in term|two leaders|disks|applied another",
+        "lead in term|two leaders|disks|applied another|which is committed",
         Simulation(nodes=5, emphasis={"duplication": 0.4, "partition": 1.5, "crash_leader": 1.0}, first=5),
     ),
     HistoryMutant(
