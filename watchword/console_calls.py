@@ -130,7 +130,8 @@ class ConsoleCalls(ScopeCalls):
                     return other
             return page
 
-        pages: list[_Page] = [page, *await asyncio.gather(*(ask(*each) for each in self._in_turn()))]
+        others: list[Any] = await asyncio.gather(*(ask(*each) for each in self._in_turn()))
+        pages: list[_Page] = [page, *others]
         return min(
             pages, key=lambda each: sum(abs((gap.until_ms or 2**63) - gap.since_ms) + 1 for gap in each.coverage.gaps)
         )

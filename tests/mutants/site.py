@@ -209,7 +209,7 @@ SITE = (
         "cache_the_roles_of_services",
         ENDED,
         replacing(NEEDS, "unpacked", False),
-        "roles_end_with_the_machine_or_the_service",
+        "a_service_that_leaves_the_site_loses_its_roles_if_nothing_else_changes",
         "left the site",
     ),
     _state(

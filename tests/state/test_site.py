@@ -278,6 +278,15 @@ def test_roles_end_with_the_machine_or_the_service(site: Site) -> None:
     assert refusal(site.run(DeliverSecrets(), client=agent)) == "PERMISSION_DENIED"
 
 
+def test_a_service_that_leaves_the_site_loses_its_roles_if_nothing_else_changes() -> None:
+    site = Site(new_state(command_version=7))  # later versions also write the rules, which empties the same cache
+    site.activate(needs=needs_of(portal=[]))
+    portal = f"{site.add_machine('one')}/portal"
+    assert site.state.roles_of(portal)
+    site.activate()
+    assert not site.state.roles_of(portal), "a service that left the site has roles"
+
+
 def test_an_ended_identity_never_returns_even_if_the_time_stands_still(site: Site) -> None:
     first, second = site.add_machine("one", "radius"), site.add_machine("one")
     assert not site.state.roles_of(first), "an earlier certificate works"
@@ -320,7 +329,7 @@ def test_a_failed_change_holds_the_other_machines_until_the_next_change(site: Si
     agent, _ = site.add_machine("one"), site.add_machine("two")
     site.run(ReportMachine(MachineReport(site.changed_ms, problem="the port is in use")), client=agent)
     assert [machines.held_by(site.state, name) for name in ("one", "two")] == ["", "one"]
-    site.activate()
+    site.activate(needs=needs_of(directory=["bind"]))
     assert machines.held_by(site.state, "two") == "", "an old failure holds a new change"
 
 
