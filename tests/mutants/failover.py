@@ -51,7 +51,7 @@ MUTANTS = (
     _row(
         "obey_an_earlier_failover", ONE, (fence_notice.fences, ") > own", ") != own"), "no side not fenced|accepts no"
     ),
-    _row("leave_a_rival_unanswered", ONE, (fence_rules.notice_of, ", *answered", ","), _NOT_FENCED, first=13),
+    _row("leave_a_rival_unanswered", ONE, (fence_rules.notice_of, ", *answered", ","), _NOT_FENCED, first=38),
     _row("fence_by_a_restore", ONLY, (_records, "if self._options.failover", "if True"), _BY_TRIAL),
     _row(
         "fence_by_a_drill_of_a_failover",

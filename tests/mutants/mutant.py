@@ -184,6 +184,8 @@ class Test:
         faulthandler.dump_traceback_later(TEST_S_MAX, exit=True)
         options = ["-q", "-x", "-p", "no:cacheprovider", "-p", "no:faulthandler", "--tb=short", "-m", ""]
         options += ["-W", "ignore::pytest.PytestAssertRewriteWarning"]  # plugins that the product has imported
-        code = pytest.main([*options, self.node_id], plugins=[Plugin()])
+        # Simultaneous runs would otherwise get in each other's way when they delete the folders of earlier runs.
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
+            code = pytest.main([*options, "--basetemp", scratch, self.node_id], plugins=[Plugin()])
         sys.stdout.flush()
         return code

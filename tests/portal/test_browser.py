@@ -128,9 +128,7 @@ def test_from_the_mail_to_two_factors_while_a_node_and_a_portal_are_killed(place
         press(page, "Sign out")
         place.code_page(page, "anna")  # Microsoft's page takes the same passkey
         page.get_by_text("Other options").click()
-        press(page, "Sign in with a passkey")
-        sees(page, "Use a passkey to sign in")
-        press(page, "Sign in with a passkey")
+        press(page, "Sign in with a passkey")  # it starts at once
         sees(page, "Signed in")
     sign_in_without_scripts(place, next_code(app), recovery_code)
     assert any("portal_me" in each for each in logs(place)), "the fixture looks for names in these logs"

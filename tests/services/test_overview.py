@@ -60,7 +60,7 @@ def test_a_past_hour_is_counted_once_and_the_present_one_again() -> None:
     driver.add_user("anna")
 
     def rejected() -> list[int]:
-        return [each.rejected for each in done(hours.refresh(driver.state, driver.now_ms))]
+        return [each.rejected for each in done(hours.figures(driver.state, 0, driver.now_ms)).hours]
 
     driver.fail("anna", 1)
     assert rejected() == [1]

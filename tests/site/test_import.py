@@ -223,7 +223,7 @@ def test_the_present_site_keeps_its_text_secrets_and_keys(tmp_path: Path) -> Non
         (PRESENT, {"a": RADIUS.replace('"vpn"', '"gate"')}, "a.toml: the site has an application gate"),
         (PRESENT, {"a": RADIUS.replace("2.10", "2.99")}, "a.toml, .*vpn.addresses: 192.0.2.99/32 is taken"),
         (WIKI, {"a": WEB + OIDC}, "a.toml: oidc.signing_keys: the site signs with another key"),
-        ("", {"a": PROFILE}, "a.toml: the site has no service"),
+        ("", {"a": PROFILE}, "a.toml: this is not the config"),
         ("", {"a": RADIUS + "colour = 1"}, "a.toml.*colour"),
         ("", {"a": 'templates = "missing"\n' + MAIL}, "a.toml: templates: .*missing can't be read"),
     ],
