@@ -167,7 +167,8 @@ def _progress(name: str, facts: Facts) -> Step:
         case "machines" if status.failure_tolerance:
             return Step(State.DONE, command="watchword status")
         case "machines":
-            return Step(State.TO_DO, command="watchword status" if len(status.peers) > 1 else topic.command)
+            command = "watchword status" if len(status.peers) > 1 else topic.command
+            return Step(State.TO_DO, command=command, is_optional=not status.peers)  # a site may stay on one machine
         case "kit" if site.HasField("kit"):
             return Step(State.DONE if site.kit.verified else State.TO_DO, command="watchword kit verify COPY")
         case "kit":

@@ -97,3 +97,9 @@ async def test_the_consoles_actions_leave_the_site_as_a_certificate_wrote_it(des
     asked = await desk.post("/people/several", do="join", target="Sales", users="anna")
     assert "added to the group: 1" in text_of(await desk.send(asked, "/people/done"))
     assert await desk.operator.get_site() == before
+
+
+def test_one_machine_is_enough_but_two_are_an_unfinished_cluster():
+    statuses = [GetStatusResponse(quorum=True, command_version=8, peers=[{}] * count) for count in (0, 1)]
+    steps = [steps_of(Facts(each, ListMachinesResponse(), [], None))["machines"] for each in statuses]
+    assert [each.is_optional for each in steps] == [True, False]
