@@ -299,4 +299,11 @@ SITE = (
         "wrong_fields_are_refused_without_a_log_entry",
         "AssertionError: a wrong field was proposed",
     ),
+    _state(
+        "take_an_index_that_older_nodes_refuse",
+        KEPT,
+        editing(revisions._wanted_in, "context.command_version < GUARDED_SINCE", "False"),
+        "version_seven_refuses_an_index_that_older_nodes_cannot_read",
+        "replicas would differ",
+    ),
 )

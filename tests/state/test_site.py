@@ -375,3 +375,15 @@ def test_a_violation_names_the_table(site: Site, table: Table[object], key: byte
     site.run(ReportMachine(MachineReport()), client=site.add_machine("one"))
     assert list(violations(site.state)) == []
     assert table.name in {each.table for each in violations(with_record(site.state, table, key, record))}
+
+
+def test_version_seven_refuses_an_index_that_older_nodes_cannot_read() -> None:
+    def answers(index: list[object]) -> list[str]:
+        needs = json.dumps({**json.loads(needs_of()), "applications": index}).encode()
+        return [refusal(Site(new_state(command_version=each)).activate(needs=needs)) for each in (7, 8)]
+
+    older: list[object] = [{}, {}, {}, [], []]
+    newer_role: list[object] = [{}, {"radius": [[["alerts"], []], False, None]}]
+    assert answers(older) == ["accepted", "accepted"]
+    for index in ([*older, None], [*older, []], newer_role):
+        assert answers(index) == ["needs", "accepted"], "replicas would differ"

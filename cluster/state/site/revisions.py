@@ -5,7 +5,7 @@ time, the second is told.
 """
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -69,6 +69,12 @@ class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     directories: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET  # the leases of their connectors
 
 
+class _OlderWanted(msgspec.Struct, frozen=True):
+    """Older nodes refuse an index with a sixth field, even if that is null."""
+
+    applications: Annotated[tuple[msgspec.Raw, ...], msgspec.Meta(max_length=5)] = ()
+
+
 _wanted: Final = msgspec.json.Decoder(Wanted)
 _facts: Final = msgspec.msgpack.Decoder(FileFacts)
 
@@ -113,12 +119,7 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     if command.replaces != revision - 1:
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     contents.content_of(transaction, command.file)
-    try:
-        wanted = _wanted.decode(contents.content_of(transaction, command.needs))
-    except (msgspec.DecodeError, UnicodeDecodeError):
-        raise Refused(Code.INVALID_ARGUMENT, "needs") from None
-    if wanted.applications.extension is not None and context.command_version < GUARDED_SINCE:
-        raise Refused(Code.INVALID_ARGUMENT, "needs")  # as older nodes do, which don't know the field
+    wanted = _wanted_in(contents.content_of(transaction, command.needs), context)
     was_shared = console_origin.is_shared(transaction)
     _write_needs(transaction, wanted, context)
     events = _take_facts(transaction, context)
@@ -131,6 +132,19 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     contents.tidy(transaction, command.file + command.needs, context)
     result = context.changed("site_changed", str(revision), command.ANSWER.encode(revision))
     return replace(result, events=(*result.events, *events))
+
+
+def _wanted_in(needs: bytes, context: Context) -> Wanted:
+    """While the cluster may have older nodes, this also refuses an index that they can't decode."""
+    try:
+        wanted = _wanted.decode(needs)
+        if context.command_version < GUARDED_SINCE:
+            msgspec.json.decode(needs, type=_OlderWanted)
+            if any(Role.ALERTS in each.need.roles for each in wanted.applications.offers.values()):
+                raise Refused(Code.INVALID_ARGUMENT, "needs")
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        raise Refused(Code.INVALID_ARGUMENT, "needs") from None
+    return wanted
 
 
 def _take_facts(transaction: Transaction, context: Context) -> list[Event]:
