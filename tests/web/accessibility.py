@@ -28,11 +28,15 @@ WATCH_FOCUS = """() => {
   return controls.length + 3 * document.querySelectorAll("[type=date], [tabindex], iframe").length;
 }"""
 # Tab stops at one radio button of a group. The arrow keys reach the others.
+# A chart's bar needs no stop if the table that unfolds below the chart has the same link.
 NOT_REACHED = """() => {
   const {before, controls, reached} = keyboard;
   const isSame = (one, other) => one === other || (one.type === "radio" && one.name === other.name);
   before.focus();
-  return controls.filter((one) => !reached.some((other) => isSame(one, other))).map((each) => each.outerHTML);
+  const inTables = [...document.querySelectorAll("details table a:not([tabindex])")].map((a) => a.getAttribute("href"));
+  const isRepeated = (one) => one.matches("svg a") && inTables.includes(one.getAttribute("href"));
+  const missed = controls.filter((one) => !isRepeated(one) && !reached.some((other) => isSame(one, other)));
+  return missed.map((each) => each.outerHTML);
 }"""
 
 
@@ -66,9 +70,11 @@ def keyboard_problems(page: Page, name: str) -> list[str]:
 
 def look(page: Page, name: str, looks: Sequence[Look] = LOOKS[1:3]) -> None:
     """Check a page on a dark phone and a light desktop."""
-    assert list(problems_of(page, name, looks)) == []
+    found = list(problems_of(page, name, looks))
+    assert not found, found
 
 
 def examine(page: Page, name: str) -> None:
     """Check a page in all looks, and by keyboard. This is for long tests."""
-    assert [*problems_of(page, name, LOOKS), *keyboard_problems(page, name)] == []
+    found = [*problems_of(page, name, LOOKS), *keyboard_problems(page, name)]
+    assert not found, found
