@@ -82,7 +82,7 @@ class Company:
         self._past, self._random = past, random
         self._story = Random(1)  # noqa: S311 - it chooses no secrets
         public = ec.generate_private_key(ec.SECP256R1()).public_key()
-        self._key = ES256.from_cryptography_key(public)  # type: ignore[no-untyped-call]
+        self._key = ES256.from_cryptography_key(public)  # type: ignore[no-untyped-call] # the library has no types
         employees = (
             Employee(" ".join(name), DEPARTMENTS[number % len(DEPARTMENTS)], f"198.51.100.{number}" * (number % 2))
             for number, name in enumerate(product(FIRST_NAMES.split(), LAST_NAMES.split()))

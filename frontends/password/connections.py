@@ -63,7 +63,7 @@ class Connections:
         try:
             await connection.session.bind(*self._account)
         except BaseException:
-            connection.session.close()
+            connection.session.close()  # also on cancellation, since no caller has the connection yet
             raise
         return connection
 

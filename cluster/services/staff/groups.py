@@ -18,7 +18,7 @@ GROUP_NAME_BYTES_MAX: Final = 4 * GROUP_CHARACTERS_MAX  # of a directory's group
 
 
 class _Count(NamedTuple):
-    """The members of a group who have it in one spelling."""
+    """The members whose records spell the group's name in the same way."""
 
     members: int
     spelling: str

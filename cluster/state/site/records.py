@@ -231,7 +231,7 @@ class IndexExtension(Record, frozen=True):
     """
 
     details: dict[str, Details] = {}  # noqa: RUF012 - msgspec copies it
-    groups: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    groups: dict[str, tuple[str, ...]] = {}  # noqa: RUF012 - msgspec copies it
     ldap_addresses: tuple[str, ...] = ()  # of applications that are not editable
     removed: tuple[str, ...] = ()  # by a console, which can't give these names other return URLs
     organization: Organization | None = None  # None if the console can't write it
@@ -244,8 +244,8 @@ class ApplicationIndex(Record, frozen=True):
     """
 
     editable: dict[str, Editable] = {}  # noqa: RUF012 - msgspec copies it
-    offers: dict[str, Offer] = {}  # noqa: RUF012
-    uses: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    offers: dict[str, Offer] = {}  # noqa: RUF012 - msgspec copies it
+    uses: dict[str, tuple[str, ...]] = {}  # noqa: RUF012 - msgspec copies it
     names: tuple[str, ...] = ()
     addresses: tuple[str, ...] = ()  # of RADIUS clients
     extension: IndexExtension | None = None

@@ -194,7 +194,7 @@ def _confirmed(reads: Reads, user_id: str, now_ms: int) -> Iterator[Session]:
 
 
 def with_address(reads: Reads, result: Result, context: Context) -> Result:
-    """Add the IP address from which a staff member signed in to the events of that user's change.
+    """Record a staff member's sign-in IP address in the events of a change that this member made.
 
     The log names only the user, so the address is left out while sessions from several addresses are open.
     """

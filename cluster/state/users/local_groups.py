@@ -28,7 +28,10 @@ def is_name(name: str) -> bool:
 
 @handles(SetMembership)
 def set_membership(transaction: Transaction, command: SetMembership, context: Context) -> Result:
-    """FAILED_PRECONDITION: `user_groups_max`, `not_in_group`; `group_managed`, if a connector would undo it."""
+    """Add a user to a local group, or remove the user from it.
+
+    FAILED_PRECONDITION: `user_groups_max`, `not_in_group`, or `group_managed` if a connector would undo the change.
+    """
     if not is_name(command.group):
         raise Refused(Code.INVALID_ARGUMENT, "group")
     existing_user(transaction, command.user_id)
