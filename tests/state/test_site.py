@@ -387,3 +387,12 @@ def test_version_seven_refuses_an_index_that_older_nodes_cannot_read() -> None:
     assert answers(older) == ["accepted", "accepted"]
     for index in ([*older, None], [*older, []], newer_role):
         assert answers(index) == ["needs", "accepted"], "replicas would differ"
+
+
+@pytest.mark.parametrize(
+    "replaced", [b'"roles": {"mail": ["alerts"]}', b'"applications": [{}, {"radius": [[["alerts"], []], false, null]}]']
+)
+def test_version_seven_refuses_a_newer_role_that_a_repeated_key_replaces(replaced) -> None:
+    needs = b"{" + replaced + b"," + json.dumps({**json.loads(needs_of()), "applications": []}).encode()[1:]
+    answers = [refusal(Site(new_state(command_version=each)).activate(needs=needs)) for each in (7, 8)]
+    assert answers == ["needs", "accepted"]

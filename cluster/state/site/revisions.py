@@ -5,7 +5,7 @@ time, the second is told.
 """
 
 from collections.abc import Mapping
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -15,7 +15,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.site import console_origin, contents, kept
+from cluster.state.site import console_origin, contents, kept, older_needs
 from cluster.state.site.commands import (
     ActivateSite,
     RecordDrill,
@@ -67,12 +67,6 @@ class Wanted(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     applications: ApplicationIndex = ApplicationIndex()
     application_keys: dict[str, tuple[str, ...]] = {}  # by service
     directories: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET  # the leases of their connectors
-
-
-class _OlderWanted(msgspec.Struct, frozen=True):
-    """Older nodes refuse an index with a sixth field, even if that is null."""
-
-    applications: Annotated[tuple[msgspec.Raw, ...], msgspec.Meta(max_length=5)] = ()
 
 
 _wanted: Final = msgspec.json.Decoder(Wanted)
@@ -135,13 +129,11 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
 
 
 def _wanted_in(needs: bytes, context: Context) -> Wanted:
-    """While the cluster may have older nodes, this also refuses an index that they can't decode."""
+    """While the cluster may have older nodes, this also refuses what they can't decode."""
     try:
         wanted = _wanted.decode(needs)
         if context.command_version < GUARDED_SINCE:
-            msgspec.json.decode(needs, type=_OlderWanted)
-            if any(Role.ALERTS in each.need.roles for each in wanted.applications.offers.values()):
-                raise Refused(Code.INVALID_ARGUMENT, "needs")
+            older_needs.check(needs)
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
     return wanted
