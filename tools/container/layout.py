@@ -154,12 +154,21 @@ def _remove_group_write(volume: Path) -> None:
 
     The volume's top keeps its mode, by which Kubernetes sees that it need not change the modes again.
     """
-    for parent, folders, files in os.walk(volume):
-        for path in (Path(parent, name) for name in (*folders, *files)):
-            with contextlib.suppress(OSError):  # it belongs to another user, or another node has just removed it
-                mode = path.lstat().st_mode
-                if mode & stat.S_IWGRP and not stat.S_ISLNK(mode):
-                    path.chmod(stat.S_IMODE(mode) & ~stat.S_IWGRP)
+    with contextlib.suppress(OSError):
+        for _, folders, files, parent in os.fwalk(volume.resolve()):
+            for name in (*folders, *files):
+                with contextlib.suppress(OSError):  # it is a link, belongs to another user, or has just been removed
+                    _clear_mode(parent, name, stat.S_IWGRP)
+
+
+def _clear_mode(parent: int, name: str, bits: int) -> None:
+    """Follow no link, since the volume's group can replace the name by one at any moment."""
+    file = os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=parent)
+    try:
+        if (mode := stat.S_IMODE(os.fstat(file).st_mode)) & bits:
+            os.fchmod(file, mode & ~bits)
+    finally:
+        os.close(file)
 
 
 def _make_private(directory: Path) -> None:
