@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from connectors.directory.cluster import known_users
 from connectors.directory.configuration import USER_NAMES, Configuration
 from connectors.directory.connection import Connection, read_from_any
+from connectors.directory.hidden_members import possible_ids
 from connectors.directory.options import ItemOptions
 from connectors.directory.plan import Change, KnownUser
 from connectors.directory.reading import LDAP_USERS, Reader, reader_of_items
@@ -97,5 +98,5 @@ async def _result(reader: Reader, item: ItemOptions, entry: Entry, named: str) -
     reader.possible.clear()
     for failure, step in steps.items():
         if all(each.name != entry.name for each in await reader.selected(step)):
-            return "hidden" if entry.id in reader.possible else failure
+            return "hidden" if entry.id in possible_ids(reader.possible) else failure
     return "selected" if item.enabled else "selected_disabled"

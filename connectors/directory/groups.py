@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
+from urllib.parse import unquote
 
 from connectors.directory.connection import Connection
 from connectors.errors import DirectoryRefused
@@ -16,9 +17,17 @@ BY_NAME = ("member", "uniqueMember")
 BY_UID = "memberUid"  # RFC 2307
 BY_NUMBER = "gidNumber"  # a user's primary group, which doesn't have to list the user
 BY_SEARCH = "memberURL"  # a dynamic group; the server may list the search results as members
-_BY_CLASS = {"groupofnames": "member", "groupofuniquenames": "uniqueMember", "posixgroup": BY_UID}
+_BY_CLASS = {
+    "groupofnames": "member",
+    "groupofuniquenames": "uniqueMember",
+    "posixgroup": BY_UID,
+    "groupofurls": BY_SEARCH,
+}
 NESTED_MAX = 10_000
 _UNIQUE = re.compile(r"#'[01]*'B$")  # what may follow a name in uniqueMember (RFC 4517, section 3.3.21)
+# An LDAP URL without a host or extensions (RFC 4516): its base, scope and filter.
+_SEARCH = re.compile(r"ldap:///([^?]*)(?:\?[^?]*(?:\?(base|one|sub|)(?:\?([^?]*))?)?)?", re.IGNORECASE | re.ASCII)
+_SCOPES = {"": Scope.BASE, "base": Scope.BASE, "one": Scope.ONE_LEVEL, "sub": Scope.SUBTREE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,10 +54,12 @@ async def all_groups(connection: Connection, base: str) -> frozenset[str]:
     return frozenset(canonical_name(each.name) for each in found)
 
 
-async def members_of(connection: Connection, existing: frozenset[str], groups: Iterable[str]) -> Members:
+async def members_of(
+    connection: Connection, existing: frozenset[str], groups: Iterable[str], *, run_searches: bool = False
+) -> Members:
     """The members of these groups and of all groups nested in them, which may contain each other.
 
-    `existing`: the names of all groups.
+    `existing`: the names of all groups. `run_searches`: find the members of dynamic groups, even if they are unlisted.
     """
     names: set[str] = set()
     uids: set[str] = set()
@@ -72,17 +83,36 @@ async def members_of(connection: Connection, existing: frozenset[str], groups: I
         uids.update(texts.get(BY_UID.lower(), ()))
         if canonical_name(name) in existing:  # an item may mistakenly name a user, who also has a gidNumber
             numbers.update(texts.get(BY_NUMBER.lower(), ()))
-        if not any(map(group.value, (*BY_NAME, BY_UID))):
+        members = [_UNIQUE.sub("", each) for attribute in BY_NAME for each in texts.get(attribute.lower(), ())]
+        lists_members = any(map(group.value, (*BY_NAME, BY_UID)))
+        if run_searches and group.value(BY_SEARCH):
+            results = [await _found_by(connection, url) for url in texts.get(BY_SEARCH.lower(), ())]
+            members += [each for found in results for each in found or ()]
+            if None in results and not lists_members:
+                hidden.append(name)
+        elif not lists_members:
             if group.value(BY_SEARCH):
                 unlisted.append(name)
             elif not await _is_empty(connection, group):
                 hidden.append(name)
-        for member in (_UNIQUE.sub("", each) for attribute in BY_NAME for each in texts.get(attribute.lower(), ())):
+        for member in members:
             form = canonical_name(member)
             names.add(form)
             if form in existing:
                 waiting.append(member)
     return Members(frozenset(names), frozenset(uids), tuple(unlisted), frozenset(numbers), tuple(hidden))
+
+
+async def _found_by(connection: Connection, url: str) -> list[str] | None:
+    """The names of the entries that a dynamic group's search finds; None if this server can't run it."""
+    if not (parts := _SEARCH.fullmatch(url)):
+        return None
+    base, scope, condition = map(unquote, parts.groups(""))
+    try:
+        found = await connection.search(base, _SCOPES[scope.lower()], condition or "(objectClass=*)", ["objectClass"])
+    except DirectoryRefused:
+        return None
+    return [each.name for each in found]
 
 
 async def _is_empty(connection: Connection, group: LdapEntry) -> bool:

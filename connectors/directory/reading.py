@@ -60,13 +60,13 @@ class GroupMembers:
 class Reader(Protocol):
     """Reads one kind of directory over one connection.
 
-    `problems` has what was found wrong apart from individual entries. `possible` has the ids of the entries that an
-    item may select through a group whose members are hidden.
+    `problems` has what was found wrong apart from individual entries. `possible` has the entries that each item may
+    select through a group whose members are hidden.
     """
 
     options: Options
     problems: list[Problem]
-    possible: set[str]
+    possible: dict[ItemOptions, list[Entry]]
 
     async def top(self) -> str:
         """The base of all that the account can search."""
@@ -180,7 +180,7 @@ class _Items:
         self.options = options
         self._attributes = asked_attributes(options)
         self.problems: list[Problem] = []
-        self.possible: set[str] = set()
+        self.possible: dict[ItemOptions, list[Entry]] = {}
         self._all_groups = sorted({group for item in options.items for group in item.groups})
 
     async def base(self) -> str:
@@ -217,9 +217,6 @@ class _Items:
 
     def _note(self, problems: Iterable[Problem]) -> None:
         self.problems = [*dict.fromkeys((*self.problems, *problems))]
-
-    def _note_possible(self, entries: Iterable[Entry]) -> None:
-        self.possible |= {each.id for each in entries if each.enabled is not False}
 
     async def _search(self, item: ItemOptions, base: str, filter_text: str) -> Sequence[LdapEntry]:
         return await self._connection.search(base, SCOPES[item.scope], filter_text, self._attributes)
@@ -309,7 +306,7 @@ class ActiveDirectory(_Items):
         found = GroupMembers(await self._users(item, newer), (await self._missed_in(item.groups)).problems)
         self._note(found.problems)
         if found.has_hidden:
-            self._note_possible(await self._users(replace(item, groups=()), newer))
+            self.possible[item] = await self._users(replace(item, groups=()), newer)
         return found.entries
 
     async def _users(self, item: ItemOptions, newer: str) -> list[Entry]:
@@ -374,7 +371,7 @@ class Ldap(_Items):
             users = f"(|{LDAP_USERS}{''.join(item.filter for item in self.options.items)})"
             found = [await self._search(ItemOptions(group), base, users) for base in await self._bases()]
             self._everyone = [entry for entries in found for entry in entries]
-        members = await members_of(self._connection, await self._groups(), [group])
+        members = await members_of(self._connection, await self._groups(), [group], run_searches=True)
         return GroupMembers(_ldap_entries(filter(members.has, self._everyone)), _problems_of(members))
 
     async def top(self) -> str:
@@ -394,7 +391,7 @@ class Ldap(_Items):
             members = await members_of(self._connection, await self._groups(), item.groups)
             self._note(_problems_of(members))
             if members.hidden:
-                self._note_possible(_ldap_entries(found))
+                self.possible[item] = _ldap_entries(found)
             found = [each for each in found if members.has(each)]
             if not newer and not item.filter:
                 await self._note_others(item, base, members)

@@ -25,7 +25,6 @@ PROBLEMS_MAX: Final = 20  # that are reported in full, so that the report fits i
 INCOMPLETE: Final = {
     Trouble.HIDDEN_MEMBERS: "the directory hides members; let the account read all members and nested groups",
     Trouble.OTHER_DOMAIN: "its members from other domains don't count; name one group from each domain",
-    Trouble.NO_MEMBERS: "the server lists no members of a dynamic group in it; name a group that lists its members",
 }
 
 Found = GroupMembers | str | None

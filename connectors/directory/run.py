@@ -15,6 +15,7 @@ from connectors.directory.attributes import check_losses, missing_attributes
 from connectors.directory.cluster import apply, known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
+from connectors.directory.hidden_members import certain_users, possible_ids
 from connectors.directory.plan import Action, Change, plan, replaced_users, still_enabled
 from connectors.directory.reading import (
     Reader,
@@ -26,7 +27,7 @@ from connectors.directory.reading import (
 )
 from connectors.directory.rule_groups import follow_groups
 from connectors.directory.run_state import ERROR_MAX, Memory, is_full, options_digest, packed, some_of, unpacked
-from connectors.directory.users import Problem, Trouble, desired_users, with_further_groups
+from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.lease import under_lease
 from watchword.client import Client
@@ -90,15 +91,13 @@ async def compare(
     if examined is None:
         check_ids(found)
     known = await known_users(client, options.lease)
-    names = {each.id: each.user_id for each in known}
     attributes = options.attributes
     if (await client.get_status()).command_version < FIELDS["display_name"].since:  # during an upgrade
         attributes = msgspec.structs.replace(attributes, display_name=())
     # This runs in a thread, so that the lease can be renewed meanwhile.
-    desired = await asyncio.to_thread(desired_users, found, attributes, names)
-    undecided = reader.possible - desired.people.keys()  # these users stay as they are
+    desired = await asyncio.to_thread(certain_users, found, reader.possible, attributes, known)
+    undecided = possible_ids(reader.possible) - desired.people.keys()  # these users stay as they are
     known = [each for each in known if each.user_id not in desired.unidentified and each.id not in undecided]
-    desired = with_further_groups(desired, found)
     if examined is None and not desired.people and not undecided and any(not each.left_ms for each in known):
         raise DirectoryRefused(
             "the items select no users in the directory, so nothing is changed",

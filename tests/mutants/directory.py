@@ -3,7 +3,16 @@
 from cluster.state.rules import memberships
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site import directories
-from connectors.directory import active_directory, domain_groups, groups, plan, reading, rule_groups, run, run_state
+from connectors.directory import (
+    active_directory,
+    domain_groups,
+    groups,
+    hidden_members,
+    plan,
+    rule_groups,
+    run,
+    run_state,
+)
 from connectors.mail import configuration
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -30,11 +39,16 @@ MUTANTS = (
     *_of(UNKNOWN, f"{HIDDEN}hidden_and_foreign_members_are_reported",
          ("hidden-foreign", domain_groups.missed_members, "group not in only_own", "False", "were not reported"),
          ("hidden-nested", domain_groups.missed_members, "sorted(hidden)", "()", "exactly the disabled"),
-         ("hidden-keeps-disabled", reading._Items._note_possible, "is not False", "or True", "exactly the disabled")),
+         ("hidden-keeps-disabled", hidden_members.possible_ids, "is not False", "or True", "exactly the disabled")),
     *_of(UNKNOWN, f"{HIDDEN}an_ldap_group_with_hidden_members_is_not_empty",
          ("hidden-ldap", groups._is_empty, "not absent", "True", "lost its members"),
          ("hidden-leaves", run.compare, "each.id not in undecided", "True", "hidden member has left"),
          ("hidden-known", rule_groups._report, "last.known and not is_new", "True", "unread group is known")),
+    *_of(UNKNOWN, f"{HIDDEN}rules_find_the_members_of_a_dynamic_group_that_lists_none",
+         ("dynamic-members", groups._found_by, "for each in found", "for each in ()", "member was missed")),
+    *_of(UNKNOWN, f"{HIDDEN}hidden_members_do_not_get_the_values_of_the_next_item",
+         ("hidden-next-item", hidden_members.certain_users, "possible.items()", "()", "next item decided"),
+         ("hidden-arrives", hidden_members._common, "else None", "else True", "next item decided")),
     *_of("a new user has groups at once", f"{HIDDEN}the_next_holder_of_a_name_has_groups_after_one_run",
          ("next-holder-groups", run.Run._apply, "if added or", "if", "has no groups")),
     *_of(UNKNOWN, f"{HIDDEN}a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member",

@@ -10,7 +10,11 @@ from cluster.services.problems.services import of_state
 from cluster.state.rules.sourced_groups import SourcedGroup
 from connectors.directory.active_directory import entry_of
 from connectors.directory.configuration import load_configuration
+from connectors.directory.hidden_members import certain_users
+from connectors.directory.options import AttributeOptions, ItemOptions
+from connectors.directory.plan import KnownUser, plan
 from connectors.directory.run import synchronise
+from connectors.directory.users import Entry, UserDetails
 from connectors.errors import DirectoryRefused
 from connectors.ldap_entries import LdapEntry
 from frontends.password.access import LdapAccess
@@ -139,6 +143,75 @@ async def test_an_ldap_group_with_hidden_members_is_not_empty(tmp_path):
             assert [each.known for each in reported if each.name == staff] == [False], "an unread group is known"
 
 
+async def test_hidden_members_do_not_get_the_values_of_the_next_item(tmp_path):
+    staff = f"cn=staff,{GROUPS}"
+    entries = [
+        *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
+        *map(examples.entry, ("anna", "berta")),
+        ldif(staff, "groupOfNames", member=f"uid=anna,{PEOPLE}"),
+        ldif(f"cn=unix,{GROUPS}", "posixGroup", gidNumber="100"),
+    ]
+    with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
+        async with organization(tmp_path) as org:
+            text = examples.ldap(slapd) + f'enabled = false\n[[items]]\nname = "all"\nbase = "{PEOPLE}"'
+            connector = Connector(org, tmp_path, openldap.READER_PASSWORD, text)
+            await connector.sync()
+            assert await connector.enabled() == {"berta"}
+
+            slapd.change(examples.entry("carl"))
+            slapd.change(modification(staff, "description", "hidden"))
+            assert done(await connector.sync()) == {}, "the next item decided"
+
+            slapd.change(modification(staff, "description"))
+            await connector.sync()
+            assert await connector.enabled() == {"berta", "carl"}
+
+
+def test_only_the_group_of_a_hidden_item_keeps_its_last_members():
+    hidden, visible = ItemOptions("hidden", group="contractors"), ItemOptions("visible", group="suspended")
+    entries = [Entry(name, {"uid": (name,)}) for name in ("anna", "berta", "new")]
+    known = [
+        KnownUser("anna", "anna", UserDetails(group="contractors", further_groups="admins")),
+        KnownUser("berta", "berta", UserDetails(group="admins")),
+    ]
+    found = certain_users(
+        [(hidden, []), (visible, entries)], {hidden: entries}, AttributeOptions(user_name=("uid",)), known
+    )
+    assert {key: (each.person.group, each.person.further_groups) for key, each in found.people.items()} == {
+        "anna": ("suspended", "contractors"),
+        "berta": ("suspended", ""),
+        "new": ("suspended", ""),
+    }
+    assert [each.user_id for each in plan(found.people, known, now_ms=1, remove_after_ms=1)] == ["anna", "berta"]
+
+
+async def test_rules_find_the_members_of_a_dynamic_group_that_lists_none(tmp_path):
+    dynamic = f"cn=dynamic,{GROUPS}"
+    entries = [
+        *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
+        *map(examples.entry, ("anna", "berta", "carl")),
+        ldif(f"cn=staff,{GROUPS}", "groupOfNames", member=[f"uid=anna,{PEOPLE}", dynamic]),
+        ldif(f"cn=unix,{GROUPS}", "posixGroup", gidNumber="100"),
+        ldif(dynamic, "groupOfURLs", memberURL=f"ldap:///{PEOPLE}??sub?(uid=%62erta)"),
+    ]
+    with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
+        async with organization(tmp_path) as org:
+            connector = Connector(org, tmp_path, openldap.READER_PASSWORD, examples.ldap(slapd))
+            await org.apply(rule('groups = ["staff"]'))
+            await connector.sync()
+            assert await connector.members() == {"anna", "berta"}, "a dynamic member was missed"
+
+            slapd.change(modification(dynamic, "memberURL", f"ldap://other.example/{PEOPLE}"))
+            await connector.sync()
+            assert await connector.members() == {"anna", "berta"}, "a group lost its members"
+            (reported,) = (await org.role("connector").get_wanted_groups("directory")).reported
+            assert "hides members" in reported.problem
+
+            slapd.change(modification(dynamic, "memberURL", f"ldap:///uid=carl,{PEOPLE}"))
+            await connector.sync()
+            assert await connector.members() == {"anna", "carl"}
+
+
 async def test_the_next_holder_of_a_name_has_groups_after_one_run(tmp_path):
     entries = [
         *(ldif(each, "organizationalUnit") for each in (PEOPLE, GROUPS)),
@@ -169,7 +242,7 @@ async def test_a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member(tm
     ]
     with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
         async with organization(tmp_path) as org:
-            text = examples.ldap(slapd) + '[[items]]\nname = "all"\nfilter = "(uid=*)"'
+            text = examples.ldap(slapd) + '[[items]]\nname = "all"\nfilter = "(uid=*)"\npin_mode = true'
             connector = Connector(org, tmp_path, openldap.READER_PASSWORD, text)
             skip = rule('groups = ["staff"]', 'applications = ["vpn"]', 'action = "skip"', name="Two")
             await org.apply(rule('groups = ["staff"]', 'applications = ["wiki"]', 'action = "deny"') + skip)
