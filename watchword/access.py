@@ -39,6 +39,7 @@ class Requirement:
     - `token_id`, `group`, `further_groups`: after "ACCEPT", as in `Verification`.
     - `user_id`: the name to use for the rest of the sign-in, if `directory_id` belongs to a user with another name.
     - `ambiguous`: with `only_by_rule`, the name must not be admitted as unknown or unenrolled.
+    - `disputed`: `directory_id` is not the account of the user with this name, so don't call `exempt`.
     - `disabled`, `blocked`: after a checked password, why every second factor will be rejected.
     - `others`: after a checked password, the methods besides codes that work now, as in `Challenge`; None if unknown.
     """
@@ -55,6 +56,7 @@ class Requirement:
     last_method: str = ""
     user_id: str = ""
     ambiguous: bool = False
+    disputed: bool = False
     disabled: bool = False
     blocked: bool = False
     others: tuple[str, ...] | None = field(default=None, compare=False)

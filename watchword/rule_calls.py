@@ -186,6 +186,7 @@ def requirement_of(message: challenges.Requirement) -> Requirement:
         last_method=name_of(authentication.Proof, message.last_method, "PROOF_"),
         user_id=message.user_id,
         ambiguous=message.ambiguous,
+        disputed=message.disputed,
         disabled=message.disabled,
         blocked=message.blocked,
         others=method_names(message.others.methods) if message.HasField("others") else None,

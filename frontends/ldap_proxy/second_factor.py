@@ -87,7 +87,10 @@ class SecondFactor:
             return Outcome(True, "remembered")
         sign_in = await self._sign_in_of(attempt)
         if attempt.passcode is None:
-            outcome = await self._without_code(attempt, step.methods, sign_in)
+            if not required.disputed and await self._has_bypass(attempt, sign_in):
+                outcome = Outcome(True, "bypass")
+            else:
+                outcome = await self._without_code(attempt, step.methods, sign_in)
         else:
             verify = steps.Verify(attempt.passcode, change_pin=False)
             request_id = self._derived(sign_in, "code").hex()
@@ -102,11 +105,12 @@ class SecondFactor:
         """Whether the account is no user's. Raises WatchwordError if the cluster gives no decision."""
         return await self._cluster.is_service_account(account.name, account.others, account.directory_id)
 
+    async def _has_bypass(self, attempt: Attempt, sign_in: str) -> bool:
+        user, request_id = attempt.account.name, self._derived(sign_in, "bypass").hex()
+        return (await self._cluster.exempt(user, bypass=True, request_id=request_id, **attempt.origin)).accepted
+
     async def _without_code(self, attempt: Attempt, methods: frozenset[str], sign_in: str) -> Outcome:
         user = attempt.account.name
-        request_id = self._derived(sign_in, "bypass").hex()
-        if (await self._cluster.exempt(user, bypass=True, request_id=request_id, **attempt.origin)).accepted:
-            return Outcome(True, "bypass")
         methods &= {attempt.method} if attempt.method else BY_PHONE
         if not methods:
             return Outcome(False, "method_not_possible" if attempt.method else "no_code")

@@ -66,9 +66,9 @@ class SecondFactor:
         self._log = log
         self.held = 0
 
-    async def ask(self, attempt: Attempt, progress: Progress) -> Answer:
+    async def ask(self, attempt: Attempt, progress: Progress, *, may_exempt: bool) -> Answer:
         """Start after a correct password. In hold mode, the caller continues with `hold`."""
-        if (exempted := await self._exempted(attempt, progress)) is not None:
+        if may_exempt and (exempted := await self._exempted(attempt, progress)) is not None:
             return exempted
         if attempt.method:
             return await self._begin_chosen(attempt, progress)

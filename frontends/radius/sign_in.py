@@ -275,9 +275,11 @@ class SignIn:
         if attempt.code is not None:
             typed = replace(attempt, typed=attempt.code)
             return await self._second_factor.verify(typed, progress, has_time=has_time)
+        # Exemptions go by the name. Without an assessment, it is unknown whether that has passed to another account.
+        may_exempt = not (account.directory_id if required is None else required.disputed)
         try:
             return await self._second_factor.ask(
-                replace(attempt, others=required.others if required else None), progress
+                replace(attempt, others=required.others if required else None), progress, may_exempt=may_exempt
             )
         except NoDecision as why:
             if not (has_time and await fails_open(self._cluster, options, why)):

@@ -5,6 +5,7 @@ from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
+import pytest
 import tomli_w
 
 from connectors.ldap import Scope, connected
@@ -21,6 +22,7 @@ from tests.rules.test_enforcement import rule
 from tests.rules.test_front_ends import table
 from tests.state.fixtures import reloaded
 from watchword.v1.people_pb2 import PRESENCE_REMOVED, PersonChange
+from watchword.v1.settings_pb2 import Settings
 
 NAMED = (
     '# users = ["anna"]\n'
@@ -161,3 +163,24 @@ async def test_gateways_recognize_a_user_who_was_just_renamed_in_the_directory(
         server = SimpleNamespace(tls=slapd.url, ca_file=slapd.ca_file)
         async with proxy.running(tmp_path, server, org.frontend, time.time, ldap=account) as running:
             assert await running.bind(f"uid=anna.new,{base}", f"{password},{org.code('anna')}") == 0
+
+
+@pytest.mark.parametrize("by_name", [False, True])
+async def test_the_next_holder_of_a_name_gets_no_exemption_of_the_former(org: Organization, tmp_path: Path, by_name):
+    name, password = f"uid=olga,{openldap.BASE}", freeradius.PASSWORD
+    assert await (await Connector.of(org)).put("olga", "former-account") == ""
+    await org.add("olga")
+    await org.manage(radius=["vpn"])
+    await org.operator.set_settings(Settings(passwords_by_name=by_name))
+    written(tmp_path / "reader", openldap.READER_PASSWORD)
+    account = {"bind_name": openldap.READER, "password": "file:reader", "base": openldap.BASE, "name_attribute": "uid"}
+    with closing(openldap.Slapd(tmp_path, ldif(name, "inetOrgPerson", cn="o", sn="o", userPassword=password))) as slapd:
+        ldap = {"servers": [slapd.url], "ca_file": str(slapd.ca_file), "timeout_s": 30, **account}
+        options = client('password = "ldap"', 'exempt_networks = ["192.0.2.0/24"]', "timeout_s = 30")
+        async with radius(await org.service("radius"), tmp_path, options + tomli_w.dumps({"ldap": ldap})) as port:
+            assert (await asked(port, "olga", password, "192.0.2.7")).code == (ACCEPT if by_name else CHALLENGE)
+
+        await org.operator.issue_bypass("olga", "lost phone", without_code=True)
+        server = SimpleNamespace(tls=slapd.url, ca_file=slapd.ca_file)
+        async with proxy.running(tmp_path, server, org.frontend, time.time, ldap=account) as running:
+            assert (await running.bind(name, password) == 0) == by_name

@@ -651,7 +651,8 @@ class Settings(Record, frozen=True):
         Group.SECURITY,
         said("The portal and the console accept the password of any account with the user’s name"),
         meaning="Whether the portal and the console accept the password of another account than the one from which the"
-        " user is synchronized, if it has the same name. This is needed if one directory supplies the users and"
+        " user is synchronized, if it has the same name. That account also gets the user's exempt networks, remembered"
+        " call and bypass at RADIUS and the LDAP proxy. This is needed if one directory supplies the users and"
         " another checks their passwords. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
         since=8,
         initial=0,
