@@ -25,6 +25,7 @@ from cluster.state.core import digest
 from cluster.state.core.commands import VERSION
 from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, Table
+from cluster.state.first_factor.records import TRIES
 from cluster.state.mail.records import LOCKOUT_NOTICES
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.records import (
@@ -198,8 +199,8 @@ class _Work:
             REQUESTS: self._request,
             CLIENTS: self._request_client,
         }
-        if self._earlier:  # these would silence warnings until the clock has caught up
-            self._tables |= {ACKNOWLEDGMENTS.name: _gone, LOCKOUT_NOTICES.name: _gone}
+        if self._earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
+            self._tables |= {ACKNOWLEDGMENTS.name: _gone, LOCKOUT_NOTICES.name: _gone, TRIES.name: _gone}
 
     def records(self) -> Iterator[Record]:
         for table, key, packed in self._state.records():

@@ -9,6 +9,7 @@ from uuid import NAMESPACE_X500, uuid5
 
 import pytest
 
+from cluster.state.restored_state import Options, Successor, reincarnate
 from connectors.ldap import Session
 from frontends.password.access import LdapAccess
 from frontends.password.directories import Directories
@@ -16,9 +17,11 @@ from frontends.password.options import LdapOptions
 from frontends.portal.password import Passwords
 from frontends.web import sign_in_flow as pages
 from tests.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
+from tests.node.test_codes_used_later import MEMBER
 from tests.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, UMLAUTS, OpenLdap
 from tests.rules.directory import Connector
-from tests.rules.test_enforcement import rule
+from tests.rules.test_enforcement import WIKI, rule
+from watchword.browser_calls import SignIn
 from watchword.client import Client
 from watchword.errors import Unavailable
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
@@ -104,6 +107,29 @@ async def test_a_passkey_earns_a_try_for_its_own_user(org, wiki):
     assert says(await wiki.send(page, user="asmith", password=UMLAUTS), pages.WRONG)
     await org.operator.disable_user("alice")
     assert (await wiki.send(page, password=PASSWORD)).status_code == 410, LET_IN
+
+
+async def test_a_repeated_passkey_keeps_the_time_of_its_proof(org, wiki):
+    signed = await wiki.signed(await passkey_of(org, "alice"))
+    first = await org.frontend.identify_by_passkey(SignIn("", WIKI, "Wiki"), signed, request_id="repeated")
+    org.node.now_ms += 5_000
+    await org.add("later")
+    again = await org.frontend.identify_by_passkey(SignIn("", WIKI, "Wiki"), signed, request_id="repeated")
+    assert first.accepted
+    assert again == first, "the proof would outlive a revocation"
+
+
+async def test_a_restore_with_an_earlier_clock_forgets_tries_from_the_future(org, wiki):
+    await org.add("alice")
+    true_ms = org.node.now_ms
+    org.node.now_ms += 30 * 86_400_000
+    for _ in range(4):
+        await wiki.password("alice", "guess")
+    assert not is_prompt(await wiki.password("alice", PASSWORD))
+    successor = Successor(2, "02" * 16, "ab" * 16, MEMBER, true_ms)
+    org.node.state, _ = reincarnate(org.node.state, successor, Options(accept_earlier_clock=True))
+    org.node.now_ms = true_ms + 3_600_000
+    assert is_prompt(await wiki.password("alice", PASSWORD)), "the user is kept out"
 
 
 async def test_only_the_password_of_the_bound_account_counts(org, connector, wiki, binds):

@@ -64,11 +64,11 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
 def identified(state: State, result: Result) -> messages.IdentifyByPasskeyResponse:
     if (found := IdentifyByPasskey.ANSWER.of(result)) is None:
         return messages.IdentifyByPasskeyResponse()
-    worth, user_id = found
+    proved_ms, (worth, user_id) = found
     return messages.IdentifyByPasskeyResponse(
         user_id=user_id,
         directory_id=bound_account(state, user_id),
         accepted=worth >= PasskeyWorth.SECOND_FACTOR,
         sufficient=worth is PasskeyWorth.BOTH_FACTORS,
-        proved_ms=state.position.stamp_ms,
+        proved_ms=proved_ms,
     )

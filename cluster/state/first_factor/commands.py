@@ -46,7 +46,8 @@ class IdentifyByPasskey(Command, frozen=True):
     KIND = 662
     SINCE = 8
     ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
-    ANSWER = answers.optional(answers.pair(answers.numbered(PasskeyWorth), answers.TEXT))  # with its user
+    # The time of the proof, which a repeated request must not renew; the passkey's worth; and its user.
+    ANSWER = answers.optional(answers.pair(answers.NUMBER, answers.pair(answers.numbered(PasskeyWorth), answers.TEXT)))
     COST = 3
     token_id: str
     challenge: bytes

@@ -52,7 +52,7 @@ def identify_by_passkey(transaction: Transaction, command: IdentifyByPasskey, co
         facts = msgspec.msgpack.decode(context.generated, type=PasskeyFacts)
         if passkeys.decide(transaction, token, token.user_id, command.challenge, facts, context) is Reason.ACCEPTED:
             found = PasskeyWorth.PASSWORD_TRY, token.user_id
-    return replace(result, value=command.ANSWER.encode(found))
+    return replace(result, value=command.ANSWER.encode((context.now_ms, found) if found else None))
 
 
 def stands(reads: Reads, user_id: str, permanent_id: str, directory_id: str, *, by_pin: bool) -> bool:
