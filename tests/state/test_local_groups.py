@@ -56,6 +56,7 @@ def test_a_failover_lists_a_removal_that_it_has_lost(monkeypatch):
     company.ok(SetMembership("inside", "VPN", False))
     monkeypatch.setattr("tools.failover.revocations.parted_ms", lambda *_: new.position.stamp_ms)
     assert [each.kind for each in revocations(company.state, new, new.position.stamp_ms)] == ["group_left"]
+    assert [each.kind for each in revocations(new, company.state, new.position.stamp_ms)] == ["group_joined"]
 
 
 def test_wrong_names_and_too_many_groups_are_refused():

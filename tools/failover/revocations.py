@@ -92,10 +92,12 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
-    """Memberships have no date, so an operator must decide whether one was removed there or added here."""
+    """Memberships have no date, so an operator must decide which side has changed one."""
     there, here = ((each.read(USER_DETAILS, key) or NOBODY).added_groups for each in (sides.old, sides.new))
+    name = key.decode()
+    if only_there := "; ".join(sorted(set(there) - set(here))):  # a group can also deny or protect its members
+        yield Revocation("group_joined", name, f"{name} is in {only_there} only on the old side")
     if only_here := "; ".join(sorted(set(here) - set(there))):
-        name = key.decode()
         yield Revocation("group_left", name, f"{name} is in {only_here}, but not on the old side")
 
 
