@@ -80,6 +80,14 @@ async def test_revert_undoes_any_number_of_changes_in_the_console(org, console):
     assert list(violations(reloaded(org.node.state))) == []
 
 
+async def test_revert_works_even_if_the_restored_rules_shut_out_the_operators(org, console):
+    await org.apply('[[rules]]\nname = "Former"\napplications = ["console"]\ngroups = ["former"]\naction = "deny"\n')
+    await console.replace_rules(PLANTED, 1)
+    await org.operator.set_membership("olga", "former", member=True)
+    assert await org.command("site", "revert", "1") == 0
+    assert [each.name for each in org.node.state.access_rules.rules] == ["Former"]
+
+
 async def test_restored_rules_grant_nothing_to_the_next_holder_of_a_name(org, console):
     await org.add("ben", token=False)
     await org.apply(FOR_BEN)

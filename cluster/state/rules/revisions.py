@@ -126,15 +126,20 @@ def awaited_groups(reads: Reads, index: RuleIndex, now_ms: int) -> list[str]:
 
 
 @handles(ReplaceRules)
-def replace_rules(transaction: Transaction, command: ReplaceRules, context: Context) -> Result:
-    """Returns the new revision. FAILED_PRECONDITION: `rules_changed`, `rules_shut_out`."""
+def replace_rules(
+    transaction: Transaction, command: ReplaceRules, context: Context, *, reverts: bool = False
+) -> Result:
+    """Returns the new revision. FAILED_PRECONDITION: `rules_changed`, `rules_shut_out`.
+
+    A certificate that `reverts` may shut the operators out, or a console session could prevent it by changing them.
+    """
     if command.replaces != latest(transaction).revision:
         raise Refused(Code.FAILED_PRECONDITION, "rules_changed")
     contents.content_of(transaction, command.file)
     stored = RuleList(command.replaces + 1, command.file, command.rules, context.now_ms, context.client_short)
     index = index_of(transaction, stored)
     waits = not command.at_once and bool(awaited_groups(transaction, index, context.now_ms))
-    if not waits and shuts_out_operators(transaction, index, context.now_ms):
+    if not waits and not reverts and shuts_out_operators(transaction, index, context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
     events = [context.change("rules_waiting" if waits else "rules_changed", str(stored.revision))]
     if context.command_version >= EXTENDED_SINCE:

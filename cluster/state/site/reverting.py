@@ -18,7 +18,7 @@ from cluster.state.site.records import KEPT_SECRETS, SECRETS
 
 @handles(RevertSite)
 def revert_site(transaction: Transaction, command: RevertSite, context: Context) -> Result:
-    """Returns the new revision. It has the refusals of ActivateSite and ReplaceRules."""
+    """Returns the new revision. It has the refusals of ActivateSite."""
     _, revision = kept.revision_of(transaction)
     if revision is None or contents.content_of(transaction, revision.parts) != contents.content_of(
         transaction, command.file
@@ -46,4 +46,5 @@ def _restore_rules(transaction: Transaction, context: Context) -> tuple[Event, .
     latest = rule_revisions.latest(transaction).revision
     named_users.carry_over(transaction, stored.revision, latest + 1)
     rules = stored.rules or contents.store(transaction, msgspec.msgpack.encode(()))  # there was no list yet
-    return rule_revisions.replace_rules(transaction, ReplaceRules(latest, stored.file, rules), context).events
+    command = ReplaceRules(latest, stored.file, rules)
+    return rule_revisions.replace_rules(transaction, command, context, reverts=True).events
