@@ -19,7 +19,7 @@ from watchword.grpc_errors import is_nodes_own, local_error, rpc_error_of
 from watchword.incarnation import Metadata
 from watchword.v1.calls_pb2 import CallBatch, CallResult, CallResults, StreamedCall
 from watchword.v1.calls_pb2_grpc import CallsStub
-from watchword.verify_stream import BATCH_BYTES_MAX
+from watchword.verify_stream import BATCH_BYTES_MAX, END_S_MAX
 
 # The beginnings of the paths that a stream carries. Other methods may have large responses, which would delay sign-ins.
 CARRIED: Final = tuple(
@@ -82,9 +82,12 @@ class SharingChannel:
 
     async def close(self) -> None:
         """Close the channel, which cancels the calls in progress."""
-        if readers := [each.reader for each in self._streams if each.reader.cancel()]:
-            await asyncio.wait(readers)
-        await self._channel.close()
+        try:
+            await asyncio.gather(*(each.finish() for each in self._streams))
+        finally:
+            if readers := [each.reader for each in self._streams if each.reader.cancel()]:
+                await asyncio.wait(readers)
+            await self._channel.close()
 
     def _stream(self, now: float) -> "_Stream | None":
         if self._streams and now < self._streams[-1].refused_until:
@@ -137,6 +140,15 @@ class _Stream:
                 self._changed.set()
             if self.is_retired:
                 self._retire()
+
+    async def finish(self) -> None:
+        """Let the node end an idle stream.
+
+        gRPC reports the end of a canceled stream later, with a traceback if its event loop is closed by then.
+        """
+        if self._writer is not None and not self._waiting:
+            self._retire()
+            await asyncio.wait({self.reader}, timeout=END_S_MAX)
 
     def _expire(self, pending: _Pending, messages_before: int) -> None:
         _settle(pending, local_error(grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded"))

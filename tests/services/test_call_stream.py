@@ -1,6 +1,8 @@
 """Calls.Stream between the client library and a real server: its calls behave as single calls do."""
 
 import asyncio
+import subprocess
+import sys
 from collections import Counter
 from contextlib import AsyncExitStack
 from dataclasses import replace
@@ -253,3 +255,26 @@ async def test_an_invalid_message_ends_the_stream(node, numbers, field):
     with pytest.raises(grpc.aio.AioRpcError) as raised:
         await results_of(node, [StreamedCall(number=number, method=VERIFY) for number in numbers])
     assert field_of(raised.value) == field
+
+
+SEVERAL_LOOPS = """
+import asyncio, sys
+from pathlib import Path
+from watchword.client import Client
+from watchword.profile import load_profile
+
+async def sign_in():
+    async with Client(load_profile(Path(sys.argv[1])), timeout_s=30) as client:
+        await client.verify("anna", "123456")
+
+for _ in range(20):
+    asyncio.run(sign_in())
+"""
+
+
+async def test_a_program_can_run_each_sign_in_on_a_new_event_loop(node, authority, tmp_path):
+    profile = write_profile(tmp_path, authority, [node.server.address], authority.leaf(client_uri("frontend")))
+    command = [sys.executable, "-c", SEVERAL_LOOPS, profile]
+    done = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=True)
+    assert (len(node.seen), node.singles) == (20, 0)
+    assert "Traceback" not in done.stderr
