@@ -1,8 +1,10 @@
-"""Logs with the digests that a release gave them. Every later program must give the same.
+r"""Logs with the digests that a release gave them. Every later program must give the same.
 
 This is also a plugin for pytest that records them. Run it once for each release, from the commit that is released:
 
-    python -m pytest -p tests.state.released_logs tests/state tests/services tests/rules tests/locations tests/authority
+    python -m pytest -p tests.state.released_logs --deselect tests/state/test_released_logs.py \
+        tests/{state,services,rules,locations,authority,first_factor} tests/saml/test_keys.py \
+        tests/site/test_authors.py tests/console/test_{administration,checklist}.py
 
 Of the logs that the tests apply, it keeps one for each outcome of each kind of command, also by the kind of the command
 before it. The logs of 0.2.0 named `weak/…` were recorded with that release, too, and do what version 7 refuses.
