@@ -288,7 +288,7 @@ async def test_a_call_follows_the_right_password_and_ends_with_its_bind(proxy, s
         impatient.close()
         ending = asyncio.create_task(until(lambda: "phone_too_late" in proxy.reasons()))
         await asyncio.wait([ending], timeout=20)
-        assert ending.done(), "the call outlasted its bind"
+        assert "phone_too_late" in proxy.reasons(), "the call outlasted its bind"
         binding = asyncio.create_task(proxy.bind(ALICE, PASSWORD))
         report = await asyncio.wait_for(calls.get(), WAIT_S)
         assert not binding.done()

@@ -70,7 +70,7 @@ HISTORIES = (
     HistoryMutant(
         without.count_a_vote_twice,
         "hazard 15",
-        "lead in term|two leaders|disks|applied another|which is committed",
+        "lead in term|two leaders|disks|applied another|which is committed|differs at committed",
         Simulation(nodes=5, emphasis={"duplication": 0.4, "partition": 1.5, "crash_leader": 1.0}, first=5),
     ),
     HistoryMutant(
@@ -94,7 +94,10 @@ HISTORIES = (
     ),
     HistoryMutant(restoring.leave_the_counters_where_they_were, "restore: counters jump", "spent", restored(first=2)),
     HistoryMutant(
-        restoring.leave_recovery_codes_and_bypasses_open, "restore: codes closed", "spent", restored(first=9)
+        restoring.leave_recovery_codes_and_bypasses_open,
+        "restore: codes closed",
+        "spent",
+        Simulation(severity=0.2, source="copy", first=29, seeds_max=60),
     ),
     HistoryMutant(restoring.give_epochs_anew, "restore: epochs go on", "was used before", restored()),
     HistoryMutant(
