@@ -9,8 +9,10 @@ import socket
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import cache
+from itertools import cycle, islice
 from pathlib import Path
 from random import SystemRandom
 
@@ -31,15 +33,20 @@ SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
 SECRET_BYTES = b"12345678901234567890"
 
 
+@cache
+def _first_ports(_process: int) -> Iterator[int]:
+    """Each comes once before any repeats, since a test may choose further ports before it listens on its first ones."""
+    copy, copies = int(os.environ.get(COPY, "0")), int(os.environ.get(COPIES, "1"))
+    ports = range(10_000 + 21 * copy, 32_000, 21 * copies)
+    return cycle(SystemRandom().sample(ports, len(ports)))
+
+
 def free_ports() -> int:
     """The first of 21 free ports, below those that the kernel gives to clients.
 
     A cluster listens only a second later. So each process of `tests.side_by_side` chooses from ports of its own.
     """
-    copy, copies = int(os.environ.get(COPY, "0")), int(os.environ.get(COPIES, "1"))
-    random = SystemRandom()
-    for _ in range(200):
-        base = random.randrange(10_000 + 21 * copy, 32_000, 21 * copies)
+    for base in islice(_first_ports(os.getpid()), 200):
         if abs(base - 17_900) < 21:
             continue  # the stored clusters of tests/released listen there
         sockets = []
