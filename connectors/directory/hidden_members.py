@@ -52,7 +52,7 @@ def _is_in(user: UserDetails | None, group: str) -> bool:
 
 
 def _common(user: DirectoryUser, as_member: DirectoryUser, hidden: ItemOptions) -> DirectoryUser:
-    """A user whose access depends on the hidden item is not added meanwhile, and does not return."""
+    """Keep the values on which both agree. A user whose access is undecided is neither added nor enabled again."""
     names = (each.name for each in fields(user.person) if each.name != "group")
     unknown = {name: None for name in names if getattr(user.person, name) != getattr(as_member.person, name)}
     is_decided = not hidden.group and {"enabled", "pin_mode"}.isdisjoint(unknown)

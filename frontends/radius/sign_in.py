@@ -275,7 +275,7 @@ class SignIn:
         if attempt.code is not None:
             typed = replace(attempt, typed=attempt.code)
             return await self._second_factor.verify(typed, progress, has_time=has_time)
-        # Exemptions go by the name. Without an assessment, it is unknown whether that has passed to another account.
+        # Exemptions are looked up by user name. Without an assessment, the name may belong to another account.
         may_exempt = not (account.directory_id if required is None else required.disputed)
         try:
             return await self._second_factor.ask(

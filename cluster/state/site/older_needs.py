@@ -35,5 +35,5 @@ class _Wanted(msgspec.Struct, frozen=True):
 
 
 def check(needs: bytes) -> None:
-    """Raises msgspec.DecodeError if older nodes refuse these needs, which this release has decoded."""
+    """Raises msgspec.DecodeError if a node of command version 7 could not decode the roles or the index."""
     msgspec.json.decode(needs, type=_Wanted)
