@@ -23,13 +23,13 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
 from agent.account_keys import account_key, encoded, jwk_of
 from agent.browser_certificates import Issued, issued_pem
+from agent.machine.client_files import key_pem
 from agent.program_files import CAUSE
 from cluster.state.site.records import ISSUED_BYTES_MAX
 from connectors.configuration import load_options, read_secret_bytes
 from connectors.errors import ConfigurationError
 from connectors.outgoing import ServerFailed, http_access, http_client, problem_of
 from frontends.site.schema import AcmeOptions
-from tools.cluster.client_files import key_pem
 
 ORDER_S: Final = 180.0
 POLL_S: Final = 1.0

@@ -22,7 +22,7 @@ from agent.backups import NodeBackups
 from agent.checks import Checks
 from agent.directory import Kept, load_kept, save_kept
 from agent.leases import holding
-from agent.offsite import OffsiteWatch
+from agent.offsite.watch import OffsiteWatch
 from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
 from agent.renewal import Renewal

@@ -1,16 +1,16 @@
 """Takes an agent and its programs through the replacement of the certificate authority."""
 
+import time
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
 from structlog.typing import FilteringBoundLogger
 
 from agent.directory import Kept
+from agent.machine.client_files import CA
+from agent.machine.profiles import held_by, write_held
 from agent.plans import Plan
 from cluster.node.certificates.replacement import Held, due, report, request_fingerprint
-from tools.authority.profiles import held_by, write_held
-from tools.cluster.client_files import CA
-from tools.times import now_ms
 from watchword.client import Client
 from watchword.credentials import load_credentials
 from watchword.profile import Profile
@@ -32,7 +32,7 @@ class AuthorityFollower:
             return False
         status, own, names = await client.get_authority(), held_by(self._profile), sorted(kept.certificates)
         held = Held(own.roots, (*own.chains, *(kept.certificates[name][1] for name in names)))
-        wanted = due(status, held, now_ms())
+        wanted = due(status, held, _now_ms())
         if wanted != held:
             write_held(self._profile, wanted)
             for name, chain in zip(names, wanted.chains[1:], strict=True):
@@ -48,8 +48,12 @@ class AuthorityFollower:
         files = [each.files for each in running if CA in each.files and "client.pem" in each.files]
         roots = b"".join({self._own.roots, *(each[CA] for each in files)})
         in_use = Held(roots, (*self._own.chains, *sorted({each["client.pem"] for each in files})))
-        if self._reported != (self._stamp, in_use) and (request := report(self._status, in_use, now_ms())):
+        if self._reported != (self._stamp, in_use) and (request := report(self._status, in_use, _now_ms())):
             if request.certificates:
                 self._log.warning("authority_request", fingerprint=request_fingerprint(request.certificates))
             await client.report_holder(request)
         self._reported = self._stamp, in_use
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

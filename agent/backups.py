@@ -14,6 +14,7 @@ from typing import Any, Final
 
 import tomli_w
 
+from agent.machine.ownership import other_owner
 from agent.processes import short
 from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import NodeError
@@ -21,7 +22,6 @@ from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError, Tables, tables_in
-from tools.ownership import other_owner
 from watchword.client import Client
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
 from watchword.v1.site_pb2 import ConnectionReport, Delivery, ProgramReport

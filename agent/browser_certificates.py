@@ -17,9 +17,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from agent.account_keys import account_key, thumbprint_of
+from agent.machine.client_files import key_pem
 from cluster.node.certificates.checks import UNREADABLE
 from frontends.site.browsers import Derived, Entrance
-from tools.cluster.client_files import key_pem
 from watchword.pem_files import pem_of
 from watchword.text_files import UnusableFile
 from watchword.v1.site_pb2 import CertificateReport

@@ -9,6 +9,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from agent.directory import Kept
 from agent.enrollment import enroll
+from agent.machine import service
+from agent.machine.client_files import CA, key_pem, profile_text, replace_certificate, request_of, signed_request
 from agent.plans import Plan
 from cluster.node.certificates.checks import is_under
 from cluster.node.certificates.tls_files import load_tls_files
@@ -16,8 +18,6 @@ from cluster.node.configuration.options import load_configuration
 from cluster.node.key_ring import load_keks
 from datastore.files import RealFiles
 from frontends.site.services import NO_CLIENTS, PROFILE
-from tools.cluster.client_files import CA, key_pem, profile_text, replace_certificate, request_of, signed_request
-from tools.nodes import service
 from watchword.client import Client
 from watchword.credentials import Credentials, load_credentials
 from watchword.profile import Profile

@@ -24,20 +24,21 @@ _NOT_INHERITED: Final = ("WATCHDOG_", "NOTIFY_SOCKET", "CREDENTIALS_DIRECTORY", 
 
 @dataclass(frozen=True, slots=True)
 class Children:
-    """A `Launcher`. `runtime`: a private directory in memory."""
+    """A `Launcher`. `runtime`: a private directory in memory. `module`: what each child runs with `python -m`."""
 
     runtime: Path
     state: Path
+    module: str
 
     def launch_of(self, plan: Plan) -> "Child":
-        return Child(plan, self.runtime)
+        return Child(plan, self.runtime, self.module)
 
 
 class Child:
     """A `Launch`. Its log becomes part of the agent's, with the service's name."""
 
-    def __init__(self, plan: Plan, runtime: Path) -> None:
-        self._plan, self._status = plan, ""
+    def __init__(self, plan: Plan, runtime: Path, module: str) -> None:
+        self._plan, self._module, self._status = plan, module, ""
         self.directory = Path(tempfile.mkdtemp(prefix=f"{plan.name[:24]}-", dir=runtime))
         try:
             (runtime / SOCKETS / plan.name).mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -108,7 +109,7 @@ class Child:
         environment = {name: value for name, value in os.environ.items() if not name.startswith(_NOT_INHERITED)}
         environment["PYTHONPATH"] = os.pathsep.join(filter(None, (_ROOT, environment.get("PYTHONPATH"))))
         return await asyncio.create_subprocess_exec(
-            *(sys.executable, "-P", "-m", "tools.agent_child", mode, *self._plan.command.split()),
+            *(sys.executable, "-P", "-m", self._module, mode, *self._plan.command.split()),
             str(self.directory / OPTIONS_FILE),
             stdin=DEVNULL,
             stdout=DEVNULL,

@@ -21,9 +21,9 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from agent.enrollment import CLIENT
+from agent.machine.client_files import PROFILE
 from datastore.private_files import replace_file
 from frontends.site.machine_options import MachineOptions
-from tools.cluster.client_files import PROFILE
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile
 from watchword.toml_files import option_problem, options_in

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from tools.cluster.client_files import making_files
+from agent.machine.client_files import making_files
 from watchword.client import Client
 from watchword.errors import InvalidArgument
 

@@ -8,13 +8,12 @@ import msgspec
 
 from agent.browser_certificates import derived_file
 from agent.program_files import OPTIONS_FILE
-from frontends.site import services
+from frontends.site import folders, services
 from frontends.site.browsers import Derived
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in, tables_in, uses_in
 from frontends.site.texts import dumped
 from frontends.web_server.options import UNIX
-from tools.site import folders
 from watchword.v1.site_pb2 import Delivery
 
 ACCESS: Final = ("addresses", "networks", "exempt_networks", "redirect_uris")  # of an application

@@ -211,8 +211,8 @@ def offsite(file: Path) -> Iterator[Probe]:
 
 
 async def _try_storage(file: Path) -> str:
-    from tools.offsite.copying import load_access
-    from tools.offsite.store import Store, StoreFailed
+    from agent.offsite.copying import load_access
+    from agent.offsite.store import Store, StoreFailed
 
     with Store(load_access(file), file.parent) as store:
         try:

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from agent.machine import sealing
+from agent.machine.host import Host
 from cluster.state.site.records import PROBLEM_BYTES_MAX
-from tools import sealing
-from tools.host import Host
 from watchword.client import Client
 from watchword.errors import one_line
 from watchword.problems import MACHINE_PROBLEMS_MAX, notice

@@ -27,7 +27,7 @@ class Launch(Protocol):
         """Run the program once, and return why it has ended. `on_ready` gets its process ID."""
 
     async def run_job(self, mode: str, timeout_s: float) -> tuple[list[bytes], str]:
-        """Run another mode of `tools.agent_child`. Returns its lines, and why it has failed or else ""."""
+        """Run the program in another mode, such as `check`. Returns its lines, and why it has failed or else ""."""
 
     async def status(self) -> str:
         """What the running program has last said about itself: STATUS in sd_notify(3)."""

@@ -18,14 +18,10 @@ from agent.processes import Launcher
 from agent.program_files import HAPROXY_PATH
 from agent.units import Units
 from cluster.node.directory import DirectoryLock
-from cluster.node.errors import NodeError
 from cluster.node.logs import make_logger, take_standard_logs
 from cluster.node.service_manager import ServiceManager
 from cluster.node.signals import handling_signals
-from datastore.errors import DatastoreError
 from frontends.site.machine_options import MachineOptions
-from tools.nodes.errors import print_node_error
-from tools.output import ExitCode, Output
 from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
 from watchword.profile import load_profile
 
@@ -33,8 +29,11 @@ RETRY_S: Final = 1.0
 PACKAGED_NODE: Final = Path("/var/lib/watchword/node/watchword.toml")
 
 
-def serve(directory: Path, node: Path | None, output: Output, *, systemd: bool = False) -> int:
-    """Run an agent until SIGTERM; returns the exit code."""
+def serve(directory: Path, node: Path | None, child_module: str, *, systemd: bool = False) -> None:
+    """Run an agent until SIGTERM. Without systemd, it starts its programs with `python -m child_module`.
+
+    Raises NodeError, DatastoreError or WatchwordError.
+    """
     directory = directory.absolute()
     options = load_options(directory)
     if systemd and node is None and not options.node and PACKAGED_NODE.exists():
@@ -50,16 +49,14 @@ def serve(directory: Path, node: Path | None, output: Output, *, systemd: bool =
         lock = DirectoryLock.take(directory)
         runtime = None if systemd else make_runtime(directory, options)
         try:
-            asyncio.run(_until_stopped(directory, Children(runtime, directory) if runtime else Units(), options, log))
+            launcher = Children(runtime, directory, child_module) if runtime else Units()
+            asyncio.run(_until_stopped(directory, launcher, options, log))
         finally:
             if runtime:
                 shutil.rmtree(runtime, ignore_errors=True)
             lock.release()
-    except (NodeError, DatastoreError) as error:
-        return print_node_error(error, output)
     except OSError as error:
         raise InvalidArgument(f"{directory} can't be used ({error.strerror})", advice="name another one") from error
-    return ExitCode.OK
 
 
 async def _until_stopped(

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
+from agent.machine.client_files import making_files
 from bench import callers
 from bench.cluster_under_test import POLL_S, READY_S, SOURCE, ClusterUnderTest
 from bench.directory import Directory
@@ -26,7 +27,6 @@ from bench.stream import profile_of
 from datastore.private_files import replace_file
 from frontends.site.texts import dumped
 from frontends.web.signing import new_key_file
-from tools.cluster.client_files import making_files
 from watchword.client import Client
 from watchword.v1.administration_pb2 import ROLE_FRONTEND
 

@@ -28,6 +28,7 @@ from typing import Any
 
 import httpx
 
+from agent.machine.client_files import making_files
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
@@ -38,7 +39,6 @@ from bench.stream import profile_of
 from frontends.site.texts import dumped
 from frontends.web.signing import new_key_file
 from tests.web.entra import StandIn, form_in
-from tools.cluster.client_files import making_files
 from tools.site import changes
 from watchword.client import Client
 from watchword.v1 import people_pb2

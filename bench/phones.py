@@ -27,6 +27,7 @@ from typing import Any
 
 import psutil
 
+from agent.machine.client_files import making_files
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
@@ -34,7 +35,6 @@ from bench.ports import LOOPBACK
 from bench.priority import CONNECTOR, LAST, weigh, weighing
 from bench.stream import profile_of
 from demo.telephones.telephone import Telephones
-from tools.cluster.client_files import making_files
 from watchword.client import Client
 from watchword.errors import Unavailable
 from watchword.v1.administration_pb2 import ROLE_CALLER

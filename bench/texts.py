@@ -18,10 +18,10 @@ from dataclasses import replace
 from pathlib import Path
 from statistics import median
 
+from agent.machine.client_files import making_files
 from bench.cluster_under_test import ClusterUnderTest
 from bench.population import LoadUser, user_id
 from bench.stream import profile_of
-from tools.cluster.client_files import making_files
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1 import people_pb2 as people

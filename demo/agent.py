@@ -22,6 +22,7 @@ from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
 from demo.files import DevelopmentDirectory
 from demo.program import DevelopmentProgram, until_serving
+from tools.agent import run_agent
 from tools.cluster.services_view import is_pending, problems_of
 from tools.nodes.development_layout import LOOPBACK
 from tools.output import Output, shown_path
@@ -60,12 +61,10 @@ class DevelopmentAgent(DevelopmentProgram):
         return cls(directory, place=place, preparations=preparations, output=output, notifications=notifications)
 
     def serve(self) -> int:
-        from agent.running import serve
-
         os.environ["NOTIFY_SOCKET"] = f"@{self.notifications.getsockname()[1:].decode()}"
         try:
             self._write_options(asyncio.run(self._prepare()))
-            return serve(self.directory, None, Output())
+            return run_agent(self.directory, None, Output())
         except WatchwordError as error:
             return Output().error(error)
 

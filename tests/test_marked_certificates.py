@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 from starlette.responses import PlainTextResponse
 
+from agent.machine.client_files import request_of
 from connectors.syslog import configuration as syslog
 from connectors.voice import configuration as voice
 from frontends.web_server import configuration as web
 from frontends.web_server.running import server_of
 from tests.radius.in_process import written
 from tests.services.certificates import Authority
-from tools.cluster.client_files import request_of
 
 
 @pytest.fixture(params=["utf-8-sig", "utf-16"])

@@ -1,11 +1,14 @@
 """`watchword agent`: runs the site's services on this machine."""
 
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
+from tools.output import ExitCode, Output
 from tools.session import Session, command
+
+CHILD_MODULE: Final = "tools.agent_child"  # installed units and running agents of earlier releases use this name too
 
 
 def register(app: typer.Typer) -> None:
@@ -36,6 +39,18 @@ def agent(
 
     For example: watchword agent --dir agent --node node/watchword.toml
     """
-    from agent.running import serve
+    return run_agent(directory, node, session.output, systemd=systemd)
 
-    return serve(directory, node, session.output, systemd=systemd)
+
+def run_agent(directory: Path, node: Path | None, output: Output, *, systemd: bool = False) -> int:
+    """Run an agent until SIGTERM, and return the exit code."""
+    from agent.running import serve
+    from cluster.node.errors import NodeError
+    from datastore.errors import DatastoreError
+    from tools.nodes.errors import print_node_error
+
+    try:
+        serve(directory, node, CHILD_MODULE, systemd=systemd)
+    except (NodeError, DatastoreError) as error:
+        return print_node_error(error, output)
+    return ExitCode.OK

@@ -56,7 +56,7 @@ def start_haproxy(file: Path, *, only_check: bool) -> int:
 
 
 def start_offsite(file: Path, *, only_check: bool) -> int:
-    from tools.offsite import copying
+    from agent.offsite import copying
     from tools.output import Output
     from watchword.errors import WatchwordError
 

@@ -4,12 +4,9 @@ Arguments are visible in the process list. On a terminal, secrets are read witho
 """
 
 import getpass
-import signal
 import sys
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 
+from agent.machine.interrupts import interruptible
 from watchword.errors import InvalidArgument
 from watchword.text_files import UnusableFile, text_of
 
@@ -21,20 +18,6 @@ STANDARD_INPUT = "-"
 def is_interactive() -> bool:
     """Whether standard input is a terminal, so that the user can be prompted."""
     return sys.stdin is not None and sys.stdin.isatty()
-
-
-@contextmanager
-def interruptible() -> Iterator[None]:
-    """Let Ctrl-C end a blocking call at once. Under `asyncio.run`, it would only take effect after the call."""
-    before = signal.getsignal(signal.SIGINT)
-    if threading.current_thread() is not threading.main_thread() or not callable(before):
-        yield
-        return
-    signal.signal(signal.SIGINT, signal.default_int_handler)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGINT, before)
 
 
 @interruptible()

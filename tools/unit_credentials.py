@@ -3,13 +3,12 @@
 import contextlib
 import os
 import re
-import tempfile
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 import typer
 
+from agent.machine.credentials import as_credentials
 from watchword.text_files import CREDENTIALS_VARIABLE
 
 FOLDER: Final = Path("/etc/watchword")
@@ -42,16 +41,3 @@ def lend_credentials(context: typer.Context, configuration: Path | None) -> Path
                 if any(each.is_file() for each in files.values()):
                     context.with_resource(as_credentials(files))
     return configuration
-
-
-@contextlib.contextmanager
-def as_credentials(files: dict[str, Path]) -> Iterator[None]:
-    """Let this process read files as the credentials with these names."""
-    with tempfile.TemporaryDirectory(prefix="watchword-") as directory:
-        for name, file in files.items():
-            Path(directory, name).symlink_to(file)
-        os.environ[CREDENTIALS_VARIABLE] = directory
-        try:
-            yield
-        finally:
-            del os.environ[CREDENTIALS_VARIABLE]

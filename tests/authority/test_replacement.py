@@ -9,12 +9,12 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
+from agent.machine.host import AGENT, NODE
 from tests.authority.thief import Thief
 from tests.end_to_end.running import SECRET, wait_for
 from tests.setup.test_setup_commands import with_gateway
 from tests.site.test_machines_together import User
 from tools.authority import replacing
-from tools.host import AGENT, NODE
 
 
 def logged_fingerprints(*hosts):

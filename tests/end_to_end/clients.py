@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from tools.cluster.client_files import PROFILE, making_files
+from agent.machine.client_files import PROFILE, making_files
 from watchword.client import Client
 from watchword.v1.administration_pb2 import Role
 

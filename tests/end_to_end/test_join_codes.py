@@ -7,11 +7,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from agent.machine.client_files import request_of
 from cluster.node import bootstrap_port
 from cluster.node.line_server import REQUEST_BYTES_MAX, exchange, tls_context
 from cluster.services.members.redemption import Reply
 from tests.end_to_end.machines import Machines
-from tools.cluster.client_files import request_of
 from tools.nodes import join_codes
 from tools.nodes.join_codes import create_code, decode, encode, redeem
 from tools.nodes.node_operator import write_operator_profile

@@ -1,14 +1,14 @@
 """Mutants for off-site copies."""
 
+from agent.offsite.copying import Copier
+from agent.offsite.progress import Freshness
+from agent.offsite.store import Store
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.offsite import OffsiteOptions
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.offsite import fetching
-from tools.offsite.copying import Copier
-from tools.offsite.fetching import Fetching
-from tools.offsite.progress import Freshness
-from tools.offsite.store import Store
+from tools.restore import fetching
+from tools.restore.fetching import Fetching
 
 TRUST = "a restore uses only what the cluster has written"
 AGE = "an off-site copy never counts as newer than it is"

@@ -7,12 +7,11 @@ from jinja2 import Environment
 from agent import plans
 from connectors.mail import templates
 from frontends.radius import dictionary_lines
-from frontends.site import reading, schema, services
+from frontends.site import folders, reading, schema, services
 from frontends.web_server.guard import Guard
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
-from tools.site import folders
 from watchword import toml_files
 
 FILES = "a site file names no local file"

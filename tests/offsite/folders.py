@@ -6,6 +6,8 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
+from agent.offsite.copying import Copier
+from agent.offsite.store import Stored
 from datastore.archive import archive_name, write_archive
 from datastore.backup_files import BackupFiles
 from datastore.datafile import Position, write_data_file
@@ -14,9 +16,7 @@ from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key
 from datastore.retention import backup_name
 from datastore.segment import JournalEntry
-from tools.offsite.copying import Copier
-from tools.offsite.fetching import Fetching, Wanted
-from tools.offsite.store import Stored
+from tools.restore.fetching import Fetching, Wanted
 
 IDENTITY = Identity("c1" * 16, 1, "a1" * 16)
 START_MS = 1_700_000_000_000

@@ -15,10 +15,10 @@ import pytest
 from cryptography.hazmat.primitives import serialization as keys
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from agent.offsite.store import Access
 from frontends.site.offsite import OffsiteOptions
 from tests.debian_packages import program
 from tests.end_to_end.running import wait_for
-from tools.offsite.store import Access
 
 MANUAL = (Path(__file__).parents[2] / "docs/offsite.md").read_text()
 USER = "daemon"  # an existing account without privileges; root could overwrite any file

@@ -5,9 +5,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
+from agent.offsite.store import SHORT_S, Access, Store, StoreFailed
 from frontends.site.offsite import OffsiteOptions
 from tests.debian_packages import program
-from tools.offsite.store import SHORT_S, Access, Store, StoreFailed
 
 
 class Bucket(BaseHTTPRequestHandler):

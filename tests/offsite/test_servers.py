@@ -5,9 +5,9 @@ import time
 
 import pytest
 
+from agent.offsite.store import REFUSED, Store, StoreFailed
 from tests.offsite.folders import Folder, fetch
 from tests.offsite.servers import new_key
-from tools.offsite.store import REFUSED, Store, StoreFailed
 
 
 def test_sftp_as_the_manual_sets_it_up(sftp, tmp_path):

@@ -3,7 +3,7 @@
 import pytest
 
 from agent.backups import NodeBackups
-from agent.offsite import OffsiteWatch
+from agent.offsite.watch import OffsiteWatch
 from agent.units import unit_of
 from cluster.services.problems.site import of_site
 from cluster.services.site.offsite import OffsiteCopies

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import structlog
 
+from agent.machine.client_files import making_files
 from connectors.jobs import Report, serve_jobs
 from connectors.voice.configuration import load_configuration
 from connectors.voice.running import run
@@ -21,7 +22,6 @@ from tests.connectors.voice.calling import short_prompts, until
 from tests.end_to_end.running import Cluster
 from tests.radius.in_process import Running, serving
 from tests.radius.serving import frontend
-from tools.cluster.client_files import making_files
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_CALLER

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.machine.client_files import making_files
 from factors.ms_chap import response_of
 from frontends.radius.cluster import Standing, WatchwordCluster
 from tests.debian_packages import program
@@ -25,7 +26,6 @@ from tests.radius.freeradius import ANSWER, CLASSES, PASSWORD, RECEIVE_KEY, SEND
 from tests.radius.in_process import client, serving
 from tests.radius.serving import RadiusServers, frontend
 from tests.radius.test_ms_chap import hidden_request
-from tools.cluster.client_files import making_files
 from watchword.client import Client
 from watchword.errors import NotAllowed
 from watchword.profile import load_profile

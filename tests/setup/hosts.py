@@ -11,11 +11,11 @@ from contextlib import redirect_stderr, redirect_stdout, suppress
 from dataclasses import dataclass, field
 from unittest import mock
 
+from agent.machine import host as hosts
+from agent.machine.host import AGENT, NODE, Host
 from tests.end_to_end.running import Process
 from tests.radius.asking import free_udp_ports
-from tools import host as hosts
 from tools import main
-from tools.host import AGENT, NODE, Host
 
 
 @dataclass

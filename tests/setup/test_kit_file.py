@@ -5,10 +5,10 @@ import socket
 
 import pytest
 
+from agent.machine import sealing
 from cluster.services.problems.site import of_kit
 from tests.debian_packages import packages, program
 from tests.end_to_end.running import Process, free_ports, wait_for
-from tools import sealing
 from tools.install import kit_file
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.site_pb2 import ListMachinesResponse, RecoveryKit

@@ -10,6 +10,7 @@ from contextlib import closing, redirect_stdout
 
 import pytest
 
+from agent.machine.host import NODE, Host
 from connectors.mail import configuration
 from connectors.mail.access_tokens import AccessTokens
 from tests.connectors.directory import samba
@@ -18,7 +19,6 @@ from tests.connectors.directory.servers import modification
 from tests.connectors.directory.test_hidden import COMPATIBLE
 from tests.setup.hosts import Terminal
 from tests.setup.test_setup_questions import WEB, complaints
-from tools.host import NODE, Host
 from tools.install import ask_mail, draft, join, starting
 
 NOTHING_ELSE = ["", "", "", "none", ""]

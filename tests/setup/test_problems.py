@@ -6,8 +6,8 @@ import shutil
 import httpx
 import pytest
 
+from agent.machine.host import AGENT, NODE
 from tests.end_to_end.running import wait_for
-from tools.host import AGENT, NODE
 from tools.install.ask_services import prepare_folder
 from watchword.errors import InvalidArgument
 

@@ -6,9 +6,9 @@ import shutil
 import pytest
 from pyrad.packet import AccessAccept
 
+from agent.machine.host import AGENT, NODE
 from tests.end_to_end.running import wait_for
 from tests.radius.asking import Gateway, access_request, proven
-from tools.host import AGENT, NODE
 from tools.install import draft
 
 SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"

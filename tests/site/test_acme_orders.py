@@ -23,6 +23,7 @@ from tests.site.documents import changed, delivery, refusal
 from tests.site.machines import Site
 from tests.site.pebble import pebble
 from tests.site.test_browsers import ACME, BEHIND, TEMPORARY, until_issued, with_acme
+from tools.agent import CHILD_MODULE
 from tools.install.ask_services import _ask_acme
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
@@ -91,7 +92,7 @@ async def test_a_ca_that_requires_external_account_binding(tmp_path, capsys):
 
     with pebble(tmp_path / "ca", port + 1, **required) as ca:
         plan = plans_of(delivered(key), machine, tmp_path)[-1]
-        haproxy = Supervised(plan, Children(tmp_path, tmp_path), structlog.get_logger())
+        haproxy = Supervised(plan, Children(tmp_path, tmp_path, CHILD_MODULE), structlog.get_logger())
         try:
             assert await haproxy.start() == ""
             assert await order("none", "") == 1

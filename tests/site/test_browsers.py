@@ -27,6 +27,7 @@ from tests.services.certificates import Authority
 from tests.site.documents import WHOLE, changed, delivery, needs, options_of, plans, refusal
 from tests.site.machines import Machine, Site
 from tests.site.pebble import pebble
+from tools.agent import CHILD_MODULE
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -240,7 +241,7 @@ def test_any_machine_answers_the_ca_and_one_at_a_time_renews(tmp_path):
 async def test_haproxy_answers_the_challenge_of_an_order(tmp_path):
     """The short case, with neither a cluster nor pages."""
     program("haproxy", "haproxy")
-    port, launcher, log = free_udp_ports(), Children(tmp_path, tmp_path), structlog.get_logger()
+    port, launcher, log = free_udp_ports(), Children(tmp_path, tmp_path, CHILD_MODULE), structlog.get_logger()
     machine = MachineOptions(haproxy=True, web_listen=(f"127.0.0.1:{port}",), http_listen=(f"127.0.0.1:{port + 1}",))
     with pebble(tmp_path / "ca", port + 1) as ca:
         acme = {"directory": ca.directory, "ca_file": "secret:pebble", "proxy": "none"}

@@ -21,6 +21,7 @@ from tests.connectors.mail.stand_ins import MailServer
 from tests.end_to_end.conftest import start
 from tests.end_to_end.running import Cluster
 from tests.site.one_machine import OneMachine
+from tools.agent import CHILD_MODULE
 from tools.site.check import rows_of
 from watchword.v1.site_pb2 import ConnectionReport, DeliveredSecret, Delivery, Machine, MachineReport
 
@@ -49,7 +50,7 @@ class Prober:
         delivery = Delivery(file=site.encode(), services=SERVICES, secrets=delivered)
         found = {}
         for plan in plans_of(delivery, MachineOptions(), self._directory):
-            directory = Child(plan, self._directory).directory
+            directory = Child(plan, self._directory, CHILD_MODULE).directory
             # A probe is a process of its own, and does not wait for TLS connections to finish closing.
             with warnings.catch_warnings(action="ignore", category=ResourceWarning):
                 await asyncio.to_thread(probe, plan.command.split(), directory / OPTIONS_FILE)

@@ -11,6 +11,7 @@ import pytest
 from agent import plans
 from agent.directory import profile_path
 from agent.enrollment import enroll
+from agent.machine import host as hosts
 from cluster.state.rules import revisions
 from frontends.entra import checks, graph
 from frontends.entra.service import DISCOVERY
@@ -24,7 +25,6 @@ from tests.setup.hosts import FolderHost
 from tests.setup.test_mistakes import relay  # noqa: F401 - a fixture
 from tests.web.entra import CLIENT, TENANT
 from tests.web.graph import SECRET, Graph
-from tools import host as hosts
 from tools.main import run
 from tools.site import changes
 from tools.web import entra_bindings

@@ -10,7 +10,7 @@ import pytest
 
 from agent.plans import fallback
 from connectors.errors import ConfigurationError
-from frontends.site import schema, services, texts
+from frontends.site import folders, schema, services, texts
 from frontends.site.reading import SiteError, parsed
 from tests.site.documents import (
     EXAMPLE,
@@ -26,7 +26,6 @@ from tests.site.documents import (
     refusal,
     text_options,
 )
-from tools.site import folders
 from watchword import toml_files
 
 APPLICATION_OF = {each["kind"]: name for name, each in WHOLE["applications"].items()}

@@ -13,12 +13,12 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
+from agent.machine.client_files import making_files, profile_text, replace_certificate
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.x509 import client_identity, days_left, make_issuing, make_root, sign_client
 from cluster.services.errors import CallError, ErrorKind, invalid
 from tests.client.fake_cluster import FakeCluster, FakeNode
 from tools.cluster import renewal
-from tools.cluster.client_files import making_files, profile_text, replace_certificate
 from tools.main import run
 from watchword.credentials import load_credentials
 from watchword.errors import CredentialsError, InvalidArgument

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
+from agent.machine import service
 from datastore.files import RealFiles
 from datastore.keys import CREDENTIALS_DIRECTORY, load_kek_file
 from tests.end_to_end.running import free_ports
 from tools.main import run
-from tools.nodes import service
 
 Run = Callable[..., tuple[int, dict[str, Any]]]
 

@@ -6,9 +6,9 @@ import tarfile
 import pytest
 
 from agent.directory import Kept, save_kept
+from agent.machine import host, sealing
 from tests.site.documents import delivery
 from tests.site.machines import Site
-from tools import host, sealing
 from tools.main import run
 from tools.support import bundle
 

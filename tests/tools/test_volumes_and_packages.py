@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 import yaml
 
+from agent.machine import sealing
+from agent.machine.host import Host
 from datastore.backup_files import BackupFiles
 from frontends.site.machine_options import MachineOptions
 from tests.tools.test_container import LAYOUT
-from tools import sealing
 from tools.container import layout
-from tools.host import Host
 from tools.main import run
 from watchword.errors import FailedPrecondition
 

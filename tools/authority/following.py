@@ -4,15 +4,15 @@ import shutil
 from datetime import UTC, datetime
 from typing import Final
 
+from agent.machine import host as hosts
+from agent.machine.client_files import CA
+from agent.machine.ownership import handing_over
+from agent.machine.profiles import held_by, write_held
 from cluster.node.certificates.checks import fingerprint, is_under
 from cluster.node.certificates.replacement import DONE, due, leaf_of, report, request_fingerprint
-from tools import host as hosts
-from tools.authority.profiles import held_by, write_held
 from tools.authority.view import state_of
-from tools.cluster.client_files import CA
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import ExitCode
-from tools.ownership import handing_over
 from tools.session import Session
 from tools.times import now_ms
 from watchword.client import Client

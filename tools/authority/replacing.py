@@ -17,6 +17,7 @@ from typing import Final
 
 import msgspec
 
+from agent.machine.profiles import held_by
 from cluster.node.certificates import x509
 from cluster.node.certificates.checks import UNREADABLE, roots_in
 from cluster.node.certificates.replacement import DONE, RETIRE, SWITCH, TRUST, leaf_of, request_fingerprint
@@ -24,7 +25,6 @@ from cluster.state.clients.certificates import serial_of
 from cluster.state.clients.records import IssuingKey
 from datastore.private_files import replace_file
 from tools.authority.following import follow
-from tools.authority.profiles import held_by
 from tools.authority.view import described, kind_of, show, state_of
 from tools.output import ExitCode
 from tools.prompt import confirmed, is_interactive

@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from agent.machine.ownership import hand_over
 from datastore.backup_files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.recipients import load_recipient, parse_recipient, recipient_text
 from datastore.wrapping import Opens
 from tools.backup.receiving import NotStored, Receiving, Target
 from tools.backup.verification import note_verification
-from tools.ownership import hand_over
 from tools.progress import Progress
 from watchword.client import Client
 from watchword.errors import InvalidArgument, Unexpected, one_line

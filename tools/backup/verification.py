@@ -6,6 +6,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Any
 
+from agent.machine.ownership import hand_over
 from cluster.node.backup.file_check import CheckedBackup, check_backup
 from cluster.node.errors import DataRefusedError, NewerDataError
 from datastore.backup_files import BackupFiles
@@ -13,7 +14,6 @@ from datastore.errors import DatastoreError, NewerFormat, NotFound, StorageFaile
 from datastore.verification_record import VerificationRecord, record_path, sha256_of, write_record
 from datastore.wrapping import Opens
 from tools.backup.copy_summary import advised, file_reason_of
-from tools.ownership import hand_over
 from tools.progress import Progress
 from tools.times import now_ms
 

@@ -145,7 +145,7 @@ async def add(
     roles = [Role.Value(f"ROLE_{each.name}") for each in role]
     if csr is not None:
         return await _add_with_request(session, name, roles, scope_of(groups), _read_request(csr))
-    from tools.cluster.client_files import making_files
+    from agent.machine.client_files import making_files
 
     directory = Path(name) if out is None else out
     with making_files(directory, name) as files:
@@ -270,8 +270,8 @@ async def renew(
 
 
 async def _renewed(session: Session) -> "administration.Client":
-    from tools.cluster.client_files import replace_certificate, request_of
-    from tools.ownership import handing_over
+    from agent.machine.client_files import replace_certificate, request_of
+    from agent.machine.ownership import handing_over
 
     profile = session.profile()
     with handing_over(profile.certificate_file.parent):

@@ -3,9 +3,9 @@
 import contextlib
 from collections.abc import Sequence
 
+from agent.machine.client_files import profile_text
+from agent.machine.host import Host
 from datastore.private_files import replace_file
-from tools.cluster.client_files import profile_text
-from tools.host import Host
 from watchword.profile import load_profile
 
 

@@ -162,7 +162,7 @@ def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[
 
 
 def update_root_profile(session: Session, view: "ClusterView") -> None:
-    from tools import host
+    from agent.machine import host
     from tools.cluster.root_profile import note_nodes
 
     if view.quorum and session.profile().ca_file.parent == (here := host.this_host()).profile.parent:

@@ -8,10 +8,10 @@ import asyncio
 from collections.abc import Iterable
 from typing import Final
 
+from agent.machine.client_files import PROFILE
 from cluster.node.clock import system_wall_ms
 from cluster.state.core.commands import VERSION
 from cluster.state.core.names import Address
-from tools.cluster.client_files import PROFILE
 from tools.container.layout import Layout, name_of
 from tools.container.peers import Question
 from tools.nodes.joining import ask_to_join

@@ -14,6 +14,7 @@ from typing import Final, Literal
 import msgspec
 from structlog.typing import FilteringBoundLogger
 
+from agent.machine.client_files import request_of
 from cluster.node import bootstrap
 from cluster.node.certificates.listening import listen
 from cluster.node.directory import DirectoryLock
@@ -26,7 +27,6 @@ from cluster.state.core.commands import VERSION
 from cluster.state.core.names import Address
 from datastore.errors import DatastoreError
 from datastore.keys import KeyEncryptionKey, load_kek
-from tools.cluster.client_files import request_of
 from tools.container import layout as files
 from tools.container.admitting import Admitting
 from tools.container.layout import PEERS_PORT_OFFSET, Layout

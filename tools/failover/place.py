@@ -11,6 +11,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from agent.machine import host as hosts
+from agent.machine import service
+from agent.machine.ownership import handing_over
 from cluster.node import bootstrap
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
@@ -24,10 +27,8 @@ from datastore.datafile import Identity
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyEncryptionKey
 from datastore.recipients import OpeningKeys
-from tools import host as hosts
 from tools.install import starting
-from tools.nodes import recovery, service
-from tools.ownership import handing_over
+from tools.nodes import recovery
 from tools.progress import Progress
 
 KEPT_PREFIX = "incarnation-"

@@ -6,6 +6,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
+from agent.machine import sealing
+from agent.machine.client_files import request_of
+from agent.machine.host import NODE
+from agent.machine.ownership import handing_over
+from agent.machine.service import start_command
 from cluster.node import bootstrap, fence_files
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
@@ -15,19 +20,14 @@ from datastore.backup_files import BackupFiles
 from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
-from tools import sealing
 from tools.backup import creation
 from tools.backup.receiving import target_of
-from tools.cluster.client_files import request_of
 from tools.failover.place import Place
 from tools.failover.revocations import Revocation, revocations
-from tools.host import NODE
 from tools.install import starting
 from tools.nodes import joining
 from tools.nodes.join_codes import redeem
-from tools.nodes.service import start_command
 from tools.output import ExitCode, Output, command_line
-from tools.ownership import handing_over
 from tools.prompt import confirmed, is_interactive
 from tools.session import Session
 from watchword import join_token

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final
 
+from agent.machine.host import NODE
+from agent.machine.service import start_command
 from cluster.node import fence_files
 from cluster.node.clock import system_wall_ms
 from cluster.node.fence_rules import takeover
@@ -17,8 +19,6 @@ from cluster.state.members import reads as member_reads
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from tools.failover.place import Place
-from tools.host import NODE
-from tools.nodes.service import start_command
 from tools.output import ExitCode, command_line
 from tools.prompt import confirmed, is_interactive
 from tools.restore.report import closed_lines, document_of

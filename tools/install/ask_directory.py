@@ -8,6 +8,7 @@ from typing import Any, Final
 import dns.asyncresolver
 import dns.exception
 
+from agent.machine.host import Host
 from connectors.directory import preview
 from connectors.directory.configuration import Configuration, load_configuration
 from connectors.directory.users import Trouble
@@ -17,7 +18,6 @@ from connectors.ldap_entries import LdapEntry, domain_of, escaped
 from connectors.outgoing import ServerFailed, problem_of
 from datastore.private_files import replace_file
 from frontends.site.reading import PREFIX
-from tools.host import Host
 from tools.install.ask_mail import ask_welcome
 from tools.install.certificates import chain_in, is_untrusted
 from tools.install.dialog import Dialog

@@ -2,11 +2,11 @@
 
 from typing import Any, Final
 
+from agent.machine.host import Host
 from connectors.mail.configuration import is_this_machine, load_configuration
 from connectors.mail.delivery import MailServer
 from connectors.mail.errors import MailServerUnavailable, NoTls
 from connectors.mail.message import parse_address
-from tools.host import Host
 from tools.install.certificates import chain_in, is_untrusted
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft

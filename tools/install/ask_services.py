@@ -12,13 +12,13 @@ from typing import Any, Final
 import httpx
 
 from agent import backups, directory
+from agent.machine.host import Host
 from cluster.node.backup.mounts import mounts_for
 from cluster.state.members.records import MEMBERS_MAX
 from connectors.outgoing import problem_of
 from datastore.backup_files import BackupFiles
 from frontends.addresses import parse_network
 from tools.backup.directory import list_backups
-from tools.host import Host
 from tools.install import nodes
 from tools.install.certificates import chain_in, check_for_browsers, is_untrusted, pem_in
 from tools.install.dialog import Dialog

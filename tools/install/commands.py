@@ -15,7 +15,7 @@ from tools.session import Session, command, group
 from watchword.errors import FailedPrecondition, InvalidArgument
 
 if TYPE_CHECKING:
-    from tools.host import Host
+    from agent.machine.host import Host
 
 kit = group("kit", "The recovery kit, which restores a cluster from its backups.")
 KitArgument = Annotated[Path, typer.Argument(metavar="KIT", help="The kit's file.", show_default=False)]
@@ -40,9 +40,9 @@ def register(app: typer.Typer) -> None:
 @contextlib.contextmanager
 def _changing() -> Iterator["Host"]:
     """This machine, for one command at a time. Errors of the node's files become errors of the command."""
+    from agent.machine import host
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
-    from tools import host
 
     here = host.this_host()
     try:
@@ -97,7 +97,7 @@ async def setup(
     With --json: {"administrator": {"user_id", "url", "console"}, "gateway": {"name", "servers", "secret"}, "kit",
     "passphrase", "join"}; "join" is null for a site of one machine
     """
-    from tools import sealing
+    from agent.machine import sealing
     from tools.install import setup as steps
     from tools.install.dialog import Dialog
     from tools.nodes.joining import checked_location
@@ -264,7 +264,7 @@ async def verify(session: Session, file: KitArgument) -> ExitCode:
 
     With --json: {"removed"}, with the paths of the files
     """
-    from tools import host
+    from agent.machine import host
     from tools.install import kits
 
     async with session.client() as client:

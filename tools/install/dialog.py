@@ -7,8 +7,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
+from agent.machine.interrupts import interruptible
 from tools.output import Output
-from tools.prompt import interruptible, is_interactive, typed_line
+from tools.prompt import is_interactive, typed_line
 from watchword.errors import InvalidArgument, WatchwordError
 from watchword.text_files import UnusableFile
 from watchword.toml_files import options_in

@@ -8,12 +8,12 @@ from typing import Any
 
 import msgspec
 
+from agent.machine.host import Host
 from agent.program_files import OPTIONS_FILE
 from datastore.private_files import replace_file
 from frontends.site import services, texts
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import PREFIX, plain, references_in
-from tools.host import Host
 from watchword.errors import WatchwordError
 
 

@@ -3,8 +3,8 @@
 from typing import Final
 
 from agent.enrollment import CLIENT
+from agent.machine.host import Host
 from cluster.node.configuration.options import load_configuration
-from tools.host import Host
 from tools.install import nodes, starting
 from tools.nodes.join_codes import Admission, ExpiredCode, MistypedCode, NameTaken, OtherCluster, UsedCode, redeem
 from tools.output import ExitCode, Output

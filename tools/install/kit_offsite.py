@@ -11,11 +11,11 @@ from typing import Final
 import msgspec
 
 from agent.directory import load_kept
+from agent.machine.host import Host
+from agent.offsite.store import Access, Store, StoreFailed, secret_in
 from frontends.site import reading, services
 from frontends.site.offsite import SERVICE, OffsiteOptions
-from tools.host import Host
 from tools.install.kit_file import Kit
-from tools.offsite.store import Access, Store, StoreFailed, secret_in
 from tools.prompt import read_secret
 from tools.site.files import read_file
 from watchword.client import Client

@@ -10,14 +10,14 @@ from typing import Final
 import msgspec
 from cryptography import x509
 
+from agent.machine import sealing
+from agent.machine.client_files import making_files
+from agent.machine.host import Host
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
 from datastore.recipients import new_recovery_key, parse_recovery_key, recipient_text, recovery_text
 from frontends.site import reading, texts
-from tools import sealing
-from tools.cluster.client_files import making_files
-from tools.host import Host
 from tools.install import kit_file, kit_offsite
 from tools.install.kit_file import KEK, RECOVERY_KEY, ROOT_KEY, Kit
 from tools.output import Output

@@ -8,10 +8,10 @@ from typing import Final
 import httpx
 
 from agent.directory import profile_path
+from agent.machine.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from tools.cluster.renewal import installed
 from tools.cluster.view import UNREACHABLE, Answer, ClusterView, not_asked, view_of
-from tools.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
 from tools.install import starting
 from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output

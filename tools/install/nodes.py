@@ -7,17 +7,17 @@ import os
 import shutil
 from pathlib import Path
 
+from agent.machine import sealing
+from agent.machine.client_files import request_of
+from agent.machine.host import Host
+from agent.machine.ownership import hand_over
 from cluster.node import bootstrap
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
 from cluster.state.core.names import Address
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, parse_kek
-from tools import sealing
-from tools.cluster.client_files import request_of
-from tools.host import Host
 from tools.nodes import joining
-from tools.ownership import hand_over
 from watchword import join_token
 from watchword.errors import InvalidArgument
 

@@ -8,11 +8,11 @@ import copy
 from contextlib import suppress
 from typing import Any, Final
 
+from agent.machine.host import DRILL_TIMER, Host
 from cluster.node.configuration.options import load_configuration
 from frontends.site import reading, services, texts
 from tools.cluster.services_view import services_of
 from tools.cluster.settings import settings_document
-from tools.host import DRILL_TIMER, Host
 from tools.install import draft as drafts
 from tools.install import kits, nodes, starting, topics
 from tools.install.ask_services import GATEWAY

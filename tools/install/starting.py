@@ -8,11 +8,11 @@ from typing import Final, TypeVar
 import tomli_w
 
 from agent.directory import OPTIONS_FILE
+from agent.machine.host import AGENT, NODE, Host
 from cluster.node.configuration.options import load_configuration
 from datastore.private_files import replace_file
 from frontends.site import reading
 from tools.cluster.services_view import services_of
-from tools.host import AGENT, NODE, Host
 from tools.nodes.join_codes import bootstrap_address, create_code
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import Output, continued

@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from dataclasses import dataclass
 from typing import Final
 
-from tools.host import Host
+from agent.machine.host import Host
 from tools.install import ask_directory, ask_mail, ask_services
 from tools.install import draft as drafts
 from tools.install.ask_services import GATEWAY

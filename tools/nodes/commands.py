@@ -5,11 +5,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from agent.machine.volumes import node_directory
 from tools.output import ExitCode
 from tools.prompt import STANDARD_INPUT, secret_argument
 from tools.session import Session, command, group
 from tools.times import moment, seconds_option
-from tools.volumes import node_directory
 
 if TYPE_CHECKING:
     from tools.cluster.view import ClusterView
@@ -175,7 +175,7 @@ async def invite(
 
     With --json: {"token", "expires"}
     """
-    from tools.nodes.service import join_line
+    from agent.machine.service import join_line
 
     async with session.client() as client:
         invited = await client.invite(seconds)

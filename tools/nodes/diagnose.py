@@ -41,10 +41,10 @@ def print_checks(session: Session, checks: list[Check]) -> int:
 
 
 def files_checked(path: Path) -> tuple[LoadedConfiguration | None, list[Check]]:
+    from agent.machine.service import credentials
     from cluster.node.clock import system_wall_ms
     from cluster.node.diagnosis import check_files
     from datastore.files import RealFiles
-    from tools.nodes.service import credentials
 
     with credentials():
         configuration, checks = check_files(path, RealFiles(), system_wall_ms(), os.environ)
@@ -55,8 +55,8 @@ def files_checked(path: Path) -> tuple[LoadedConfiguration | None, list[Check]]:
 
 def _with_owners(check: Check, directory: Path) -> Check:
     """Extend the permissions check to verify that the node's user owns all files. This also works for root."""
+    from agent.machine.ownership import foreign_files, other_owner
     from cluster.node.diagnosis import Check, Verdict
-    from tools.ownership import foreign_files, other_owner
 
     if check.name != "permissions" or (check.verdict is not Verdict.OK and other_owner(directory) is None):
         return check

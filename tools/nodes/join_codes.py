@@ -21,12 +21,12 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
+from agent.machine.client_files import making_files, signed_request
 from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.line_server import exchange, tls_context
 from cluster.services.members.redemption import PORT_OFFSET, Refusal, Reply, Request
 from cluster.state.core.names import Address, is_ip_address, parse_address
-from tools.cluster.client_files import making_files, signed_request
 from watchword import errors
 from watchword.client import Client
 

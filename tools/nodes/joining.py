@@ -17,6 +17,9 @@ from pathlib import Path
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from agent.machine import service
+from agent.machine.client_files import key_pem, profile_text, request_of
+from agent.machine.ownership import hand_over
 from cluster.node import bootstrap
 from cluster.node.certificates.listening import heard_here_only, try_listening
 from cluster.node.certificates.x509 import identity_of, node_identity
@@ -43,11 +46,8 @@ from datastore.datafile import Identity
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyEncryptionKey, KeyRing, key_text, load_kek, new_kek, parse_kek, write_kek_file
-from tools.cluster.client_files import key_pem, profile_text, request_of
-from tools.nodes import service
 from tools.nodes.errors import print_files_error
 from tools.output import ExitCode, Output, command_line
-from tools.ownership import hand_over
 from tools.retrying import Retrying
 from watchword import join_token
 from watchword.client import Client

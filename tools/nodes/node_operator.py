@@ -6,6 +6,8 @@ The client is named `root@NAME`. It is revoked when the node is removed, or the 
 from collections.abc import Sequence
 from pathlib import Path
 
+from agent.machine import service
+from agent.machine.client_files import PROFILE, making_files
 from cluster.node.certificates.tls_files import load_tls_files
 from cluster.node.certificates.x509 import identity_of
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
@@ -13,8 +15,6 @@ from cluster.node.key_ring import load_keks
 from cluster.state.clients.certificates import node_operator_name
 from cluster.state.core.names import client_name
 from datastore.files import RealFiles
-from tools.cluster.client_files import PROFILE, making_files
-from tools.nodes import service
 from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.errors import NotAllowed

@@ -19,6 +19,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from agent.machine import service
+from agent.machine.client_files import replace_certificate, request_of
+from agent.machine.ownership import handing_over
 from cluster.node import bootstrap
 from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.tls_files import node_of_certificate
@@ -43,15 +46,12 @@ from cluster.node.storage.last_known_good import Examined, examine, recovery_opt
 from datastore.errors import DatastoreError
 from datastore.files import Files, RealFiles, write_file
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key
-from tools.cluster.client_files import replace_certificate, request_of
 from tools.cluster.status import refusal_of
 from tools.cluster.view import UNREACHABLE, ClusterView, view_of
-from tools.nodes import service
 from tools.nodes.errors import print_files_error
 from tools.nodes.joining import ask_to_join, begin_joining, check_answer, write_member
 from tools.nodes.node_operator import is_operator_of, node_client, remove_node
 from tools.output import ExitCode, command_line
-from tools.ownership import handing_over
 from tools.session import Session
 from watchword import join_token
 from watchword.client import Client

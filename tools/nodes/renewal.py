@@ -8,6 +8,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from agent.machine import service
+from agent.machine.ownership import hand_over, handing_over
 from cluster.node import bootstrap
 from cluster.node.certificates.checks import NEW_ONES, UNREADABLE, leads_to
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files
@@ -22,10 +24,8 @@ from cluster.state.clients import reads as client_reads
 from datastore.errors import DatastoreError, StorageFailed
 from datastore.files import RealFiles
 from datastore.private_files import replace_file
-from tools.nodes import service
 from tools.nodes.errors import print_node_error
 from tools.output import ExitCode, Output, command_line
-from tools.ownership import hand_over, handing_over
 
 
 def renew_command(directory: Path, output: Output) -> int:

@@ -8,6 +8,8 @@ import sys
 from pathlib import Path
 from typing import NoReturn
 
+from agent.machine.ownership import handing_over
+from agent.machine.service import check_key_source
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.errors import (
     EXIT_CONFIGURATION,
@@ -26,9 +28,7 @@ from cluster.node.startup import prepare
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from tools.nodes.errors import print_node_error
-from tools.nodes.service import check_key_source
 from tools.output import Output, shown_path
-from tools.ownership import handing_over
 
 REASONS = {
     EXIT_STORAGE_FAILED: "storage failed",

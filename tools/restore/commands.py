@@ -6,11 +6,11 @@ from typing import Annotated
 
 import typer
 
+from agent.machine.volumes import node_directory
 from tools.nodes.commands import HostsOption, LocationOption, MetricsOption
 from tools.restore.arguments import RestoreArguments
 from tools.session import Session, command
 from tools.times import moment_ms
-from tools.volumes import node_directory
 
 COUNTER_JUMP = 20
 COUNTER_JUMP_MAX = 100_000

@@ -11,13 +11,13 @@ import secrets
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from agent.machine.client_files import key_pem, signed_request
 from cluster.node.certificates.x509 import Credential, sign_client
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
 from cluster.state.settings.records import OathPin
 from factors.otp import Algorithm, Otp, code_at
-from tools.cluster.client_files import key_pem, signed_request
 from tools.restore.drill_node import IsolatedNode
 from tools.restore.drill_steps import RestoreDiffers
 from watchword.client import Client

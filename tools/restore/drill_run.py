@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from agent.machine import host as hosts
 from cluster.node.backup.file_check import CheckedBackup, check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.directory import DATA_FILE
@@ -31,12 +32,10 @@ from datastore.datafile import DataFileSummary, state_digest
 from datastore.files import RealFiles
 from datastore.keys import KeyEncryptionKey, new_kek
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
-from tools import host as hosts
 from tools.backup import creation
 from tools.backup.receiving import target_of
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
-from tools.offsite.fetching import Wanted
 from tools.output import ExitCode, is_terminal
 from tools.progress import Progress
 from tools.restore import drill_stored, from_offsite
@@ -45,6 +44,7 @@ from tools.restore.drill_node import IsolatedNode, new_node
 from tools.restore.drill_place import awaited, ended_in_order, new_place, uninterrupted
 from tools.restore.drill_site import check_site, has_site
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
+from tools.restore.fetching import Wanted
 from tools.session import Session
 from watchword.errors import WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse

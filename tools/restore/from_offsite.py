@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from agent.machine.host import Host
+from agent.offsite.store import StoreFailed
 from cluster.node.errors import DataRefusedError
 from datastore.recipients import OpeningKeys
-from tools.host import Host
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
-from tools.offsite.fetching import Fetched, Fetching, Wanted
-from tools.offsite.store import StoreFailed
 from tools.output import Output
+from tools.restore.fetching import Fetched, Fetching, Wanted
 from watchword.errors import InvalidArgument
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from agent.machine.service import join_line, start_command
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.certificates.checks import fingerprint
 from cluster.node.restore.plan import Plan
@@ -13,7 +14,6 @@ from cluster.node.restore.state_copy import Recovered
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
 from cluster.state.users import reads as user_reads
-from tools.nodes.service import join_line, start_command
 from tools.output import command_line, program
 from tools.times import moment
 from watchword.errors import one_line

@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from agent.machine import service
+from agent.machine.ownership import hand_over
 from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
@@ -29,10 +31,9 @@ from datastore.keys import KeyEncryptionKey, key_text, new_kek, write_kek_file
 from datastore.recipients import OpeningKeys
 from tools.backup.copy_summary import advised
 from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
-from tools.nodes import development_layout, service
+from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
-from tools.ownership import hand_over
 from tools.progress import Progress
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.report import document_of, lines_of

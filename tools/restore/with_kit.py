@@ -6,6 +6,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
+from agent.machine import host as hosts
+from agent.machine import sealing
+from agent.machine.host import DRILL_TIMER, Host
+from agent.machine.ownership import hand_over
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import DataRefusedError
@@ -21,18 +25,14 @@ from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, parse_kek
 from datastore.recipients import OpeningKeys, parse_recovery_key
-from tools import host as hosts
-from tools import sealing
-from tools.host import DRILL_TIMER, Host
 from tools.install import kits, nodes, starting
 from tools.install.kit_file import CA, KEK, RECOVERY_KEY, Kit
 from tools.nodes.joining import options_of
-from tools.offsite.fetching import Wanted, trusted_keys
 from tools.output import Output
-from tools.ownership import hand_over
 from tools.progress import Progress
 from tools.restore import from_offsite
 from tools.restore.arguments import RestoreArguments, RestoreExit
+from tools.restore.fetching import Wanted, trusted_keys
 from tools.restore.report import LISTED_MAX, NOT_FENCED, VALID_AGAIN, document_of, summary_of
 from tools.session import Session
 

@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tools import host
+from agent.machine import host
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError, WatchwordError
 from watchword.profile import load_profile

@@ -24,7 +24,7 @@ def register(app: typer.Typer) -> None:
 
 def value_in(path: Path) -> bytes:
     """The value for a file or a folder. Raises InvalidArgument."""
-    from tools.site import folders
+    from frontends.site import folders
 
     try:
         return folders.packed(path) if path.is_dir() else read_file(path)

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Final
 
 from agent.directory import load_kept
+from agent.machine import sealing
+from agent.machine.host import Host
 from frontends.site.reading import parsed
-from tools import sealing
-from tools.host import Host
 from tools.session import Session
 from tools.site.commands import shown_site
 from tools.support.redaction import redacted, site_text

@@ -35,7 +35,7 @@ def support_bundle(
     """
     import asyncio
 
-    from tools import host
+    from agent.machine import host
     from tools.support.bundle import archive_of, collected
 
     out = out or Path(time.strftime("watchword-support-%Y%m%dT%H%M%SZ.tar.gz", time.gmtime()))

@@ -19,9 +19,9 @@ from urllib.parse import urlsplit
 
 from msgspec import Struct
 
+from agent.offsite.names import VERSION
 from connectors.outgoing import NO_PROXY, ServerFailed
 from frontends.site.offsite import OffsiteOptions
-from tools.offsite.names import VERSION
 from watchword.errors import FailedPrecondition, InvalidArgument
 
 SECRET_BYTES_MAX: Final = 16 * 1024

@@ -14,6 +14,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
+from agent.offsite import names
+from agent.offsite.store import Store, Stored
 from cluster.node.errors import DataRefusedError
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.archive import archive_name, parse_archive_name, verify_archive
@@ -23,8 +25,6 @@ from datastore.errors import Damaged, ForeignFile, NewerFormat, WrongKey
 from datastore.header import Identity
 from datastore.recipients import OpeningKeys
 from datastore.retention import backup_name
-from tools.offsite import names
-from tools.offsite.store import Store, Stored
 from tools.times import moment
 
 T = TypeVar("T")

@@ -20,6 +20,9 @@ from typing import Final
 
 from structlog.typing import FilteringBoundLogger
 
+from agent.offsite import names
+from agent.offsite.progress import Progress
+from agent.offsite.store import LONG_S, SECRET_BYTES_MAX, Access, Store, StoreFailed, rclone_path, secret_in
 from cluster.node.backup.directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.logs import make_logger
 from cluster.node.service_manager import ServiceManager
@@ -31,9 +34,6 @@ from datastore.generations import data_file_place
 from datastore.header import Identity
 from datastore.retention import parse_backup_name
 from frontends.site.offsite import OffsiteOptions
-from tools.offsite import names
-from tools.offsite.progress import Progress
-from tools.offsite.store import LONG_S, SECRET_BYTES_MAX, Access, Store, StoreFailed, rclone_path, secret_in
 
 FOLDER_FILE: Final = "folder"  # beside the options; the agent writes the path of the node's backups there
 BUNDLE_BYTES: Final = 8 << 20  # a bundle ends with the archive file that exceeds this

@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
+from agent.machine.client_files import replace_certificate
 from cluster.node.certificates.replacement import Held
-from tools.cluster.client_files import replace_certificate
 from watchword.credentials import load_credentials
 from watchword.profile import Profile
 

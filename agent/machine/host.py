@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agent.machine.interrupts import interruptible
+from agent.machine.volumes import is_new_volume
 from datastore.private_files import replace_file
-from tools.prompt import interruptible
-from tools.volumes import is_new_volume
 from watchword.errors import FailedPrecondition, NotAllowed
 
 NODE: Final = "watchword.service"

@@ -6,8 +6,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from agent.machine.host import DRILL, NODE, Host, set_aside
 from datastore.private_files import replace_file
-from tools.host import DRILL, NODE, Host, set_aside
 from watchword.errors import FailedPrecondition
 
 NAME: Final = "watchword.kek"

@@ -13,11 +13,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from agent.machine.credentials import as_credentials
+from agent.machine.ownership import ROOT, other_owner
 from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.errors import ConfigurationError
 from datastore.keys import CREDENTIALS_DIRECTORY
-from tools.ownership import ROOT, other_owner
-from tools.unit_credentials import as_credentials
 from watchword.linux import memfd_create
 
 # As for systemd, the first that exists applies. install.sh and administrators write the first, the package the second.
@@ -62,7 +62,7 @@ def credentials() -> Iterator[None]:
 @contextlib.contextmanager
 def _opened(name: str, file: Path) -> Iterator[Path]:
     """The file of a credential. If the TPM has sealed it, this is a copy in memory."""
-    from tools import host, sealing
+    from agent.machine import host, sealing
 
     if name != KEK or not sealing.is_sealed(host.this_host()):
         yield file

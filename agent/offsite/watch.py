@@ -11,6 +11,8 @@ from pathlib import Path
 import msgspec
 
 from agent.backups import ASK_S, NodeBackups
+from agent.offsite.copying import FOLDER_FILE
+from agent.offsite.progress import Freshness, Progress, progress_in
 from agent.plans import Plan
 from agent.processes import Supervised, short
 from agent.program_files import OPTIONS_FILE
@@ -18,8 +20,6 @@ from cluster.node.configuration.options import parse_configuration
 from cluster.node.errors import NodeError
 from frontends.site.machine_options import MachineOptions
 from frontends.site.offsite import SERVICE
-from tools.offsite.copying import FOLDER_FILE
-from tools.offsite.progress import Freshness, Progress, progress_in
 from watchword.client import Client
 from watchword.text_files import UnusableFile
 from watchword.toml_files import settings_in
