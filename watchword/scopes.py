@@ -8,7 +8,7 @@ from watchword.calls import Calls
 from watchword.v1.cluster_pb2 import GetStatusRequest
 from watchword.verification import text
 
-SINCE: Final = 8  # the command version
+SINCE: Final = 8  # the server's feature HELPDESK_SCOPES, which this library can't import
 
 
 class ScopeCalls(Calls):

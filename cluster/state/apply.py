@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from cluster.state.api_keys import keys as api_keys
 from cluster.state.challenges import challenge_ends, rate_limits
 from cluster.state.clients.records import CONNECTORS, LEASES, ROLES
-from cluster.state.core import codec, digest, event_details
+from cluster.state.core import codec, digest, event_details, features
 from cluster.state.core.codec import Envelope
 from cluster.state.core.commands import Barrier, Command
 from cluster.state.core.context import Context
@@ -379,7 +379,7 @@ class State:
         if transaction is not None:
             if self.changed_index <= self._position.index and _changes_data(transaction, result):
                 self.changed_index, self.changed_ms = self._position.index + 1, now_ms
-            if self._identity.command_version >= tallies.SINCE:
+            if self._identity.command_version >= features.TALLIES:
                 tallies.count(self._counted, transaction, result.events, self._identity.command_version)
             self._store.commit(transaction.writes)
             if transaction.touches_unpacked:
@@ -408,7 +408,7 @@ class State:
                 api_keys.check_staff(transaction, command)
             staff_console.check_others(transaction, command, context)
             result = self.vocabulary.rows[envelope.kind].handler(transaction, command, context)
-            if context.is_strict:
+            if context.command_version >= features.REVOCATION:
                 result = revocation.follow(self, transaction, command, result, context)
         except Refused as refused:
             return refused.result, None

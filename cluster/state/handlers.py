@@ -22,7 +22,7 @@ What a release has written must keep its meaning, since nodes of two releases ap
 - A new field of a user is declared in `users.fields`.
 - A new role has its version in `members.versions.ROLES_SINCE`.
 - A new table is written by commands of the new version only.
-- A rule may change from a command version on: ask `context.command_version`. The version rises by a command that older
+- A rule may change from a command version on: name it in `core.features`. The version rises by a command that older
   nodes cannot apply, so no older node ever follows a log with the new rule.
 """
 

@@ -6,7 +6,8 @@ The cluster stores these memberships apart from its users, so the items need not
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
-from cluster.state.users.fields import POSSIBLY, POSSIBLY_SINCE
+from cluster.state.core import features
+from cluster.state.users.fields import POSSIBLY
 from connectors.directory.cluster import known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
@@ -66,7 +67,7 @@ async def follow_groups(
         unread = {name for name, each in before.items() if each.exists and _is_unread(found.get(name))}
         for name in new_users if unread else ():
             desired[name] = _settled({*desired.get(name, ()), *(POSSIBLY + each for each in unread)})
-        if desired != stored and (await client.get_status()).command_version < POSSIBLY_SINCE:
+        if desired != stored and (await client.get_status()).command_version < features.POSSIBLE_MEMBERSHIPS:
             desired = {name: own.intersection(found) for name, own in desired.items()}
         changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
         await client.put_memberships(lease.name, lease.epoch, changed)

@@ -8,6 +8,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
+from cluster.state.core import features
 from frontends.addresses import parse_network
 from frontends.api import messages
 from frontends.api.options import ApiOptions
@@ -20,7 +21,6 @@ from watchword.v1.administration_pb2 import GetUserRequest
 ROOT: Final = "/api/"
 DOCUMENT: Final = Path(__file__).with_name("openapi.json")
 VERBS: Final = ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "QUERY")  # all get a JSON response
-KEYS_SINCE: Final = 7  # the command version
 JSON: Final = "application/json; charset=utf-8"  # Windows PowerShell assumes ISO-8859-1 otherwise
 WRONG_KEYS_MAX: Final = 30  # from one address; after these, one more each second
 ACCEPTED_MAX: Final = 10_000
@@ -115,7 +115,7 @@ class Api:
 
     async def _check_version(self) -> None:
         """A node of release 0.2.0 would ignore the key, and give the script the roles of this server's certificate."""
-        self._has_keys = self._has_keys or (await self._client.get_status()).command_version >= KEYS_SINCE
+        self._has_keys = self._has_keys or (await self._client.get_status()).command_version >= features.API_KEYS
         if not self._has_keys:
             advice = "upgrade all nodes, then try again"
             raise errors.FailedPrecondition("a node is too old for API keys", reason="CLUSTER_VERSION", advice=advice)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from enum import StrEnum, auto
 from typing import Final, NamedTuple
 
+from cluster.state.core import features
 from cluster.state.site.declarations import SERVICE_OF
 from frontends.console.servers import backups_of
 from frontends.site.running import services_of
@@ -16,7 +17,6 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.console_pb2 import OverviewProblem
 from watchword.v1.site_pb2 import ConnectionReport, ListMachinesResponse, Machine
 
-PROBLEMS_SINCE: Final = 8  # the command version from which every node lists the problems of the whole site
 NO_ANSWER: Final = said("The servers have not provided the current state.")
 NO_SITE: Final = said("This cluster has no site file, so the console can’t see this configuration.")
 NOT_RUNNING: Final = said("No machine reports that the service is running.")
@@ -160,7 +160,7 @@ def _step(name: str, facts: Facts) -> Step:
 
 def _progress(name: str, facts: Facts) -> Step:
     status, site, topic = facts.status, facts.site, TOPICS[name]
-    is_current = status is not None and status.quorum and status.command_version >= PROBLEMS_SINCE
+    is_current = status is not None and status.quorum and status.command_version >= features.SITE_PROBLEMS
     if status is None or site is None or facts.problems is None or not is_current:
         return Step(State.UNKNOWN, NO_ANSWER, "watchword status")
     match name:

@@ -9,7 +9,7 @@ import typer
 
 from cluster.node.consensus import observation
 from cluster.node.events import addresses, pages, verification
-from cluster.state.core import event_details
+from cluster.state.core import event_details, features
 from cluster.state.staff import console
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Patch, Test
@@ -69,7 +69,7 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "add_details_to_events_of_released_logs",
-        replacing(event_details, "SINCE", 6),
+        replacing(features, "EVENT_DETAILS", 6),
         "state/test_released_logs.py::test_the_log_of_a_release_gives_the_digest_that_it_gave_there",
         r"AssertionError: log \d+",
     ),

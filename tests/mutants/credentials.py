@@ -56,7 +56,7 @@ def _row(name, guards, patch, test, complaint):
 
 
 _trust_all = replacing(device_trust, "is_trusted", lambda _: True)
-apps_as_passkeys = editing(passkeys.verify_passkey, "if context.is_strict and", "if False and")
+apps_as_passkeys = editing(passkeys.verify_passkey, "context.command_version >= features.DEVICE_TRUST", "False")
 _no_revocation = replacing(revocation, "_WATCHED", frozenset())
 _one_proof = replacing(own_rights, "is_single", lambda _: False)
 
@@ -187,7 +187,7 @@ CREDENTIALS = (
     _row(
         "mail_the_first_pin_of_staff",
         STAFF,
-        editing(user_details._late_welcome, "and context.is_strict", "and False"),
+        editing(user_details._late_welcome, "and context.command_version >= features.STAFF_PROTECTION", "and False"),
         "staff_protection.py::test_a_connector_gets_no_initial_pin_of_staff",
         "chose the PIN",
     ),
@@ -208,7 +208,9 @@ CREDENTIALS = (
     _row(
         "add_a_first_number_silently",
         STRENGTH,
-        editing(user_details._is_always_told, "if context.is_strict", "if False"),
+        editing(
+            user_details._is_always_told, "if context.command_version >= features.MOVED_CONTACT_NOTICES", "if False"
+        ),
         "staff_protection.py::test_a_user_is_told_of_a_first_number_from_the_directory",
         "no warning",
     ),
@@ -271,7 +273,7 @@ CREDENTIALS = (
     _row(
         "keep_the_former_links_session",
         REVOKED,
-        editing(links.put, "if context.is_strict", "if False"),
+        editing(links.put, "if context.command_version >= features.REVOCATION", "if False"),
         "revocation.py::test_a_new_link_ends_the_session_of_the_former_one",
         "session survived",
     ),

@@ -80,7 +80,7 @@ LDAP_PROXY = (
     *_of("the_port_selects_the_application",
          ("any-port", Configuration.application_at, "each.options.port in ports", "True", "another port"), file=HABITS),
     *_of("other_repetitions_count",
-         ("repeat-in-version-7", bound_codes.note, "< SINCE", "< 0", "not counted"),
+         ("repeat-in-version-7", bound_codes.note, "< features.BOUND_CODES", "< 0", "not counted"),
          ("repeat-elsewhere", bound_codes.note, "(application, code)", "code", "not counted"), file=BOUND_CODES),
     *_of("a_repeated_code_stays_refused_when_it_becomes_valid_again",
          ("free-guess", bound_codes.note, "return digest", "return not accepted and digest", "a free guess"),

@@ -215,7 +215,7 @@ SITE = (
     _state(
         "give_the_turn_to_anyone",
         TURNS,
-        _never(leases._check_role, "context.is_strict"),
+        _never(leases._check_role, "context.command_version >= features.AGENTS"),
         "only_agents_get_the_turn_and_no_other_lease",
         "lease_role",
     ),
@@ -302,7 +302,7 @@ SITE = (
     _state(
         "take_an_index_that_older_nodes_refuse",
         KEPT,
-        editing(revisions._wanted_in, "context.command_version < GUARDED_SINCE", "False"),
+        editing(revisions._wanted_in, "context.command_version < features.GUARDED_SITE", "False"),
         "version_seven_refuses_an_index_that_older_nodes_cannot_read",
         "replicas would differ",
     ),

@@ -44,7 +44,7 @@ MUTANTS = (
     Mutant(
         "more_continuations_in_released_logs",
         "released logs replay to the same digests",
-        editing(put_continuation, ">= LARGER_SINCE", ">= 0"),
+        editing(put_continuation, ">= features.MORE_CONTINUATIONS", ">= 0"),
         Test("tests/state/test_continuations.py::test_the_larger_limits_begin_with_version_8"),
         "the limits of another version apply",
     ),

@@ -10,12 +10,11 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from cluster.state.core import results
+from cluster.state.core import features, results
 from cluster.state.core.commands import VERSION, Command
 from cluster.state.core.records import COMMAND_VERSION_FIRST
 from cluster.state.core.results import Code, Decision, Reason, Result
 from cluster.state.settings.records import OathPin, Settings
-from cluster.state.sign_in.authentication import REPEATED_SINCE
 from cluster.state.sign_in.commands import (
     ChangePin,
     IssueBypass,
@@ -223,7 +222,7 @@ class Accounts:
             typed = canonical(normalise(command.passcode))
         else:
             typed = _generated.decode(generated).whole
-        if self.command_version < REPEATED_SINCE or not typed:
+        if self.command_version < features.REPEATED_PASSCODES or not typed:
             return None
         tokens = [name for name, device in self._devices.items() if device.user_id == command.user_id]
         return typed, command.token_id, *tokens

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from cluster.state.clients.commands import AcquireLease, AddClient, ReleaseLease, RenewLease, RevokeClient
+from cluster.state.core import features
 from cluster.state.core.codec import Envelope, split_head, unpack, unpack_group
 from cluster.state.core.commands import VERSION, Command
 from cluster.state.core.results import Code, Decision, Result
@@ -19,7 +20,6 @@ from cluster.state.members.commands import FinishKeyExchange, Invite, Join, Rais
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify, WithPin
-from cluster.state.users import resolver
 from cluster.state.users.commands import DeleteUser
 from tests.simulation.accounts import PEOPLE, Accounts
 from tests.simulation.checks import Applied, Results
@@ -148,7 +148,7 @@ class Ledger:
                 call = self._calls.get((envelope.client, envelope.request_id))
                 self.accounts.take(stamp_ms, command, envelope.generated, result, call)
                 is_deleted = isinstance(command, DeleteUser) and result.code is Code.OK
-                if is_deleted and self.accounts.command_version >= resolver.SINCE:
+                if is_deleted and self.accounts.command_version >= features.NAME_RESOLUTION:
                     self.site.user_deleted(command.user_id)
             case _ if isinstance(command, SITE):
                 self.site.take(command, envelope.client, result)

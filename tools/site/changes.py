@@ -12,7 +12,8 @@ import msgspec
 from cluster.services.problems.applications import without_password
 from cluster.services.site.new_options import new_options
 from cluster.services.site.secret_values import generated_value
-from cluster.state.site import directories, upgrades
+from cluster.state.core import features
+from cluster.state.site import upgrades
 from cluster.state.site.records import APPLICATION_INDEX, GENERATED, ApplicationIndex
 from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
@@ -60,7 +61,7 @@ async def unfinished_upgrade(client: Client) -> str:
     if old := upgrades.outdated({each.name: each.report.release for each in machines}):
         return f"an earlier release runs on {', '.join(old)}"
     version = (await client.get_status()).command_version
-    return f"the cluster has command version {version}" if version < upgrades.SINCE else ""
+    return f"the cluster has command version {version}" if version < features.NEW_SITE_OPTIONS else ""
 
 
 async def check_new_options(client: Client, text: str) -> None:
@@ -92,7 +93,7 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
                 raise
     index = APPLICATION_INDEX.encode(await index_for(client, text, tables))  # this omits what older nodes would refuse
     needs = {**services.needs_of(tables), "applications": msgspec.msgpack.decode(index)}
-    if (await client.get_status()).command_version >= directories.SINCE:
+    if (await client.get_status()).command_version >= features.RETIRED_DIRECTORIES:
         connectors = services.all_options_of("directory", tables)
         needs["directories"] = [each["lease"] for each in connectors]
     return await client.activate_site(
@@ -103,7 +104,7 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
 async def index_for(client: Client, text: str, tables: Tables) -> ApplicationIndex:
     """What the console may do with this site file. That is more once the nodes are upgraded."""
     version = (await client.get_status()).command_version
-    return editable.index_of(text.encode(), tables, extended=version >= upgrades.SINCE)
+    return editable.index_of(text.encode(), tables, extended=version >= features.DETAILED_APPLICATIONS)
 
 
 async def store_secret(client: Client, name: str, value: bytes) -> None:

@@ -16,7 +16,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 from cluster.state.apply import State
-from cluster.state.core import event_details
+from cluster.state.core import features
 from cluster.state.core.store import REQUEST_KEY, SINGLE
 
 PADDED_TO: Final = 16  # bytes, so that all IPv4 addresses have the same length
@@ -52,7 +52,7 @@ def key_of(state: State) -> AddressKey:
 
 def key_for_writing(state: State) -> AddressKey | None:
     """Return the key, or None while a node could be downgraded to a release that treats an address as damage."""
-    return key_of(state) if state.identity.command_version >= event_details.SINCE else None
+    return key_of(state) if state.identity.command_version >= features.EVENT_DETAILS else None
 
 
 def comparable(address: str) -> str:

@@ -17,6 +17,7 @@ import msgspec
 from cluster.node.events.addresses import AddressKey
 from cluster.services.audit.event_source import EventRecord
 from cluster.state.apply import State
+from cluster.state.core import features
 from cluster.state.core.names import STAFF_USER
 from cluster.state.core.results import ACCEPTANCES, Event, Reason, decision_of
 from cluster.state.sign_in import tallies
@@ -213,7 +214,7 @@ def methods_of(state: State, events: Sequence[Event]) -> Sequence[str]:
 
     There are none while a node could be downgraded to a release that treats the field as damage.
     """
-    if state.identity.command_version < tallies.MONTH_SINCE:
+    if state.identity.command_version < features.MONTH_OF_TALLIES:
         return ()
     return [
         tallies.method_of(state, each.kind, each.token_id).name

@@ -14,12 +14,11 @@ from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
-from cluster.state.core import codec
+from cluster.state.core import codec, features
 from cluster.state.core.commands import Barrier, Command
 from cluster.state.core.records import NO_ACCESS, AccessContext
 from cluster.state.core.results import Result
 from cluster.state.members.versions import needed_version
-from cluster.state.rules.records import SINCE as RULES_SINCE
 
 TRIAL: Final = "trial"  # the request id of a trial, which the state does not remember
 
@@ -79,7 +78,7 @@ class StateGateway:
             client=client,
             generated=generated,
             version=needed_version(command),
-            access=access if self.state.identity.command_version >= RULES_SINCE else NO_ACCESS,
+            access=access if self.state.identity.command_version >= features.ACCESS_RULES else NO_ACCESS,
         )
 
     def begin(

@@ -20,6 +20,7 @@ from cluster.services.rules.current_file import with_names
 from cluster.services.sign_in.hashing import HashPool
 from cluster.state.apply import State
 from cluster.state.clients.records import CONNECTORS, Connector
+from cluster.state.core import features
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
 from cluster.state.rules import enforcement, memberships, named_users, requirements, revisions
@@ -27,12 +28,10 @@ from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRu
 from cluster.state.rules.deciding import RuleIndex, folded, packed_address
 from cluster.state.rules.records import (
     DIRECTORY_REPORTS,
-    EXTENDED_SINCE,
     FORWARDED,
     MEMBERSHIPS,
     OWN_APPLICATIONS,
     RULE_LISTS,
-    SINCE,
     WAITING,
     Action,
     GroupReport,
@@ -108,13 +107,15 @@ class RulesService(rules_pb2_grpc.RulesServicer):
         request_id = fields.visible_ascii("request_id", request.request_id, limits.BATCH_REQUEST_ID_CHARACTERS_MAX)
         replaces = fields.within("replaces", request.replaces, 0, _REVISION_MAX)
         state = await self._gateway.fresh(context)
-        refuse_newer(state, SINCE)
+        refuse_newer(state, features.ACCESS_RULES)
         file = _content(state, tuple(request.parts)) + request.file
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
         index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file, state.identity.command_version)), 1)
-        if state.identity.command_version < EXTENDED_SINCE and not revisions.are_valid(index.rules, SINCE):
-            refuse_newer(state, EXTENDED_SINCE)
+        if state.identity.command_version < features.EXTENDED_RULES and not revisions.are_valid(
+            index.rules, features.ACCESS_RULES
+        ):
+            refuse_newer(state, features.EXTENDED_RULES)
         packed = revisions.packed(index.rules)
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
@@ -180,7 +181,7 @@ class RulesService(rules_pb2_grpc.RulesServicer):
     ) -> messages.GetWantedGroupsResponse:
         """Connectors ask every few seconds, so this needs no log entry."""
         state, lease = self._gateway.state, fields.lease_name(request.lease)
-        refuse_newer(state, SINCE)
+        refuse_newer(state, features.ACCESS_RULES)
         waiting = revisions.index_of(state, state.read(RULE_LISTS, WAITING))
         report = state.read(DIRECTORY_REPORTS, lease.encode())
         limiting = (*scopes.protected_groups(state), *scopes.scope_groups(state, state.position.stamp_ms))

@@ -36,6 +36,7 @@ from cluster.services.sign_in import hashing, ms_chap
 from cluster.services.sign_in.hashing import Checked, HashPool
 from cluster.services.sign_in.pin_memory import KEY_BYTES, PinMemory, first_pin
 from cluster.state.apply import State
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.records import NO_ACCESS, AccessContext
 from cluster.state.core.results import Code, Decision, Result
@@ -51,7 +52,6 @@ from cluster.state.sessions.commands import (
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import pins as pin_state
 from cluster.state.sign_in import reads as sign_in_reads
-from cluster.state.sign_in.authentication import REPEATED_SINCE as TYPED_SINCE
 from cluster.state.sign_in.authentication import passcode_salt
 from cluster.state.sign_in.commands import (
     ChangePin,
@@ -230,7 +230,7 @@ class SignIns:
     async def _without_pin(self, command: Verify, origin: Origin) -> Result:
         """Decide without a PIN. A passcode that is too long to log is identified by its slow hash."""
         state, loggable = self._gateway.state, without_pin(command)
-        if loggable is command or state.identity.command_version < TYPED_SINCE:
+        if loggable is command or state.identity.command_version < features.REPEATED_PASSCODES:
             return await self._answer(loggable, origin)
         salt = passcode_salt(state, command.user_id)
         whole = await self._hash(lambda: hashing.new_hash(normalise(command.passcode), salt).hash, 1, origin)
@@ -404,7 +404,7 @@ class SignIns:
 
 def typed_generated(state: State, generated: PinGenerated, whole: bytes) -> PinGenerated:
     """Add `whole` to the generated part, unless some nodes may be too old to support it."""
-    if state.identity.command_version < TYPED_SINCE:
+    if state.identity.command_version < features.REPEATED_PASSCODES:
         return generated
     return TypedGenerated(generated.version, generated.hash, generated.recent, whole)
 

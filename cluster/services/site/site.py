@@ -22,6 +22,7 @@ from cluster.services.site.file_facts import adds_new_options, display_names_in,
 from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
+from cluster.state.core import features
 from cluster.state.core.names import LOCATION, LOCATION_FORM, SERVICE, client_prefix
 from cluster.state.core.results import Refused
 from cluster.state.core.store import SINGLE
@@ -52,7 +53,6 @@ from cluster.state.site.commands import (
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import (
     APPLICATION_GROUPS_BYTES_MAX,
-    GUARDED_SINCE,
     KEPT_SECRETS,
     KIT,
     LAST_DRILL,
@@ -311,17 +311,17 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
         raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
     try:
         # The commands of release 0.3.0 send unrepaired text, and a revert may bring such text back.
-        if state.identity.command_version >= GUARDED_SINCE and not isinstance(command, RevertSite):
+        if state.identity.command_version >= features.GUARDED_SITE and not isinstance(command, RevertSite):
             await asyncio.to_thread(check_repaired, after)
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
     if not upgrades.takes_new_options(state) and await asyncio.to_thread(adds_new_options, before, after):
-        refuse_newer(state, upgrades.SINCE)
+        refuse_newer(state, features.NEW_SITE_OPTIONS)
         problem = "the site file adds an option that a machine with the previous release can't read"
         raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="finish the upgrade of all machines first")
     facts = await asyncio.to_thread(facts_of, before, after)
     if facts.console_url or facts.groups:
-        refuse_newer(state, GUARDED_SINCE)
+        refuse_newer(state, features.GUARDED_SITE)
     if len("".join(facts.groups).encode()) > (most := APPLICATION_GROUPS_BYTES_MAX):
         raise invalid("file", f"must list groups of at most {most:,} bytes in all applications together")
     if len(packed := msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:

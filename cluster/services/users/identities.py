@@ -9,6 +9,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.state.core import features
 from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX, client_prefix
 from cluster.state.rules.sourced_groups import Membership, SourcedGroup
 from cluster.state.users import claims, identities
@@ -49,7 +50,7 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
     ) -> messages.GetPermanentIdResponse:
         user_id = fields.user_id(request.user_id)
         state = await self._gateway.fresh(context)
-        refuse_newer(state, identities.SINCE)
+        refuse_newer(state, features.PERMANENT_IDS)
         return messages.GetPermanentIdResponse(permanent_id=identities.permanent_id(state, user_id).hex())
 
     async def GetClaims(self, request: messages.GetClaimsRequest, context: Context) -> messages.GetClaimsResponse:
@@ -58,7 +59,7 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
         if not all(map(SOURCED_GROUP.fullmatch, request.groups)):
             raise invalid("groups", "must name each group with its source, such as directory:Berlin")
         state = await self._gateway.fresh(context)
-        refuse_newer(state, claims.SINCE)
+        refuse_newer(state, features.CLAIMS)
         client = current_caller().identity.removeprefix(client_prefix(state.identity.cluster_id))
         if not claims.may_be_read(state, user_id, client, state.position.stamp_ms):
             return messages.GetClaimsResponse()
@@ -90,7 +91,7 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         if state.packed(USERS, user_id.encode()) is None:
             raise CallError(ErrorKind.NO_SUCH_USER)
         answer = messages.GetIdentityResponse()
-        if state.identity.command_version >= identities.SINCE:
+        if state.identity.command_version >= features.PERMANENT_IDS:
             answer.permanent_id = identities.permanent_id(state, user_id).hex()
         if (binding := state.read(BINDINGS, user_id.encode())) is not None:
             answer.account, answer.bound_ms = binding.account, binding.bound_ms

@@ -29,7 +29,7 @@ from cluster.state.app.records import (
 )
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF
 from cluster.state.clients.leases import check_lease
-from cluster.state.core import expiring
+from cluster.state.core import expiring, features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Reason, Refused, Result
@@ -106,7 +106,7 @@ def issue_activation(transaction: Transaction, command: IssueActivation, context
 def issue_own_activation(transaction: Transaction, command: IssueOwnActivation, context: Context) -> Result:
     session = own_rights.check(transaction, command.session, "devices", context)
     added_with = provenance.of_session(transaction, session)
-    key = command.session if context.command_version >= own_rights.ONE_NOTICE_SINCE else b""
+    key = command.session if context.command_version >= features.ONE_NOTICE_PER_LINK else b""
     return _issued(transaction, session.user_id, device_trust.added_by(context, session), context, added_with, key)
 
 

@@ -1,7 +1,8 @@
 """Lists and forgets remembered browsers. Whatever ends a user's sessions calls `forget_all`."""
 
-from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser, RecheckSignIn
+from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser
 from cluster.state.browsers.records import BROWSERS, RECHECK_WITHIN_MS, REMEMBER_WITHIN_MS, REVOKED, Browser, Browsers
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Result
 from cluster.state.core.store import Transaction
@@ -19,11 +20,11 @@ def remembered(reads: Reads, user_id: str, now_ms: int) -> tuple[Browser, ...]:
 
 def forget_all(transaction: Transaction, user_id: str, context: Context) -> None:
     """Forget the user's browsers, and make sure that no sign-in that has just succeeded can add one, or go on."""
-    if context.command_version < ForgetBrowser.SINCE:
+    if context.command_version < features.REMEMBERED_BROWSERS:
         return
     key = user_id.encode()
     ages_ms = [context.now_ms - each.at_ms for each in transaction.read(ATTEMPTS, key) or ()]
-    if context.command_version >= RecheckSignIn.SINCE and any(each <= RECHECK_WITHIN_MS for each in ages_ms):
+    if context.command_version >= features.RECHECKED_SIGN_INS and any(each <= RECHECK_WITHIN_MS for each in ages_ms):
         transaction.write(REVOKED, key, context.now_ms)
     if any(each < REMEMBER_WITHIN_MS for each in ages_ms):
         transaction.write(BROWSERS, key, Browsers(spent_ms=context.now_ms))

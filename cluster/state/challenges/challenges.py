@@ -57,6 +57,7 @@ from cluster.state.challenges.records import (
     UserChallenges,
 )
 from cluster.state.clients.records import LEASES
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import NO_ACCESS, AccessContext, Role
@@ -146,7 +147,9 @@ def is_portal(roles: frozenset[Role], application: str) -> bool:
 
 
 def _is_of_portal(command: BeginChallenge, context: Context) -> bool:
-    return context.is_strict and (is_portal(context.roles, command.application) or isinstance(command, BeginByLink))
+    if context.command_version < features.SECOND_PROOFS:
+        return False
+    return is_portal(context.roles, command.application) or isinstance(command, BeginByLink)
 
 
 @handles(TryPhone)
@@ -267,8 +270,9 @@ def _begun(
 
 
 def _place_of(command: BeginChallenge, context: Context) -> AccessContext:
-    at_portal = _is_of_portal(command, context)
-    return enforcement.place_of(command, context.access, at_portal=at_portal) if context.is_strict else NO_ACCESS
+    if context.command_version < features.ACCESS_RULES:
+        return NO_ACCESS
+    return enforcement.place_of(command, context.access, at_portal=_is_of_portal(command, context))
 
 
 def allowed_instead(

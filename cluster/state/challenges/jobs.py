@@ -20,6 +20,7 @@ from cluster.state.challenges.records import (
 )
 from cluster.state.clients.leases import check_lease
 from cluster.state.clients.records import LEASES
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Next, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -174,7 +175,7 @@ def ended(
         return []
     if Effect.CLEAR in effect:
         transaction.delete(FAILURES, key)
-    if is_accepted and context.is_strict:
+    if is_accepted and context.command_version >= features.ENROLLMENT_BY_PHONE:
         working_factors.mark_enrolled(transaction, key)
         failure_budget.note_address(transaction, key, before.address, context)
     if is_accepted and before.method in {Method.PHONE_CALL, Method.APP}:

@@ -13,18 +13,16 @@ from msgspec.structs import replace
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.commands import AcquireLease, HoldNodeLease, ReleaseLease, RenewLease
 from cluster.state.clients.records import LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES, LEASES_MAX, Lease
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import LEASE_NAME
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.members.versions import ROLES_SINCE
 from cluster.state.site import machines
 from cluster.state.site.records import ISSUED, RENEWAL, TURN
 
-CALLERS_SINCE: Final = 6  # the command version
-MACHINES_SINCE: Final = 8
 MAIL: Final = "mail"
 ALERTS: Final = "watchword/alerts"
 _EPOCH_BITS: Final = 32
@@ -61,11 +59,12 @@ def _check_role(name: str, context: Context) -> None:
     Only the role `caller` gets the leases for calls, text messages and push messages, and it gets no others. A mailer
     gets only leases whose names begin with MAIL, so that it cannot replace what a directory connector stores.
     """
-    if context.is_strict and (name in {TURN, RENEWAL}) is not (Role.AGENT in context.roles):  # their only ones
+    has_agents = context.command_version >= features.AGENTS
+    if has_agents and (name in {TURN, RENEWAL}) is not (Role.AGENT in context.roles):  # their only ones
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")
-    if context.command_version >= ROLES_SINCE[Role.ALERTS] and (name == ALERTS) is not (Role.ALERTS in context.roles):
+    if context.command_version >= features.ALERTS and (name == ALERTS) is not (Role.ALERTS in context.roles):
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")  # any other holder could silence the alerts
-    is_for_callers = context.command_version >= CALLERS_SINCE and name in LEASE_OF.values()
+    is_for_callers = context.command_version >= features.CALLERS and name in LEASE_OF.values()
     others = context.roles - {Role.CALLER} - (set() if name.startswith(MAIL) else {Role.MAILER})
     if Role.CALLER not in context.roles if is_for_callers else not others:
         raise Refused(Code.FAILED_PRECONDITION, "lease_role")
@@ -76,11 +75,11 @@ def _check_machine(reads: Reads, name: str, context: Context) -> None:
 
     FAILED_PRECONDITION: `lease_role`, after which an agent goes on without its turn. PERMISSION_DENIED: `machine`.
     """
-    if name == TURN and context.command_version >= MACHINES_SINCE:
+    if name == TURN and context.command_version >= features.MACHINE_LEASES:
         machine = machines.machine_of(reads, context.client_short)
         if machine is None or not machine.services:
             raise Refused(Code.FAILED_PRECONDITION, "lease_role")
-    if name == RENEWAL and context.command_version >= MACHINES_SINCE:
+    if name == RENEWAL and context.command_version >= features.MACHINE_LEASES:
         readable = machines.secrets_of(reads, machines.name_of_agent(reads, context.client_short))
         if not any(account in readable for _, account in ISSUED.values()):
             raise Refused(Code.PERMISSION_DENIED, "machine")

@@ -17,6 +17,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.commands import VERSION, Command
 from cluster.state.core.records import (
     COMMAND_VERSION_FIRST,
@@ -28,7 +29,6 @@ from cluster.state.core.records import (
 )
 
 EXTENDED_KIND: Final = 126
-EXTENDED_SINCE: Final = 7  # the command version
 HEAD_KIND: Final = 127
 _KIND_BYTES: Final = 2
 # The longest log time allowed between creating a group and applying it. Request ids are remembered for longer: a client
@@ -87,7 +87,9 @@ def pack(
         kind, contents = EXTENDED_KIND, kind.to_bytes(_KIND_BYTES, "big") + contents
     if access == NO_ACCESS:
         return _encoder.encode((since, kind, request_id, client, contents, generated))
-    return _encoder.encode((max(since, EXTENDED_SINCE), kind, request_id, client, contents, generated, access))
+    return _encoder.encode(
+        (max(since, features.EXTENDED_ENVELOPES), kind, request_id, client, contents, generated, access)
+    )
 
 
 def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
@@ -99,12 +101,12 @@ def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
         envelope = _envelope.decode(packed)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None
-    if envelope.version < EXTENDED_SINCE and envelope.access is not NO_ACCESS:
+    if envelope.version < features.EXTENDED_ENVELOPES and envelope.access is not NO_ACCESS:
         return None  # as in earlier releases
     if envelope.kind < EXTENDED_KIND:
         return envelope
     kind = int.from_bytes(envelope.contents[:_KIND_BYTES], "big")
-    if envelope.kind != EXTENDED_KIND or envelope.version < EXTENDED_SINCE or kind <= HEAD_KIND:
+    if envelope.kind != EXTENDED_KIND or envelope.version < features.EXTENDED_ENVELOPES or kind <= HEAD_KIND:
         return None
     return replace(envelope, kind=kind, contents=envelope.contents[_KIND_BYTES:])
 

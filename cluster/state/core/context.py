@@ -5,7 +5,7 @@ from types import MappingProxyType
 from typing import Any, Protocol, TypeVar
 
 from cluster.state.core.names import KEY, STAFF_USER
-from cluster.state.core.records import NO_ACCESS, STRICT_SINCE, AccessContext, Record, Role
+from cluster.state.core.records import NO_ACCESS, AccessContext, Record, Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Table
 from cluster.state.rules.deciding import NO_RULES, RuleIndex
@@ -24,7 +24,7 @@ class Context(Record, frozen=True):
     request_id: str
     generated: bytes
     roles: frozenset[Role]  # of the client
-    command_version: int  # the cluster's version; a new rule applies from the version that introduced it
+    command_version: int  # the cluster's version; compare it with a name in `features`
     access: AccessContext = NO_ACCESS  # what the front end says about a sign-in; see `rules.enforcement.place_of`
     access_rules: RuleIndex = NO_RULES
     applications: Mapping[str, frozenset[str]] = MappingProxyType({})  # of the site, by their service
@@ -37,11 +37,6 @@ class Context(Record, frozen=True):
     @property
     def is_api_key(self) -> bool:
         return self.client_short.startswith(KEY)
-
-    @property
-    def is_strict(self) -> bool:
-        """Whether the rules of STRICT_SINCE apply. Earlier logs must give the results that they gave then."""
-        return self.command_version >= STRICT_SINCE
 
     @property
     def is_operator_certificate(self) -> bool:

@@ -1,18 +1,18 @@
 """Adds details for investigations to events: the user's IP address, and the names of changed fields.
 
-Events are part of the running digest, so these details begin with command version SINCE.
+Events are part of the running digest, so these details begin with `features.EVENT_DETAILS`.
 """
 
 from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context
 from cluster.state.core.results import Event, FieldsEvent, Result
 from cluster.state.users.records import UserDetails
 
-SINCE: Final = 7
 # Events that a sign-in causes. Those that record its decision get the address from their handlers.
 _AFTER_SIGN_IN: Final = frozenset({"session_opened", "console_opened", "link_used", "user_locked", "pin_changed"})
 _DERIVED: Final = frozenset({"phones_before", "phones_changed_ms"})  # they only record that a phone number changed
@@ -21,7 +21,7 @@ _DERIVED: Final = frozenset({"phones_before", "phones_changed_ms"})  # they only
 def with_address(result: Result, command: Command, context: Context) -> Result:
     """Return the result with the sign-in's IP address added to the follow-up events that the sign-in caused."""
     events = result.events
-    if context.command_version < SINCE or _AFTER_SIGN_IN.isdisjoint([event.kind for event in events]):
+    if context.command_version < features.EVENT_DETAILS or _AFTER_SIGN_IN.isdisjoint([event.kind for event in events]):
         return result
     address = getattr(command, "address", "") or next((event.address for event in events if event.address), "")
     filled = (replace(event, address=address) if event.kind in _AFTER_SIGN_IN else event for event in events)
@@ -30,7 +30,7 @@ def with_address(result: Result, command: Command, context: Context) -> Result:
 
 def user_changed(user_id: str, before: UserDetails, after: UserDetails, context: Context) -> Event:
     """The event for a change of a user's details. It names the fields that differ, and never their values."""
-    if context.command_version < SINCE:
+    if context.command_version < features.EVENT_DETAILS:
         return context.event("user_changed", user_id)
     names = (name for name in UserDetails.__struct_fields__ if getattr(before, name) != getattr(after, name))
     changed = tuple(sorted(name for name in names if name not in _DERIVED))

@@ -11,7 +11,6 @@ from msgspec import Struct
 
 SCHEMA_VERSION: Final = 1  # of all tables together; the header of a data file names it
 COMMAND_VERSION_FIRST: Final = 5  # of the first release
-STRICT_SINCE: Final = 7  # the command version that brought second proofs, revocation and the protection of staff
 COMMAND_VERSION_MAX: Final = 127  # the highest that fits into an envelope
 REQUEST_ID_CHARACTERS_MAX: Final = 64
 REQUEST_IDS_KEPT_MS_MIN: Final = 60_000

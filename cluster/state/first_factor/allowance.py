@@ -18,7 +18,6 @@ from cluster.state.sign_in import failure_budget, working_factors
 from cluster.state.users import resolver
 from cluster.state.users.records import USER_DETAILS
 
-SINCE: Final = 8  # the command version
 _REQUEST_BYTES: Final = 8
 
 

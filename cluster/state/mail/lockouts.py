@@ -4,6 +4,7 @@ from typing import Final
 
 from cluster.state.clients.leases import MAIL
 from cluster.state.clients.records import LEASES
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import Event
 from cluster.state.core.store import Transaction
@@ -11,7 +12,6 @@ from cluster.state.mail import outbox
 from cluster.state.mail.records import LOCKOUT_NOTICES, MailKind
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
-SINCE: Final = 8  # the command version
 PAUSE_MS: Final = 24 * 3600 * 1000
 
 
@@ -20,7 +20,7 @@ def locked_out(transaction: Transaction, user_id: str, context: Context, *, afte
 
     Anyone can cause a lockout without a password, so that sends no email.
     """
-    if after_password and context.command_version >= SINCE:
+    if after_password and context.command_version >= features.LOCKOUT_NOTICES:
         key = user_id.encode()
         details, last_ms = transaction.read(USER_DETAILS, key) or NOBODY, transaction.read(LOCKOUT_NOTICES, key)
         is_due = last_ms is None or context.now_ms >= last_ms + PAUSE_MS

@@ -15,6 +15,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Table, Transaction
@@ -43,8 +44,6 @@ from cluster.state.users.records import USER_DETAILS, UserDetails
 
 RETRIED_MAX: Final = 1_000  # by one command
 LOOKED_AT_MAX: Final = 5_000  # by one command, which takes some milliseconds
-DETAILS_SINCE: Final = 7  # the command version
-URGENT_SINCE: Final = 8
 _URGENT: Final = (AWAITED_MAILS, NOTICE_MAILS)
 _NOTICES: Final = frozenset({MailKind.UPDATED_USER, MailKind.LOCKED_OUT})
 _NUMBER_BYTES: Final = 8
@@ -70,10 +69,10 @@ def put(
     request = f"{context.client}\n{context.request_id}\n{kind}\n{to}".encode()
     number = blake2b(request, digest_size=_NUMBER_BYTES).digest()
     key = context.now_ms.to_bytes(_NUMBER_BYTES, "big") + number
-    device = device if context.command_version >= DETAILS_SINCE else ()
+    device = device if context.command_version >= features.MAIL_DETAILS else ()
     transaction.write(MAILS, key, Mail(kind, user_id, to, language, context.now_ms, pin, changed, device=device))
     transaction.write(USER_MAILS, user_id.encode(), (*_mail_ids(transaction, user_id), key))
-    if context.command_version >= URGENT_SINCE:
+    if context.command_version >= features.URGENT_MAIL:
         if is_awaited or kind is MailKind.CONFIRMATION:
             transaction.write(AWAITED_MAILS, key, True)
         elif kind in _NOTICES:
@@ -234,12 +233,12 @@ def take_mail(transaction: Transaction, command: TakeMail, context: Context) -> 
         if not to or _is_outdated(mail, to, context):
             events.append(_withheld(transaction, key, mail, context))
             continue
-        if mail.kind in _WITH_LINK and context.command_version >= links.SINCE:
+        if mail.kind in _WITH_LINK and context.command_version >= features.EMAILED_LINKS:
             if not links.is_due(transaction, mail.user_id, context, for_pin=mail.kind is MailKind.CHOOSE_PIN):
                 events.append(_withheld(transaction, key, mail, context))
                 continue
             mail = links.with_link(transaction, key, mail, context)
-        elif mail.kind is MailKind.NEW_USER and context.command_version >= links.SINCE:
+        elif mail.kind is MailKind.NEW_USER and context.command_version >= features.EMAILED_LINKS:
             # The user has a number, but calls may be impossible or not allowed. Then a link is needed to enroll.
             is_due = links.is_due(transaction, mail.user_id, context)
             mail = links.with_link(transaction, key, mail, context) if is_due else replace(mail, link=b"")
@@ -292,7 +291,7 @@ def finish_mail(transaction: Transaction, command: FinishMail, context: Context)
         return Result(Code.OK)
     _dequeue(transaction, command.mail_id)
     is_invitation = mail.link and mail.kind is not MailKind.CHOOSE_PIN
-    if is_invitation and command.outcome is Outcome.SENT and context.command_version >= DETAILS_SINCE:
+    if is_invitation and command.outcome is Outcome.SENT and context.command_version >= features.MAIL_DETAILS:
         transaction.write(INVITED, mail.user_id.encode(), True)
     if command.outcome is Outcome.FAILED and not _is_to_former_address(transaction, mail):
         transaction.write(MAILS_FAILED, command.mail_id, replace(tried, link=b""))

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.clients.commands import AddClient
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import COMMAND_VERSION_MAX, Role
@@ -33,9 +34,12 @@ from cluster.state.users.fields import version_needed_by
 
 # The command version from which each role exists.
 ROLES_SINCE: Final = {
-    **dict.fromkeys((Role.CALLER, Role.PORTAL, Role.RELAY, Role.CONSOLE), 6),
-    **dict.fromkeys((Role.EXEMPTIONS, Role.MAILER, Role.API, Role.AGENT), 7),
-    Role.ALERTS: 8,
+    Role.CALLER: features.CALLERS,
+    **dict.fromkeys((Role.PORTAL, Role.RELAY, Role.CONSOLE), features.WEB_ROLES),
+    **dict.fromkeys((Role.EXEMPTIONS, Role.MAILER), features.LIMITED_ROLES),
+    Role.API: features.API_KEYS,
+    Role.AGENT: features.AGENTS,
+    Role.ALERTS: features.ALERTS,
 }
 
 

@@ -8,6 +8,7 @@ from functools import lru_cache
 
 from cluster.state.clients.leases import check_lease
 from cluster.state.clients.records import LEASES
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import SERVICE, is_user_id
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
@@ -17,7 +18,6 @@ from cluster.state.rules.commands import PutMemberships
 from cluster.state.rules.deciding import RuleIndex, folded
 from cluster.state.rules.records import (
     DIRECTORY_REPORTS,
-    EXTENDED_SINCE,
     GROUP_CHARACTERS_MAX,
     GROUPS_MAX,
     MEMBERSHIPS,
@@ -29,7 +29,7 @@ from cluster.state.rules.records import (
 from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.site.records import NEEDS
 from cluster.state.users import group_methods
-from cluster.state.users.fields import POSSIBLY, POSSIBLY_SINCE
+from cluster.state.users.fields import POSSIBLY
 from cluster.state.users.records import NOBODY, USER_DETAILS, UserDetails
 
 
@@ -56,7 +56,7 @@ def _stored(reads: Reads, key: bytes, details: UserDetails) -> Iterator[tuple[st
 
 def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
     """The rules that name a group which has not been read for this user yet. It may include rules without groups."""
-    if command_version_of(reads) < EXTENDED_SINCE:
+    if command_version_of(reads) < features.EXTENDED_RULES:
         return 0
     packed = ((lease, reads.packed(DIRECTORY_REPORTS, lease)) for lease in reads.keys(DIRECTORY_REPORTS))
     reports = {lease.decode(): _unread(index, each) for lease, each in packed if each}
@@ -105,7 +105,7 @@ def is_name(name: str) -> bool:
 
 def is_group(name: str, command_version: int) -> bool:
     """Whether the text can be the folded name of a group."""
-    if command_version < EXTENDED_SINCE:
+    if command_version < features.EXTENDED_RULES:
         return is_name(name)
     return 0 < len(name) <= GROUP_CHARACTERS_MAX and name == folded(name)
 
@@ -116,7 +116,7 @@ def put_memberships(transaction: Transaction, command: PutMemberships, context: 
     check_lease(transaction, command.lease, command.epoch, context)
     if len(command.accounts) > MEMBERSHIPS_PUT_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "accounts")
-    mark = POSSIBLY if context.command_version >= POSSIBLY_SINCE else ""
+    mark = POSSIBLY if context.command_version >= features.POSSIBLE_MEMBERSHIPS else ""
     for name, groups in command.accounts:
         key = name.encode()
         if (

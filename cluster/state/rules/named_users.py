@@ -9,19 +9,19 @@ from typing import Final
 
 import msgspec
 
+from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
 from cluster.state.core.store import Transaction
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, RULE_ENTRIES, RULE_LISTS, Entries
 from cluster.state.site.contents import content_of
-from cluster.state.users.resolver import SINCE
 
 _REVISION_BYTES: Final = 8
 
 
 def rules_for(reads: Reads, index: RuleIndex, user_id: str) -> int:
     """The rules whose `users` include this user. The entry of a deleted user can only deny."""
-    if not index.users.named or command_version_of(reads) < SINCE:
+    if not index.users.named or command_version_of(reads) < features.NAME_RESOLUTION:
         return index.for_users((user_id,))
     entries = _entries(reads, index.revision, user_id)
     return index.for_users(entries.own) | (index.for_users(entries.inherited) & index.denying)

@@ -9,8 +9,6 @@ from cluster.state.rules.schedules import Schedule
 from cluster.state.sessions.records import Proof
 from cluster.state.site.records import Parts
 
-SINCE: Final = 7  # the command version
-EXTENDED_SINCE: Final = 8  # the command version that brought schedules, long group names and unknown groups
 RULES_MAX: Final = 500
 ENTRIES_MAX: Final = 1_000  # applications, groups, users and networks of one rule together
 NAME_BYTES_MAX: Final = 128  # of a rule or an application

@@ -11,6 +11,7 @@ import msgspec
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.clients.leases import check_lease
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
@@ -26,7 +27,6 @@ from cluster.state.rules.records import (
     DELETED,
     DIRECTORY_REPORTS,
     ENTRIES_MAX,
-    EXTENDED_SINCE,
     GROUPS_MAX,
     METHODS,
     NAME_BYTES_MAX,
@@ -91,7 +91,7 @@ def are_valid(rules: Sequence[Rule], command_version: int) -> bool:
 
 
 def _is_valid(rule: Rule, command_version: int) -> bool:
-    is_extended = command_version >= EXTENDED_SINCE
+    is_extended = command_version >= features.EXTENDED_RULES
     return (
         0 < len(rule.name.encode()) <= NAME_BYTES_MAX
         and len(rule.applications) + len(rule.groups) + len(rule.users) + len(rule.networks) <= ENTRIES_MAX
@@ -142,7 +142,7 @@ def replace_rules(
     if not waits and not reverts and shuts_out_operators(transaction, index, context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
     events = [context.change("rules_waiting" if waits else "rules_changed", str(stored.revision))]
-    if context.command_version >= EXTENDED_SINCE:
+    if context.command_version >= features.EXTENDED_RULES:
         before = _rules.decode(contents.content_of(transaction, latest(transaction).rules)) if command.replaces else ()
         events += differences.events_of(before, index.rules, stored.revision, context)
     kept.before_rules_change(transaction, latest(transaction), context)

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.challenges.records import LEASE_OF
-from cluster.state.core import expiring
+from cluster.state.core import expiring, features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.mail.records import Mail, MailKind
@@ -29,7 +29,6 @@ from cluster.state.users import blocks
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
-SINCE: Final = 6  # the command version
 RANDOM_BYTES: Final = 32  # drawn by the service for each TakeMail
 _SECRET_BYTES: Final = 20
 _LENGTH: Final = expiring.MINUTE_BYTES + _SECRET_BYTES
@@ -142,7 +141,7 @@ def put(
     until_ms = context.now_ms + context.rules.own.link_ms
     secret = expiring.minute_after(until_ms) + drawn
     end(transaction, user_id)
-    if context.is_strict:
+    if context.command_version >= features.REVOCATION:
         sessions.end_those(transaction, user_id, lambda _, each: each.proof is Proof.LINK or each.for_pin)
     key = expiring.key_of(secret)
     transaction.write(LINKS, key, Link(user_id, until_ms, for_pin=for_pin, shown=shown))

@@ -11,6 +11,7 @@ from cluster.state.challenges import challenge_ends, challenges, rate_limits
 from cluster.state.challenges.commands import TryPhone
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Challenge
 from cluster.state.clients.records import LEASES
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -59,7 +60,7 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
     if facts.version != pins.version_of(pin):
         raise Refused(Code.STALE, "pin")
     if not is_first:
-        counted = FAILED_CONFIRMATIONS if context.is_strict else FAILURES_APART
+        counted = FAILED_CONFIRMATIONS if context.command_version >= features.SECOND_PROOFS else FAILURES_APART
         if is_locked(attempts.lockout_of(transaction, key, counted), context.now_ms):
             return Result(Code.OK, Reason.LOCKED)
         if not facts.right:
@@ -80,10 +81,11 @@ def _check_first_pin(reads: Reads, session: Session, context: Context) -> None:
     A session with a single proof never may, whatever the settings say, because the new PIN would give it a second one.
     """
     details = reads.read(USER_DETAILS, session.user_id.encode()) or NOBODY
-    for_portal = context.is_strict and not second_proof.may_use_email(reads, session.user_id)
+    has_second_proofs = context.command_version >= features.SECOND_PROOFS
+    for_portal = has_second_proofs and not second_proof.may_use_email(reads, session.user_id)
     if not (context.rules.pin_required or details.pin_mode or for_portal):
         raise Refused(Code.FAILED_PRECONDITION, "oath_pin")
-    if context.is_strict and own_rights.is_single(session):
+    if has_second_proofs and own_rights.is_single(session):
         raise Refused(Code.FAILED_PRECONDITION, "password_needed")
 
 
@@ -116,7 +118,7 @@ def try_own_phone(transaction: Transaction, command: TryOwnPhone, context: Conte
     if not sessions.count_phone(transaction, session.user_id, context, PHONE_TESTS):
         return Result(Code.OK, Reason.LIMITED)
     tried = TryPhone(command.to, command.method, command.language)
-    begun = challenges.try_phone(transaction, tried, context, apart=context.is_strict)
+    begun = challenges.try_phone(transaction, tried, context, apart=context.command_version >= features.SECOND_PROOFS)
     if challenge_id := tried.ANSWER.of(begun):
         own = sessions.access_of(transaction, session.user_id)
         own = replace(own, tested=challenge_id, tested_field=command.field)
@@ -140,7 +142,7 @@ def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, contex
     if challenge.method not in methods_of(transaction, details):
         values["allowed"] = tuple(sorted({*details.allowed, challenge.method}))
     is_only_method = not details.method and not working_factors.has_device(transaction, session.user_id.encode())
-    if is_only_method and context.is_strict:
+    if is_only_method and context.command_version >= features.ENROLLMENT_BY_PHONE:
         values["method"] = challenge.method  # otherwise sign-ins would ask for a code that the user can't have
     is_addition = not getattr(details, own.tested_field) and challenge.phone.number not in details.phones
     is_known = is_addition and not own_rights.announces(transaction, command.session, context)
@@ -218,7 +220,7 @@ def report_sign_in(transaction: Transaction, command: ReportSignIn, context: Con
         ATTEMPTS, key, [replace(each, note=REPORTED) if each.at_ms == command.at_ms else each for each in kept]
     )
     fraud_reports.note(transaction, session.user_id, found.application, found.address, context)
-    ends_all = not (context.is_strict and own_rights.is_single(session))
+    ends_all = not (context.command_version >= features.SECOND_PROOFS and own_rights.is_single(session))
     sessions.end_those(
         transaction,
         session.user_id,

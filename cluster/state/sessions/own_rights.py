@@ -5,6 +5,7 @@ from typing import Final, Literal
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -19,7 +20,6 @@ from cluster.state.users.records import NOBODY, USER_DETAILS
 Right = Literal["devices", "recovery_codes", "pin", "phones", "method"]
 # A user who enrolls with a link needs these rights, regardless of the self-service settings.
 _OF_ENROLLMENT: Final = frozenset({"devices", "recovery_codes", "pin"})
-ONE_NOTICE_SINCE: Final = 8  # the command version
 
 
 def needs_second_proof(session: Session, rules: OwnRules) -> bool:
@@ -76,7 +76,7 @@ def announces(transaction: Transaction, key: bytes, context: Context) -> bool:
     if is_announced(transaction, key):
         return False
     session = transaction.read(SESSIONS, key)
-    if session is not None and session.proof is Proof.LINK and context.command_version >= ONE_NOTICE_SINCE:
+    if session is not None and session.proof is Proof.LINK and context.command_version >= features.ONE_NOTICE_PER_LINK:
         is_sent = bool(context.rules.own.notices) and not outbox.is_full(transaction, session.user_id)
         transaction.write(SESSIONS, key, replace(session, announced=is_sent))
     return True

@@ -18,7 +18,7 @@ from cluster.state.challenges.records import (
     USER_CHALLENGES,
     Challenge,
 )
-from cluster.state.core import expiring
+from cluster.state.core import expiring, features
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
@@ -74,7 +74,7 @@ def open_by_passkey(transaction: Transaction, command: OpenByPasskey, context: C
     if token is None or result.decision is not Decision.ACCEPT:
         return replace(result, value="")
     confirmed = device_trust.counts_as_two(token)
-    is_earlier = context.is_strict and confirmed and not device_trust.is_trusted(token)
+    is_earlier = context.command_version >= features.DEVICE_TRUST and confirmed and not device_trust.is_trusted(token)
     result = _opened(transaction, token.user_id, result, context, confirmed=confirmed, by_earlier_passkey=is_earlier)
     if token.unvouched and not token.approved:
         key = command.ANSWER.of(result)
@@ -92,7 +92,8 @@ def open_by_call(transaction: Transaction, command: OpenByCall, context: Context
     challenge = transaction.read(CHALLENGES, command.challenge_id)
     if challenge is None or not challenge.user_id or challenge.client != context.client_short:
         return _REFUSED
-    if context.is_strict and not _is_for_portal(transaction, command.challenge_id, challenge):
+    has_second_proofs = context.command_version >= features.SECOND_PROOFS
+    if has_second_proofs and not _is_for_portal(transaction, command.challenge_id, challenge):
         return _REFUSED
     until_ms = challenge.ended_ms + ACCEPTANCE_TOLD_MS
     if Reason(challenge.reason) is not Reason.ACCEPTED or context.now_ms >= until_ms:
@@ -198,8 +199,8 @@ def close_session(transaction: Transaction, command: CloseSession, _context: Con
 def count_password(transaction: Transaction, command: CountPassword, context: Context) -> Result:
     """Count an attempt at the directory password. The reason is ACCEPTED if the directory may be asked.
 
-    RIGHT confirms the session and clears the attempts. NOT_ASKED withdraws the attempt. Before `allowance.SINCE`, the
-    attempts are counted in the user's OwnAccess.
+    RIGHT confirms the session and clears the attempts. NOT_ASKED withdraws the attempt. Before
+    `features.PASSWORD_ALLOWANCE`, the attempts are counted in the user's OwnAccess.
     """
     session = _session_of(transaction, command.session, context)
     user_id = command.user_id if session is None else session.user_id
@@ -219,7 +220,8 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
     if not is_released and all(request != begun for _, request in own.passwords):
         raise Refused(Code.FAILED_PRECONDITION, "password_not_begun")
     left = () if is_right else tuple(each for each in own.passwords if each[1] != begun)
-    password_ms = context.now_ms if is_right and session is None and context.is_strict else own.password_ms
+    is_proof = is_right and session is None and context.command_version >= features.SECOND_PROOFS
+    password_ms = context.now_ms if is_proof else own.password_ms
     sessions.write_access(transaction, user_id, replace(own, passwords=left, password_ms=password_ms))
     if is_right and session is not None:
         sessions.confirm(transaction, command.session, session)
@@ -240,7 +242,7 @@ def _reserve_password(
     reachable = set(working_factors.methods(transaction, user_id.encode(), context.now_ms)) - {Method.OATH_TOKEN}
     if session is None and not reachable:
         return False
-    if context.command_version >= allowance.SINCE:
+    if context.command_version >= features.PASSWORD_ALLOWANCE:
         if session is None:
             source = allowance.source_of(transaction, user_id, context.access.user_address, context.now_ms)
         else:

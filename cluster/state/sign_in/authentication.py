@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import astuple, replace
 
 from cluster.state.challenges import challenge_ends
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Record
@@ -67,7 +68,6 @@ NO_TOKEN: Final = Token(
     secret=bytes(20),
     created_ms=0,
 )
-REPEATED_SINCE: Final = 6  # the command version from which a repeated passcode counts as one failure
 _FAILURES: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD})
 _METHODS: Final = {TEXT_MESSAGE: Proof.TEXT_MESSAGE, RECOVERY_CODE: Proof.RECOVERY_CODE, BYPASS: Proof.BYPASS}
 _FINGERPRINT_BYTES: Final = 8
@@ -192,7 +192,7 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
     if found.reason in ACCEPTANCES:
         more = challenge_ends.end_by_code(transaction, key, context, texted=found.token_id == TEXT_MESSAGE)
         failure_budget.note_address(transaction, key, command.address, context)
-        if found.token_id == TEXT_MESSAGE and context.is_strict:
+        if found.token_id == TEXT_MESSAGE and context.command_version >= features.ENROLLMENT_BY_PHONE:
             working_factors.mark_enrolled(transaction, key)
     elif is_apart:  # every rejection counts, so that the budget does not reveal which users exist
         more += failure_budget.count(transaction, command.application, context)
@@ -262,7 +262,7 @@ def _fingerprint(
 
     The same digits count as a different passcode for another token, or after the user's tokens have changed.
     """
-    if context.command_version < REPEATED_SINCE or not typed.whole:
+    if context.command_version < features.REPEATED_PASSCODES or not typed.whole:
         return b""
     key = transaction.read(REQUEST_KEY, SINGLE)
     assert key is not None, "every state has one"
@@ -323,7 +323,7 @@ def _decide(
     if reason is not Reason.NONE or not candidates:
         _spend_equal_time(context)
     found = _search(candidates, typed, context) if reason is Reason.NONE else _Found(reason)
-    if found.reason not in faultless.ASKED or context.command_version < faultless.SINCE:
+    if found.reason not in faultless.ASKED or context.command_version < features.FAULTLESS_CODES:
         return found
     if typed.lettered is not None:
         right = faultless.of_one_time_code(transaction, command.user_id.encode(), typed.lettered)

@@ -9,11 +9,11 @@ from typing import Final
 
 import msgspec
 
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
 from cluster.state.sign_in.records import BOUND_CODES
 
-SINCE: Final = 8  # the command version
 CODES_KEPT: Final = 32  # of a user: those that were sent most recently
 _DIGEST_BYTES: Final = 8
 
@@ -22,7 +22,11 @@ def note(
     transaction: Transaction, user_key: bytes, application: str, code: str, context: Context, *, accepted: bool
 ) -> bool:
     """Remember an accepted code, or renew a remembered one. Returns whether it was remembered before."""
-    if context.command_version < SINCE or not code or application not in context.applications.get("ldap", ()):
+    if (
+        context.command_version < features.BOUND_CODES
+        or not code
+        or application not in context.applications.get("ldap", ())
+    ):
         return False
     key = transaction.read(REQUEST_KEY, SINGLE)
     assert key is not None, "every state has one"

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from hashlib import blake2b
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Store, Transaction
@@ -23,7 +24,6 @@ CONTINUATIONS_MAX: Final = 32_768  # of all clients: 151 MB at most, but most re
 # answer.
 OF_CLIENT_MAX: Final = 16_384  # each sign-in a second takes 180 with RADIUS, 360 with SAML, 480 with OpenID Connect
 OF_USER_MAX: Final = 8  # at one client
-LARGER_SINCE: Final = 8  # the command version
 EARLIER_LIMITS: Final = (8_192, 4_096)  # of all clients, and of one
 FORGOTTEN_MAX: Final = 256  # with each log entry, which takes about a millisecond
 
@@ -45,7 +45,7 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
     order = transaction.before(CONTINUATIONS)
     client = _short(context.client, _OWNER_BYTES)
     of_client = [places for places in _places(order, client, context.now_ms) if places]
-    is_larger = context.command_version >= LARGER_SINCE
+    is_larger = context.command_version >= features.MORE_CONTINUATIONS
     of_all_max, of_client_max = (CONTINUATIONS_MAX, OF_CLIENT_MAX) if is_larger else EARLIER_LIMITS
     if sum(map(len, of_client)) >= of_client_max:
         transaction.delete(CONTINUATIONS, order[of_client[0][0]])

@@ -10,6 +10,7 @@ from typing import Final
 
 from cluster.state.challenges.challenges import barred
 from cluster.state.challenges.records import USER_CHALLENGES, place_of
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import BYPASS, Code, Event, Reason, Refused, Result
@@ -91,7 +92,9 @@ def _exemption(reads: Reads, command: Exempt, rule: Rule | None, context: Contex
     if (
         own is not None
         and rule is None
-        and (is_real_address(command.address) if context.command_version >= 7 else command.address)
+        and (
+            is_real_address(command.address) if context.command_version >= features.REAL_ADDRESSES else command.address
+        )
         and own.accepted_at == place_of(context.client_short, command.application, command.address)
         and now_ms < own.accepted_ms + command.remembered_ms
     ):

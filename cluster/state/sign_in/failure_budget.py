@@ -12,6 +12,7 @@ from hashlib import blake2b
 from typing import Final
 
 from cluster.state.challenges.records import HOUR_MS, PORTAL_APPLICATION
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Event
@@ -22,7 +23,6 @@ from cluster.state.sign_in.records import FAILURE_BUDGETS, RECENT_ADDRESSES
 APPLICATIONS_MAX: Final = 1_000  # in an hour; further ones share one budget
 ADDRESSES_KEPT: Final = 8  # of a user
 RECENT_DAYS: Final = 30
-ALWAYS_NOTED_SINCE: Final = 8  # the command version from which `first_factor.allowance` needs addresses, too
 _DAY_MS: Final = 24 * HOUR_MS
 _HOUR_BYTES: Final = 4
 _DAY_BYTES: Final = 3
@@ -64,7 +64,7 @@ def count(transaction: Transaction, application: str, context: Context) -> tuple
 
 def note_address(transaction: Transaction, key: bytes, address: str, context: Context) -> None:
     """Remember that the user was accepted from this address. It writes once a day for each address."""
-    if not address or not (context.rules.failure_budget_hour or context.command_version >= ALWAYS_NOTED_SINCE):
+    if not address or not (context.rules.failure_budget_hour or context.command_version >= features.FAMILIAR_ADDRESSES):
         return
     digest = _digest(address)
     latest = digest + (context.now_ms // _DAY_MS).to_bytes(_DAY_BYTES, "big")
@@ -76,7 +76,7 @@ def note_address(transaction: Transaction, key: bytes, address: str, context: Co
 
 def note_browser(transaction: Transaction, key: bytes, context: Context) -> None:
     """Remember the address of a browser whose sign-in is completed by something other than a second factor."""
-    if context.command_version >= ALWAYS_NOTED_SINCE:
+    if context.command_version >= features.FAMILIAR_ADDRESSES:
         note_address(transaction, key, context.access.user_address, context)
 
 

@@ -15,7 +15,6 @@ from cluster.state.tokens import code_search
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from factors.otp import Verdict
 
-SINCE: Final = 6  # the command version
 ASKED: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD, Reason.NO_TOKEN})
 
 

@@ -10,6 +10,7 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from cluster.state.challenges.records import HOUR_MS
+from cluster.state.core import features
 from cluster.state.core.context import Reads
 from cluster.state.core.results import ACCEPTANCES, BYPASS, Event, Reason
 from cluster.state.core.store import Store, Table, Transaction
@@ -17,12 +18,10 @@ from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.sign_in.records import TALLIES
 
-SINCE: Final = 6  # the command version
-MONTH_SINCE: Final = 8  # the command version that keeps a month, and counts exemptions as sign-ins without a method
 HOURS_KEPT: Final = 35 * 24
 # Above this number of records, further applications of the hour are counted together, without a name.
 TALLIES_MAX: Final = 200_000
-RECENT_HOURS: Final = 48  # these two are the limits before MONTH_SINCE
+RECENT_HOURS: Final = 48  # these two are the limits before features.MONTH_OF_TALLIES
 RECENT_TALLIES_MAX: Final = 20_000
 FORGOTTEN_MAX: Final = 64  # with each log entry
 _HOUR_BYTES: Final = 4
@@ -56,10 +55,14 @@ def method_of(reads: Reads, kind: str, token_id: str) -> Proof:
 def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
     """Count the sign-ins among the events of one command."""
     for event in events:
-        if event.kind in KINDS and event.reason not in _UNCOUNTED and (event.user_id or version >= MONTH_SINCE):
+        if (
+            event.kind in KINDS
+            and event.reason not in _UNCOUNTED
+            and (event.user_id or version >= features.MONTH_OF_TALLIES)
+        ):
             if event.reason not in ACCEPTANCES:
                 proof = Proof.NONE
-            elif version >= MONTH_SINCE:
+            elif version >= features.MONTH_OF_TALLIES:
                 proof = method_of(reads, event.kind, event.token_id)
             else:
                 proof = proof_of(reads, event.token_id)
@@ -73,7 +76,7 @@ def key_of(at_ms: int, reason: Reason, proof: Proof, application: str) -> bytes:
 def add(store: Store, counted: Counted, now_ms: int, version: int) -> None:
     """Add the counts of a log entry to the records."""
     transaction = Transaction(store)
-    most = TALLIES_MAX if version >= MONTH_SINCE else RECENT_TALLIES_MAX
+    most = TALLIES_MAX if version >= features.MONTH_OF_TALLIES else RECENT_TALLIES_MAX
     for (reason, proof, application), number in counted.items():
         key = key_of(now_ms, reason, proof, application)
         before = transaction.read(TALLIES, key)
@@ -108,7 +111,7 @@ def of_hour(reads: InOrder, hour_ms: int) -> Iterator[Tally]:
 
 def forget(store: Store, now_ms: int, version: int) -> None:
     """Delete the counts of former hours, up to FORGOTTEN_MAX at a time. Called with each log entry."""
-    hours = HOURS_KEPT if version >= MONTH_SINCE else RECENT_HOURS
+    hours = HOURS_KEPT if version >= features.MONTH_OF_TALLIES else RECENT_HOURS
     oldest = (now_ms // HOUR_MS - hours).to_bytes(_HOUR_BYTES, "big")
     order = store.ordered(TALLIES)
     if order and order[0] < oldest:

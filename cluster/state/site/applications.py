@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
@@ -104,7 +105,7 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     details = command.details if isinstance(command, ChangeDetailedApplication) else None
     if details is None and _needs_details(command, index):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    if context.command_version >= upgrades.SINCE:
+    if context.command_version >= features.DETAILED_APPLICATIONS:
         is_simple = details is None or options_of(name, wanted, details) == options_of(name, wanted)
         stored = None if is_simple and wanted.kind in KINDS_WITH_SECRET else details
         index = _with_details(transaction, _check_console(command, index, context), name, stored)
@@ -252,7 +253,7 @@ def _table(name: str, application: Application, details: Details | None) -> byte
 
 def _method_line(reads: Reads, application: Application, former: bytes | None) -> bytes:
     """`former` is the application's table before the change, or None for a new one."""
-    if application.kind != "radius" or command_version_of(reads) < upgrades.SINCE:
+    if application.kind != "radius" or command_version_of(reads) < features.NEW_SITE_OPTIONS:
         return b""
     has_line = upgrades.takes_new_options(reads) if former is None else METHOD_LINE in former.splitlines()
     return METHOD_LINE + b"\n" if has_line else b""

@@ -1,18 +1,16 @@
 """Retires the connector of a directory that was removed from the site file."""
 
 from collections.abc import Collection
-from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.state.clients.records import CONNECTORS, LEASES
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.names import SERVICE
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
 from cluster.state.rules.records import DIRECTORY_REPORTS
-
-SINCE: Final = 8  # the command version
 
 
 def retire_others(transaction: Transaction, leases: Collection[str], context: Context) -> None:
@@ -20,7 +18,7 @@ def retire_others(transaction: Transaction, leases: Collection[str], context: Co
 
     Their users and last memberships stay. A connector that is run by hand is not the site's, and is left alone.
     """
-    if context.command_version < SINCE:
+    if context.command_version < features.RETIRED_DIRECTORIES:
         raise Refused(Code.INVALID_ARGUMENT, "needs")  # as older nodes do, which don't know the field
     for key in transaction.keys(DIRECTORY_REPORTS):
         report, lease = transaction.read(DIRECTORY_REPORTS, key), transaction.read(LEASES, key)

@@ -6,11 +6,12 @@ set aside when a console first replaces it, and is released when a certificate r
 
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import STAFF_USER
 from cluster.state.core.store import Transaction
 from cluster.state.rules.records import RULE_LISTS, RuleList
-from cluster.state.site.records import GUARDED_SINCE, KEPT_SECRETS, REVISIONS, SECRETS, Revision
+from cluster.state.site.records import KEPT_SECRETS, REVISIONS, SECRETS, Revision
 
 RULES: Final = b"kept"  # the key in RULE_LISTS
 
@@ -25,7 +26,7 @@ def revision_of(reads: Reads) -> tuple[bytes, Revision | None]:
 
 def before_secret_changes(transaction: Transaction, name: str, context: Context) -> None:
     """Secrets that a console has generated after the kept revision are not kept, so that it can't fill the table."""
-    if context.command_version < GUARDED_SINCE:
+    if context.command_version < features.GUARDED_SITE:
         return
     key = name.encode()
     if context.person is None:
@@ -37,7 +38,7 @@ def before_secret_changes(transaction: Transaction, name: str, context: Context)
 
 
 def before_rules_change(transaction: Transaction, present: RuleList, context: Context) -> None:
-    if context.command_version < GUARDED_SINCE:
+    if context.command_version < features.GUARDED_SITE:
         return
     if context.person is None:
         transaction.delete(RULE_LISTS, RULES)
@@ -47,7 +48,7 @@ def before_rules_change(transaction: Transaction, present: RuleList, context: Co
 
 def before_revision(transaction: Transaction, context: Context) -> bytes | None:
     """Returns the key of a revision that must stay beside the next one."""
-    if context.command_version < GUARDED_SINCE:
+    if context.command_version < features.GUARDED_SITE:
         return None
     if context.person is not None:
         return revision_of(transaction)[0]

@@ -23,7 +23,6 @@ PARTS_MAX: Final = 10_000
 UPLOAD_MS: Final = 10 * 60_000  # an uploaded part is kept this long if no command uses it
 FRESH_MS: Final = 3_600_000
 REVISIONS_KEPT: Final = 20
-GUARDED_SINCE: Final = 8  # the command version of FileFacts, and of what the module `kept` stores
 SECRETS_MAX: Final = 2_000
 APPLICATIONS_MAX: Final = 1_000
 APPLICATION_GROUPS_BYTES_MAX: Final = 8_000  # a connector reports on these and on the rules' groups in one request

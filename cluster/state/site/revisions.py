@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
@@ -33,7 +34,6 @@ from cluster.state.site.records import (
     APPLICATION_INDEX,
     CONSOLE_URL,
     GENERATED,
-    GUARDED_SINCE,
     HEAD,
     KIT,
     LAST_DRILL,
@@ -132,7 +132,7 @@ def _wanted_in(needs: bytes, context: Context) -> Wanted:
     """While the cluster may have older nodes, this also refuses what they can't decode."""
     try:
         wanted = _wanted.decode(needs)
-        if context.command_version < GUARDED_SINCE:
+        if context.command_version < features.GUARDED_SITE:
             older_needs.check(needs)
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
@@ -141,7 +141,7 @@ def _wanted_in(needs: bytes, context: Context) -> Wanted:
 
 def _take_facts(transaction: Transaction, context: Context) -> list[Event]:
     """Store the console's URL and the applications' groups, and return an event for each changed destination."""
-    if context.command_version < GUARDED_SINCE or not context.generated:
+    if context.command_version < features.GUARDED_SITE or not context.generated:
         return []
     try:
         facts = _facts.decode(context.generated)

@@ -7,10 +7,10 @@ the other machines too. So new options wait for all nodes and all agents. `servi
 from collections.abc import Mapping
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
 from cluster.state.site.records import MACHINE_REPORTS
 
-SINCE: Final = 8  # the command version
 PREVIOUS_RELEASE: Final = "0.3."  # the first one with agents
 
 
@@ -21,4 +21,6 @@ def outdated(releases: Mapping[str, str]) -> list[str]:
 
 def takes_new_options(reads: Reads) -> bool:
     reports = ((key.decode(), reads.read(MACHINE_REPORTS, key)) for key in reads.keys(MACHINE_REPORTS))
-    return command_version_of(reads) >= SINCE and not outdated({name: each.release for name, each in reports if each})
+    return command_version_of(reads) >= features.NEW_SITE_OPTIONS and not outdated(
+        {name: each.release for name, each in reports if each}
+    )

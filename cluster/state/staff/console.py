@@ -15,6 +15,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.browsers import forgetting
+from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
@@ -53,7 +54,6 @@ from cluster.state.users.records import USERS
 from factors.lockout import is_locked
 from factors.passcode import LETTERED
 
-ADDRESS_SINCE: Final = 8  # the command version from which a session keeps its IP address
 _NOT_SO: Final = Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
 PROOFS: Final = frozenset({Proof.CODE, Proof.PASSKEY})
 
@@ -106,7 +106,7 @@ def _opened(transaction: Transaction, user_id: str, result: Result, context: Con
         return replace(result, reason=Reason.LOCKED, value="")  # passkey verification ignores lockouts
     proof = proof_of(transaction, result.token_id)
     session, event = sessions.begin(transaction, user_id, proof, context, confirmed=confirmed, in_console=True)
-    if context.command_version >= ADDRESS_SINCE and (opened := transaction.read(SESSIONS, session)):
+    if context.command_version >= features.CONSOLE_ADDRESSES and (opened := transaction.read(SESSIONS, session)):
         address = next((each.address for each in result.events if each.address), "")
         transaction.write(SESSIONS, session, replace(opened, address=address))
     return replace(result, value=OpenConsoleByCode.ANSWER.encode(session), events=(*result.events, event))
@@ -158,7 +158,7 @@ def set_user_role(transaction: Transaction, command: SetUserRole, context: Conte
     else:
         if transaction.count(STAFF) >= STAFF_MAX:
             raise Refused(Code.FAILED_PRECONDITION, "staff_max")
-        strict = context.is_strict if before is None else before.strict
+        strict = context.command_version >= features.STAFF_PROTECTION if before is None else before.strict
         transaction.write(STAFF, key, StaffRole(command.role, context.now_ms, context.client_short, strict, scope))
     sessions.end_others(transaction, command.user_id)
     forgetting.forget_all(transaction, command.user_id, context)
@@ -230,7 +230,7 @@ def check_others(transaction: Transaction, command: Command, context: Context) -
     """
     if command.ACCESS.passkey and not context.is_operator_certificate:
         _check_passkey(transaction, context)
-    if context.is_strict:
+    if context.command_version >= features.STAFF_PROTECTION:
         staff_protection.check(transaction, command, context)
     scopes.check(transaction, command, context)
     if context.person is None and (Role.HELPDESK not in context.roles or Role.OPERATOR in context.roles):

@@ -6,18 +6,22 @@ Only a hash of the secret is kept, which names neither a user nor a serial numbe
 from hashlib import sha256
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import Transaction
 from cluster.state.tokens.records import DELETED_TOKENS, Token, TokenStatus
 
-SINCE: Final = 7  # the command version
 REMEMBERED_MAX: Final = 1_000_000  # later deletions are not remembered
 KEY_BYTES: Final = 16
 
 
 def remember(transaction: Transaction, token: Token, context: Context) -> None:
     """Record a token that is being deleted. Passkeys and unconfirmed tokens are in no file, so they are skipped."""
-    if context.command_version < SINCE or not token.type.has_codes or token.status is TokenStatus.PENDING:
+    if (
+        context.command_version < features.DELETED_TOKENS
+        or not token.type.has_codes
+        or token.status is TokenStatus.PENDING
+    ):
         return
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
         transaction.write(DELETED_TOKENS, _key(token.secret), True)

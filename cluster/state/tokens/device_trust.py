@@ -6,6 +6,7 @@ add it. The console accepts only devices that neither a single proof nor a helpd
 
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.sessions.records import Proof, Session
 from cluster.state.staff.records import StaffRole
@@ -16,7 +17,7 @@ _TRUSTED: Final = frozenset({AddedBy.OPERATOR, AddedBy.LINK, AddedBy.TWO_PROOFS}
 
 def added_by(context: Context, session: Session | None = None) -> AddedBy:
     """Return the origin to record for a new device: its user in this session, or otherwise the command's client."""
-    if not context.is_strict:
+    if context.command_version < features.DEVICE_TRUST:
         return AddedBy.UNKNOWN
     if session is None:
         return AddedBy.OPERATOR if context.is_operator_certificate else AddedBy.HELPDESK

@@ -2,11 +2,11 @@
 
 from base64 import b32encode
 from hmac import compare_digest
-from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.names import serial_key
 from cluster.state.core.results import Code, Refused, Result
@@ -27,8 +27,6 @@ from cluster.state.tokens.records import PASSKEYS, SERIAL_NUMBERS, TOKENS, Added
 from cluster.state.users.records import USERS, existing_user
 from factors.otp import STEP_NONE, Verdict, step_at
 from factors.passcode import PasscodeTooLong, normalise
-
-LATER_FIELDS_SINCE: Final = 6  # the command version
 
 
 @handles(AddToken)
@@ -123,7 +121,7 @@ def _keeps_later_fields(transaction: Transaction) -> bool:
     """Whether all nodes know the fields of command version 6. Until then every node must write the same record."""
     identity = transaction.read(IDENTITY, SINGLE)
     assert identity is not None, "every state has one"
-    return identity.command_version >= LATER_FIELDS_SINCE
+    return identity.command_version >= features.LATER_TOKEN_FIELDS
 
 
 @handles(ConfirmToken)

@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
-from cluster.state.core import expiring
+from cluster.state.core import expiring, features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
@@ -40,7 +40,6 @@ from factors.otp import Algorithm
 
 CREDENTIAL_DIGEST_BYTES: Final = 16
 DELETED_MAX: Final = 200  # by one command, which takes some 10 ms
-SYNCABLE_SINCE: Final = 8  # the command version
 _SYNCABLE: Final = {bytes([each]): each for each in (False, True)}  # by the `generated` part of the command
 _facts: Final = msgspec.msgpack.Decoder(PasskeyFacts)
 
@@ -79,7 +78,10 @@ def verify_passkey(transaction: Transaction, command: VerifyPasskey, context: Co
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
     token = transaction.read(TOKENS, command.token_id.encode())
     user_id = command.user_id or ("" if token is None else token.user_id)
-    if context.is_strict and transaction.packed(APP_DEVICES, command.token_id.encode()) is not None:
+    if (
+        context.command_version >= features.DEVICE_TRUST
+        and transaction.packed(APP_DEVICES, command.token_id.encode()) is not None
+    ):
         token = None  # an activation code is enough to make this passkey, so it works only in the app
     verdict = enforcement.verdict_for(transaction, command, user_id, context)
     refused = enforcement.refusal(verdict.rule, Proof.PASSKEY)
@@ -200,7 +202,7 @@ def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, c
         synced=made.synced,
         unvouched=made.unvouched,
         added_with=made.added_with,
-        syncable=_SYNCABLE.get(context.generated) if context.command_version >= SYNCABLE_SINCE else None,
+        syncable=_SYNCABLE.get(context.generated) if context.command_version >= features.SYNCABLE_PASSKEYS else None,
     )
     give(transaction, user_id, token_id, token, context, added_by)
     transaction.write(PASSKEYS, token_id.encode(), True)

@@ -5,8 +5,7 @@ phished code could add one passkey, and that passkey a second one that looks str
 from staff, a directory, an enrollment link or an earlier command version. `rules.devices` uses these records.
 """
 
-from typing import Final
-
+from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
 from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE
 from cluster.state.core.store import Transaction
@@ -14,12 +13,10 @@ from cluster.state.sessions.records import Proof, Proofs, Session
 from cluster.state.tokens.records import ADDED_WITH, TOKENS
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
-SINCE: Final = 8  # the command version
-
 
 def of_session(reads: Reads, session: Session) -> Proofs:
     """What to record for anything that this session adds."""
-    is_recorded = command_version_of(reads) >= SINCE
+    is_recorded = command_version_of(reads) >= features.DEVICE_PROVENANCE
     return tuple(sorted({session.proof, *session.added_with} - {Proof.LINK})) if is_recorded else ()
 
 

@@ -6,6 +6,7 @@ A change that is already in effect succeeds. A handler that refuses a command ra
 from msgspec.structs import replace
 
 from cluster.state.challenges import challenge_ends, rate_limits
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
@@ -92,7 +93,7 @@ def remove_user(transaction: Transaction, user_id: str, user: User, context: Con
     withheld = outbox.withhold(transaction, user_id, context)
     former_users.keep(transaction, user_id, context)
     identities.release(transaction, user_id)
-    if context.command_version >= resolver.SINCE:
+    if context.command_version >= features.NAME_RESOLUTION:
         named_users.follow_deletion(transaction, user_id)
         # Memberships belong to the directory account. If that is gone too, they must not pass to the name's next user.
         if Role.CONNECTOR in context.roles or (transaction.read(USER_DETAILS, user_id.encode()) or NOBODY).left_ms:

@@ -1,7 +1,5 @@
 """What an application may be told about a user who has just signed in, by OpenID Connect or SAML."""
 
-from typing import Final
-
 from cluster.state.core.context import Reads
 from cluster.state.core.store import SINGLE
 from cluster.state.rules.sourced_groups import LOCAL, Membership, SourcedGroup, is_directory
@@ -9,8 +7,6 @@ from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT
 from cluster.state.site.records import APPLICATION_GROUPS
 from cluster.state.users import blocks, identities
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, email_term
-
-SINCE: Final = 8  # the command version
 
 
 def may_be_read(reads: Reads, user_id: str, client_short: str, now_ms: int) -> bool:

@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
-from cluster.state.core import event_details
+from cluster.state.core import event_details, features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import COMMAND_VERSION_MAX, Role
@@ -37,7 +37,6 @@ from cluster.state.users.fields import (
 from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS, Method, User, UserDetails
 
 _SOURCE_ID: Final = re.compile(r"[\x21-\x7e]*")
-DELAYED_SINCE: Final = 6  # the command version from which a directory's new numbers take effect with a delay
 _initial_pin: Final = msgspec.msgpack.Decoder(InitialPin)
 # The methods for which a user may have a PIN even if the setting oath_pin is off.
 _WITH_PIN: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE, Method.APP})
@@ -88,7 +87,7 @@ def move_user(transaction: Transaction, command: MoveUser, context: Context) -> 
         return put_user(transaction, command, context)
     _write(transaction, key, replace(before, source_id=command.source_id))
     result = put_user(transaction, command, context)
-    if context.command_version < event_details.SINCE and result.events:
+    if context.command_version < features.EVENT_DETAILS and result.events:
         return result
     moved = event_details.user_changed(command.user_id, before, replace(before, source_id=command.source_id), context)
     return replace(result, events=(moved, *result.events))
@@ -110,7 +109,7 @@ def _values_of(command: PutUser, key: bytes, command_version: int) -> dict[str, 
 
 def _added(transaction: Transaction, command: PutUser, context: Context, values: dict[str, Any]) -> Result:
     key = command.user_id.encode()
-    if context.is_strict and context.person is not None:
+    if context.command_version >= features.STAFF_PROTECTION and context.person is not None:
         staff_protection.permitted(transaction, command, values, NOBODY, context)
     resolver.check_new_name(transaction, command.user_id, context, command.source_id if command.lease else "")
     enabled = values.pop(ENABLED, True)
@@ -165,14 +164,14 @@ def _renamed(
     resolver.check_new_name(transaction, command.user_id, context, command.source_id, command.former_user_id)
     identities.prepare_rename(transaction, command.former_user_id, command.user_id, context)
     rename_user(transaction, command.former_user_id, command.user_id, former)
-    if context.command_version >= resolver.SINCE:
+    if context.command_version >= features.NAME_RESOLUTION:
         named_users.follow_rename(transaction, command.former_user_id, command.user_id)
         memberships.follow_rename(transaction, command.former_user_id, command.user_id)
         resolver.keep_former_name(transaction, command.former_user_id, command.user_id)
     before = transaction.read(USER_DETAILS, key) or NOBODY
     result = _changed(transaction, command, context, values, former, before)
     renamed = [context.event("user_renamed", name) for name in (command.former_user_id, command.user_id)]
-    if context.is_strict:
+    if context.command_version >= features.STAFF_PROTECTION:
         renamed += staff_protection.note_renamed(transaction, command.former_user_id, command.user_id, context)
     return replace(result, events=(*renamed, *result.events))
 
@@ -194,7 +193,7 @@ def _changed(
     overrides = () if command.follow_source else before.overrides
     values = _not_overridden(values, command, before)
     events: list[Event] = []
-    if context.is_strict and not own:
+    if context.command_version >= features.STAFF_PROTECTION and not own:
         values, waits = staff_protection.permitted(transaction, command, values, before, context)
         events.extend(waits)
     if not command.lease and before.source:
@@ -215,7 +214,7 @@ def _changed(
         transaction.write(USERS, key, replace(user, enabled=enabled))
         events.append(context.event("user_enabled" if enabled else "user_disabled", command.user_id))
     kind, pin = _late_welcome(transaction, command, context, user, after) if enabled and after.mail else (None, "")
-    if context.command_version >= DELAYED_SINCE:
+    if context.command_version >= features.DELAYED_PHONES:
         after = _with_delayed_phones(before, after, command, context)
     if after != before:
         always = (own and context.rules.own.notices) or _is_always_told(transaction, before, after, command, context)
@@ -228,7 +227,7 @@ def _changed(
 
 def _is_always_told(reads: Reads, before: UserDetails, after: UserDetails, command: PutUser, context: Context) -> bool:
     """Whether a user who wants no notifications gets one: a directory has changed where codes and links are sent."""
-    if context.is_strict:
+    if context.command_version >= features.MOVED_CONTACT_NOTICES:
         moved = before.mail not in ("", after.mail) and working_factors.has_enrolled(reads, command.user_id.encode())
         return bool(command.lease) and (moved or before.phones != after.phones)
     return after.phones_changed_ms == context.now_ms and bool(before.phones)
@@ -246,7 +245,7 @@ def store(
 ) -> tuple[Event, ...]:
     """Write a changed user, and notify the user as `outbox.notify_of_change` does. Returns the events."""
     key = user_id.encode()
-    if context.is_strict and working_factors.has_phone(transaction, before):
+    if context.command_version >= features.ENROLLMENT_BY_PHONE and working_factors.has_phone(transaction, before):
         working_factors.mark_enrolled(transaction, key)
     _write(transaction, key, after)
     if after.mail != before.mail:
@@ -300,7 +299,11 @@ def _late_welcome(
     if not (command.welcome or first):
         return None, ""
     may_get_pin = _may_get_pin(transaction, key, user, details)
-    if may_get_pin and context.is_strict and (command.lease or not context.is_operator_certificate):
+    if (
+        may_get_pin
+        and context.command_version >= features.STAFF_PROTECTION
+        and (command.lease or not context.is_operator_certificate)
+    ):
         may_get_pin = not staff_protection.is_protected(transaction, command.user_id)
     pin = _initial(transaction, details, key, context) if may_get_pin else ""
     if first:

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
+from cluster.state.core import features
 from cluster.state.core.records import COMMAND_VERSION_FIRST
 
 ENABLED: Final = "enabled"  # the only field that is stored in `User` instead of `Person`
@@ -44,7 +45,6 @@ class Method(IntEnum):
 BY_PHONE_NUMBER: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE})
 # In a directory's memberships, this precedes a group that an account may be in. Groups' own names have no capitals.
 POSSIBLY: Final = "POSSIBLY "
-POSSIBLY_SINCE: Final = 8  # the command version
 
 # Converts the text in a command to the stored value. It returns None if the text is not allowed.
 Parser = Callable[[str], Any]
@@ -129,7 +129,6 @@ FIELDS: Final[Mapping[str, Field]] = {
 }
 TYPED_FIELDS: Final = tuple(name for name, field in FIELDS.items() if field.typed)
 _PASSKEY_PREFERRED: Final = ("method", str(int(Method.PASSKEY)))
-_PASSKEY_PREFERRED_SINCE: Final = 6
 
 
 def parser_of(name: str, command_version: int) -> Parser | None:
@@ -143,7 +142,7 @@ def parser_of(name: str, command_version: int) -> Parser | None:
 def version_needed_by(values: Iterable[tuple[str, str]]) -> int:
     """Return the command version that introduced the newest of these fields and values."""
     versions = (
-        _PASSKEY_PREFERRED_SINCE if (name, text) == _PASSKEY_PREFERRED else FIELDS[name].since
+        features.PREFERRED_PASSKEY if (name, text) == _PASSKEY_PREFERRED else FIELDS[name].since
         for name, text in values
         if name in FIELDS
     )

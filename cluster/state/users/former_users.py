@@ -6,6 +6,7 @@ earlier.
 
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Store, Transaction
@@ -15,14 +16,13 @@ from cluster.state.users.commands import ForgetUser
 from cluster.state.users.records import FORMER_USERS, USERS, FormerUser
 
 DAY_MS: Final = 24 * 3600 * 1000
-SINCE: Final = 6  # the command version
 
 
 def keep(transaction: Transaction, user_id: str, context: Context) -> None:
     """Keep the name of a user who is being deleted."""
     settings = transaction.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
-    if context.command_version >= SINCE and settings.former_names_days:
+    if context.command_version >= features.FORMER_USERS and settings.former_names_days:
         transaction.write(FORMER_USERS, user_id.encode(), FormerUser(context.now_ms, context.client_short))
 
 

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context
 from cluster.state.core.results import ChangeEvent, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
@@ -15,7 +16,7 @@ REPORTED: Final = "the user says: it was not me"  # the note of such an attempt
 
 
 def note(transaction: Transaction, user_id: str, application: str, address: str, context: Context) -> None:
-    if context.is_strict:
+    if context.command_version >= features.FRAUD_REPORTS:
         transaction.write(FRAUD_REPORTS, user_id.encode(), FraudReport(context.now_ms, application, address))
 
 

@@ -7,6 +7,7 @@ and end with the user.
 from hashlib import blake2b
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
@@ -15,13 +16,12 @@ from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users.commands import BindAccount, ReleaseAccount
 from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, BINDINGS, BOUND_USERS, PERMANENT_IDS, USERS, Binding
 
-SINCE: Final = 7  # the command version
 PERMANENT_ID_BYTES: Final = 16
 SIGNED_IN_WITHIN_MS: Final = 10 * 60 * 1000
 
 
 def permanent_id(reads: Reads, user_id: str) -> bytes:
-    """The user's permanent ID. It is reliable from command version SINCE on, when renames begin to preserve it.
+    """The user's permanent ID. It is reliable from `features.PERMANENT_IDS` on, when renames begin to preserve it.
 
     It is a keyed digest of the name and the time of creation. So users of earlier releases have one, and a restore
     doesn't change it. An unknown name gets an ID that no user has: the answer doesn't reveal who exists.
@@ -101,7 +101,7 @@ def release(transaction: Transaction, user_id: str) -> bool:
 
 def prepare_rename(transaction: Transaction, former: str, user_id: str, context: Context) -> None:
     """Store what depends on the former name. Call it before the user's records move to the new name."""
-    if context.command_version < SINCE:
+    if context.command_version < features.PERMANENT_IDS:
         return
     transaction.write(PERMANENT_IDS, former.encode(), permanent_id(transaction, former))
     if (binding := transaction.read(BINDINGS, former.encode())) is not None:

@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
 from cluster.state.users.records import FORMER_NAMES, FORMER_USERS, NOBODY, USER_DETAILS, USERS
 from cluster.state.users.spellings import may_be_same, split_name
 
-SINCE: Final = 8  # the command version; before it, only exact names count
 FORMER_NAMES_MAX: Final = 8  # of one user
 
 
@@ -39,7 +39,7 @@ class Identity(NamedTuple):
 def resolve(reads: Reads, name: str, directory_id: str = "", other_names: Sequence[str] = ()) -> Identity:
     """Find the user who signs in. `directory_id` and `other_names` are those of the account, if it was looked up."""
     exists = _exists(reads, name)
-    if command_version_of(reads) < SINCE:
+    if command_version_of(reads) < features.NAME_RESOLUTION:
         return Identity(Match.USER if exists else Match.NOBODY, name)
     owners = [key.decode() for key in reads.find(USER_DETAILS, directory_id.encode())] if directory_id else []
     is_reassigned = _is_other_account(reads, name, directory_id)
@@ -69,7 +69,7 @@ def spelled_like(reads: Reads, name: str) -> list[str]:
 
 def namesakes(reads: Reads, name: str) -> list[str]:
     """The other users who may be the same person. Users with different permanent IDs in a directory are not."""
-    if command_version_of(reads) < SINCE:
+    if command_version_of(reads) < features.NAME_RESOLUTION:
         return []
     own = _directory_id(reads, name)
     return [each for each in spelled_like(reads, name) if each != name and not _is_other_account(reads, each, own)]
@@ -79,7 +79,7 @@ def was_deleted(reads: Reads, name: str, other_names: Sequence[str]) -> bool:
     """Whether this may be a user who was deleted, as far as the names of such users are kept."""
     key = name.encode()
     keys, short = [key, *map(str.encode, other_names)], split_name(key)[0]
-    if command_version_of(reads) >= SINCE:
+    if command_version_of(reads) >= features.NAME_RESOLUTION:
         keys += [each for each in (short, *reads.find(FORMER_USERS, short)) if may_be_same(each, key)]
     return any(reads.packed(FORMER_USERS, each) is not None for each in keys)
 

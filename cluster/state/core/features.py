@@ -1,0 +1,69 @@
+"""The features of each command version. Each name has the version from which that behavior applies.
+
+Nodes of two releases apply one log side by side, so code that changes a record, a result or an event must ask first:
+
+    if context.command_version >= features.LOCKOUT_NOTICES:
+
+A new feature gets the number that `commands.VERSION` has today. A released number never changes. Commands, settings,
+user fields and services are not listed here, because each has its version in its own declaration.
+"""
+
+from typing import Final
+
+# Version 6, release 0.2.0
+CALLERS: Final = 6  # the role `caller`, which alone holds the leases for calls and text messages
+DELAYED_PHONES: Final = 6  # a directory's new phone numbers take effect with a delay
+EMAILED_LINKS: Final = 6  # emails to new users have an enrollment link
+FAULTLESS_CODES: Final = 6  # a correct code that a restore closed, or of a disabled token, is no failure
+FORMER_USERS: Final = 6  # the names of deleted users are kept
+LATER_TOKEN_FIELDS: Final = 6  # tokens store the fields that the first release lacks
+PREFERRED_PASSKEY: Final = 6  # a user's preferred method can be a passkey
+REPEATED_PASSCODES: Final = 6  # a repeated passcode counts as one failure
+TALLIES: Final = 6  # sign-ins are counted for the dashboard
+WEB_ROLES: Final = 6  # the roles `portal`, `relay` and `console`
+
+# Version 7, release 0.3.0
+ACCESS_RULES: Final = 7
+AGENTS: Final = 7  # the role `agent`, and its leases
+API_KEYS: Final = 7
+DELETED_TOKENS: Final = 7  # an import recognizes a token that was deleted
+DEVICE_TRUST: Final = 7  # a device records who added it, and an app's passkey works only in the app
+ENROLLMENT_BY_PHONE: Final = 7  # a phone counts as an enrollment, and can be a user's only method
+EVENT_DETAILS: Final = 7  # events have the IP address, and the names of changed fields
+EXTENDED_ENVELOPES: Final = 7  # kinds of commands from 128 on, and the facts that access rules match
+FRAUD_REPORTS: Final = 7  # a user's last fraud report is stored
+LIMITED_ROLES: Final = 7  # the roles `exemptions` and `mailer`
+MAIL_DETAILS: Final = 7  # emails name the device, and sent invitations are recorded
+MOVED_CONTACT_NOTICES: Final = 7  # users are always told when a directory changes where codes and links go
+PERMANENT_IDS: Final = 7  # a user's ID survives a rename
+REAL_ADDRESSES: Final = 7  # an accepted call is remembered only for a real IP address
+REMEMBERED_BROWSERS: Final = 7
+REVOCATION: Final = 7  # sessions and links end with the proof that they rest on
+SECOND_PROOFS: Final = 7  # a portal session with one proof changes nothing, and the portal has its own limits
+STAFF_PROTECTION: Final = 7  # only an operator's certificate changes the factors of other staff
+
+# Version 8, release 0.4.0
+ALERTS: Final = 8  # the role `alerts`, which alone holds its lease
+BOUND_CODES: Final = 8  # repeating a code that the LDAP proxy accepted is no failure
+CLAIMS: Final = 8  # what OpenID Connect and SAML tell an application about a user
+CONSOLE_ADDRESSES: Final = 8  # a console session keeps its IP address
+DETAILED_APPLICATIONS: Final = 8  # the console edits more kinds and options of applications
+DEVICE_PROVENANCE: Final = 8  # a device records the methods that added it
+EXTENDED_RULES: Final = 8  # schedules, long group names, unknown groups, and an event for each changed rule
+FAMILIAR_ADDRESSES: Final = 8  # a user's IP addresses are remembered even without a failure budget
+GUARDED_SITE: Final = 8  # `FileFacts`, and what `site.kept` stores for `site revert`
+HELPDESK_SCOPES: Final = 8  # a helpdesk can be limited to groups
+LOCKOUT_NOTICES: Final = 8  # a lockout after a correct password sends an email
+MACHINE_LEASES: Final = 8  # an agent gets only the leases that its machine needs
+MONTH_OF_TALLIES: Final = 8  # counts are kept for a month, and exemptions are sign-ins without a method
+MORE_CONTINUATIONS: Final = 8  # more sign-ins can wait for their next step
+NAME_RESOLUTION: Final = 8  # similar names and directory IDs count, and rules follow renames
+NEW_SITE_OPTIONS: Final = 8  # the site file may have options that release 0.3.0 doesn't know
+ONE_NOTICE_PER_LINK: Final = 8  # an enrollment by link sends one notification
+PASSWORD_ALLOWANCE: Final = 8  # the portal shares the allowance of directory password tries
+POSSIBLE_MEMBERSHIPS: Final = 8  # a directory can report that a membership is uncertain
+RECHECKED_SIGN_INS: Final = 8  # revocation also ends a sign-in that has just succeeded
+RETIRED_DIRECTORIES: Final = 8  # removing a directory from the site file retires its connector
+SITE_PROBLEMS: Final = 8  # every node lists the problems of the whole site
+SYNCABLE_PASSKEYS: Final = 8  # a passkey records whether it can be synchronized
+URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent first
