@@ -26,7 +26,16 @@ from connectors.directory.reading import (
     reader_of_items,
 )
 from connectors.directory.rule_groups import follow_groups
-from connectors.directory.run_state import ERROR_MAX, Memory, is_full, options_digest, packed, some_of, unpacked
+from connectors.directory.run_state import (
+    ERROR_MAX,
+    Memory,
+    is_full,
+    options_digest,
+    packed,
+    pause_s,
+    some_of,
+    unpacked,
+)
 from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.lease import under_lease
@@ -232,6 +241,7 @@ class Run:
 
     async def _remember(self, memory: Memory) -> None:
         memory = memory.with_failed_servers(self._configuration.access.servers.problems)
+        memory = msgspec.structs.replace(memory, pause_s=pause_s(memory, self._configuration.options))
         await self._client.put_connector(self._lease, packed(memory))
 
 

@@ -53,6 +53,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     troubles: tuple[str, ...] = ()  # the kinds of all problems, for `watchword status`
     hidden: tuple[StoredProblem, ...] = ()  # a part of `told`, and only while it is packed
     requested_ms: int = 0  # the operator's last request for which a run was begun, by the cluster's clock
+    pause_s: int | None = None  # the next run follows within this time; nodes report a problem if it doesn't
 
     def with_failed_servers(self, problems: Mapping[str, str]) -> "Memory":
         failed = tuple((_cut(server, 80), _cut(problem, 80)) for server, problem in problems.items())
@@ -120,13 +121,16 @@ def is_full(memory: Memory, options: Options, now_ms: int) -> bool:
     )
 
 
+def pause_s(memory: Memory, options: Options) -> int:
+    """The time between two runs. It grows after refusals by the directory, which might otherwise lock the account."""
+    return max(options.interval_s, min(options.interval_s << min(memory.refusals, 10), BACKOFF_S_MAX))
+
+
 def due_ms(memory: Memory, options: Options, approved: str, now_ms: int) -> int:
-    """When the next run is due. After refusals by the directory the interval grows, since it may lock the account."""
+    """When the next run is due. A longer interval takes effect only after the run that the nodes already expect."""
     if memory.waiting is not None and memory.waiting.run == approved:
         return 0
     if memory.begun_ms - now_ms > CLOCKS_MS and not memory.refusals:
         return 0  # the time is from a clock that was wrong
-    wait_s = options.interval_s
-    if memory.refusals:
-        wait_s = max(wait_s, min(wait_s * 2 ** min(memory.refusals, 10), BACKOFF_S_MAX))
-    return memory.begun_ms + wait_s * 1000
+    wait_s = pause_s(memory, options)
+    return memory.begun_ms + min(wait_s, memory.pause_s or wait_s) * 1000

@@ -5,13 +5,16 @@ import pytest
 
 from cluster.services.errors import CallError
 from cluster.services.problems import calls, services, site
-from cluster.state.clients.commands import AcquireLease
+from cluster.state.clients.commands import AcquireLease, PutConnector, ReleaseLease
+from cluster.state.core.records import Role
 from cluster.state.site import acknowledgments
 from cluster.state.site.commands import AcknowledgeProblem
 from cluster.state.site.records import NEEDS, Need
+from connectors.directory.run_state import Memory, packed
 from tests.services.direct_node import DirectNode
 from tests.services.running_server import RunningServer
-from tests.state.fixtures import Driver
+from tests.state.fixtures import Driver, new_state
+from tests.state.phones import CONNECTOR
 from watchword.errors import NoConnection
 from watchword.problems import critical, id_of, listed, needs_attention, of_cluster, warning
 from watchword.v1 import cluster_pb2 as cluster
@@ -110,6 +113,19 @@ def test_a_connector_of_the_site_must_not_stay_away() -> None:
         driver.run(AcquireLease(name, 10_000))
     found = (services.of_state(driver.state, driver.now_ms + after_ms) for after_ms in (60_000, 180_000))
     assert [[*map(id_of, filter(needs_attention, each))] for each in found] == [[], ["connector_away:directory"]]
+
+
+@pytest.mark.parametrize(("pause_s", "due_s"), [(300, 300), (3600, 3600), (None, 86_400)])
+def test_a_directory_is_judged_by_when_its_next_run_is_due(pause_s, due_s) -> None:
+    driver = Driver(new_state(roles={CONNECTOR: [Role.CONNECTOR]}))
+    driver.state._store.commit({(NEEDS.name, b"directory"): NEEDS.encode(Need((), ()))})
+    memory = packed(Memory(begun_ms=1, pause_s=pause_s))  # the connector's clock doesn't matter
+    for each in (AcquireLease("directory", 10_000), PutConnector("directory", 1, memory), ReleaseLease("directory", 1)):
+        driver.run(each, client=CONNECTOR)
+    for after_s in (1, due_s, due_s + 110):
+        assert [*services.of_state(driver.state, driver.now_ms + after_s * 1000)] == []
+    (late,) = services.of_state(driver.state, driver.now_ms + (due_s + 130) * 1000)
+    assert (id_of(late), needs_attention(late)) == ("connector_away:directory", True)
 
 
 def test_a_node_that_is_cut_off_is_the_problem_and_not_the_cluster() -> None:

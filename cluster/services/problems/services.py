@@ -54,6 +54,7 @@ class _Memory(msgspec.Struct):
     error: str = ""
     troubles: tuple[str, ...] = ()
     begun_ms: int = 0
+    pause_s: int | None = None
 
 
 _memory: Final = msgspec.msgpack.Decoder(_Memory)
@@ -75,11 +76,32 @@ def _of_connectors(state: State, now_ms: int) -> Iterator[SiteProblem]:
     for lease in list_leases(state, now_ms):
         if lease.held or lease.name.startswith(NO_CONNECTORS) or lease.until_ms < now_ms - FORGOTTEN_MS:
             continue
+        pause_ms = _pause_ms(_memory_of(state, lease.name))
+        is_late = lease.until_ms + pause_ms < now_ms - HANDOVER_MS
+        if pause_ms and not is_late:
+            continue
         text = f"the connector {lease.name} is not running: start it; its log says why it stopped"
         # A connector that is not in the site file may have been run once, by hand.
-        is_missed = state.packed(NEEDS, lease.name.encode()) is not None and lease.until_ms < now_ms - HANDOVER_MS
+        is_missed = state.packed(NEEDS, lease.name.encode()) is not None and is_late
         level = critical if lease.name in LEASE_OF.values() else warning if is_missed else notice
         yield level("connector_away", text, since_ms=lease.until_ms, subject=lease.name)
+
+
+def _pause_ms(memory: _Memory) -> int:
+    """How long a healthy connector leaves its lease free. A directory connector holds it only during a run."""
+    if not memory.begun_ms:
+        return 0
+    # Connectors before release 0.5.0 don't store their interval, which is a day at most.
+    return DAY_MS if memory.pause_s is None else min(memory.pause_s * 1000, DAY_MS)
+
+
+def _memory_of(state: State, name: str) -> _Memory:
+    """A directory connector's run state. It is empty for other kinds of connectors, which store other formats."""
+    connector = state.read(CONNECTORS, name.encode())
+    try:
+        return _Memory() if connector is None else _memory.decode(connector.memory)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return _Memory()
 
 
 def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
@@ -99,10 +121,7 @@ def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
 def _of_directories(state: State) -> Iterator[SiteProblem]:
     for key in state.keys(CONNECTORS):
         connector, name = state.read(CONNECTORS, key), key.decode()
-        try:
-            memory = _memory.decode(connector.memory) if connector is not None else _Memory()
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            continue  # another kind of connector, with another format
+        memory = _memory_of(state, name)
         run = memory.waiting
         if connector is not None and run is not None and run.run and run.run != connector.approved:
             text = f"{run.departures} users left the directory {name}: approve the change, or fix the directory"

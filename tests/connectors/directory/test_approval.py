@@ -106,6 +106,7 @@ def test_runs_are_rarer_after_refusals_and_immediate_after_an_approval() -> None
     waits = [due_ms(Memory(refusals=refusals), OPTIONS, "", 0) // 1000 for refusals in range(5)]
     assert waits == [300, 600, 1200, 2400, 3600]
     waiting = new_waiting(["anna"], 1)
+    assert due_ms(Memory(pause_s=60), OPTIONS, "", 0) == 60_000, "the nodes expect a run after the former interval"
     assert due_ms(Memory(begun_ms=30_000), OPTIONS, "", 0) == 330_000, "another machine's clock"
     assert due_ms(Memory(begun_ms=7_200_000), OPTIONS, "", 0) == 0, "the clock was wrong, and has been corrected"
     assert due_ms(Memory(begun_ms=7, waiting=waiting), OPTIONS, waiting.run, 0) == 0
