@@ -21,7 +21,7 @@ from agent.machine.client_files import making_files
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import percentile
 from bench.stream import profile_of
-from tests.app_phone import APPROVE, Phone
+from tests.support.app_phone import APPROVE, Phone
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_RELAY

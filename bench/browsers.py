@@ -21,8 +21,8 @@ from bench.population import PASSWORD, IdleUsers
 from bench.ports import LOOPBACK
 from frontends.oidc.service import AUTHORIZE, TOKEN
 from frontends.saml import names
-from tests.oidc.flow import BACK, VERIFIER, challenge
-from tests.saml import documents
+from tests.support.oidc.flow import BACK, VERIFIER, challenge
+from tests.support.saml import documents
 
 APPLICATIONS = {
     "wiki": {"kind": "oidc", "redirect_uris": [BACK], "secret": "secret:wiki", "first_factor": "directory"},

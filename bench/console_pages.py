@@ -48,7 +48,7 @@ from frontends.console import choices, reports, words
 from frontends.console.pages import Console
 from frontends.console.service import PARTS
 from frontends.console.trail_search import SHOWN
-from tests.web.entra import StandIn
+from tests.support.web.entra import StandIn
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_OPERATOR

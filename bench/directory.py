@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from bench.population import PASSWORD, user_id
-from tests.debian_packages import program
-from tests.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
+from tests.support.debian_packages import program
+from tests.support.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
 
 SERVICE = "cn=service,dc=example"
 TUNING = f'rootdn "{SERVICE}"\nmaxsize {1 << 30}\ndbnosync\nindex objectClass,uid,mail,sn,entryUUID eq\n'

@@ -12,9 +12,9 @@ from pathlib import Path
 
 from bench.figures import median
 from connectors.ldap import Scope, Session, connected
-from tests.end_to_end.running import Cluster, Process, free_ports
-from tests.ldap_proxy.proxy import SERVICE, write_configuration
-from tests.radius.openldap import SERVICE_PASSWORD, OpenLdap
+from tests.support.end_to_end.running import Cluster, Process, free_ports
+from tests.support.ldap_proxy.proxy import SERVICE, write_configuration
+from tests.support.radius.openldap import SERVICE_PASSWORD, OpenLdap
 
 SEARCHES = 2_000
 

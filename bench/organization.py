@@ -18,7 +18,7 @@ from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
 from connectors.directory.run_state import Memory, unpacked
 from frontends.web.signing import new_key_file
-from tests.debian_packages import program
+from tests.support.debian_packages import program
 from watchword.client import Client
 
 LEASE = "directory"

@@ -38,7 +38,7 @@ from bench.priority import FIRST, LAST, WEB, weigh, weighing
 from bench.stream import profile_of
 from frontends.site.texts import dumped
 from frontends.web.signing import new_key_file
-from tests.web.entra import StandIn, form_in
+from tests.support.web.entra import StandIn, form_in
 from tools.site import changes
 from watchword.client import Client
 from watchword.v1 import people_pb2

@@ -20,6 +20,8 @@ SKIPS = "WATCHWORD_SKIPS"
 # `make test-install` runs these, by naming their folder.
 collect_ignore = ["install"]
 
+pytest.register_assert_rewrite("tests.support")
+
 # As in `watchword` itself. With the default, tests that make many objects spend much time on collections.
 gc.set_threshold(20_000)
 

@@ -64,7 +64,7 @@ def serve(tests: list[str]) -> int:
     listener.listen(64)
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # as tools.main does, also in tests that import it
     environment = {**os.environ, ADDRESS: address, LIKE: likeness(dict(os.environ))}
-    subprocess.Popen([sys.executable, "-m", "tests.debian_packages"])  # meanwhile, the tests are collected
+    subprocess.Popen([sys.executable, "-m", "tests.support.debian_packages"])  # meanwhile, the tests are collected
     import_all()
     command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.side_by_side", *tests]
     pytest = os.spawnve(os.P_NOWAIT, sys.executable, command, environment)

@@ -10,8 +10,8 @@ from connectors.syslog import configuration as syslog
 from connectors.voice import configuration as voice
 from frontends.web_server import configuration as web
 from frontends.web_server.running import server_of
-from tests.radius.in_process import written
-from tests.services.certificates import Authority
+from tests.support.radius.in_process import written
+from tests.support.services.certificates import Authority
 
 
 @pytest.fixture(params=["utf-8-sig", "utf-16"])

@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from cluster.state.settings.declarations import DECLARATIONS
-from tests.state.intruder import OWN_PROOFS
+from tests.support.state.intruder import OWN_PROOFS
 
 TESTS = Path(__file__).resolve().parent
 PAGE = (TESTS.parent / "SECURITY.md").read_text(encoding="utf-8")

@@ -13,6 +13,8 @@ import pytest
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "agent", "demo", "tools")
 FUNCTION_LINES_MAX = 70
+# Folders of tests/ that implement a method of testing, which other folders may use.
+HARNESSES = ("linearizability", "mutants", "outside", "released", "simulation")
 
 # "path:function" -> why the function may be longer.
 LONG_FUNCTIONS: dict[str, str] = {
@@ -85,8 +87,8 @@ def parsed(path: Path) -> ast.Module:
 
 @cache
 def nodes(path: Path) -> tuple[ast.AST, ...]:
-    """The definitions, calls and exception handlers of a file."""
-    kinds = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Call, ast.ExceptHandler)
+    """The definitions, imports, calls and exception handlers of a file."""
+    kinds = (ast.FunctionDef, ast.AsyncFunctionDef, ast.Import, ast.ImportFrom, ast.Call, ast.ExceptHandler)
     return tuple(node for node in ast.walk(parsed(path)) if isinstance(node, kinds))
 
 
@@ -208,3 +210,36 @@ def test_no_files_import_each_other_in_a_cycle() -> None:
     graph = grimp.build_graph(*PACKAGES, cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     assert "tools.main" in TopologicalSorter(imports).static_order()  # a CycleError names the files
+
+
+def imports_from_tests() -> Iterator[tuple[Path, list[str]]]:
+    """What tests and benchmarks import from `tests`: the importing file, and the parts of the name after `tests.`."""
+    for path in sources("tests", "bench"):
+        if path.is_relative_to("tests/mutants"):
+            continue  # a mutant imports the test that must catch it, in order to run it
+        for node in nodes(path):
+            if isinstance(node, ast.Import | ast.ImportFrom):
+                prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
+                for alias in node.names:
+                    package, *parts = (prefix + alias.name).split(".")
+                    if package == "tests":
+                        yield path, parts
+
+
+def test_nothing_imports_a_test_module() -> None:
+    """Move what they share to a plain module of their folder, or to tests/support."""
+    found = [
+        f"{path}: {'.'.join(parts)}"
+        for path, parts in imports_from_tests()
+        if any(part.startswith("test_") for part in parts)
+    ]
+    assert found == []
+
+
+def test_folders_share_fixtures_only_through_support() -> None:
+    found = [
+        f"{path}: {'.'.join(parts)}"
+        for path, parts in imports_from_tests()
+        if (ROOT / "tests" / parts[0]).is_dir() and parts[0] not in {path.parts[1], "support", *HARNESSES}
+    ]
+    assert found == []

@@ -8,8 +8,8 @@ To add a command:
 2. Write its handler in that feature, with the decorator `@handles(TheCommand)`.
 
 During an upgrade some nodes know only an earlier version. Services refuse the new command until every node has reported
-that it knows the command's version (`members.versions`), so no older node ever meets it. `tests/versions.py` adds a
-command in this way, and tests run it in clusters of both versions.
+that it knows the command's version (`members.versions`), so no older node ever meets it. `tests/support/versions.py`
+adds a command in this way, and tests run it in clusters of both versions.
 
 What a release has written must keep its meaning, since nodes of two releases apply one log side by side:
 

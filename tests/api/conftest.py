@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.api.scripts import Scripts, serving
-from tests.services.conftest import authority, node, server
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer
+from tests.support.api.scripts import Scripts, serving
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.fixtures import authority, node, server
+from tests.support.services.running_server import RunningServer
 
 __all__ = ["authority", "node", "server"]
 

@@ -11,22 +11,17 @@ from cluster.state.api_keys.records import API_KEYS
 from cluster.state.core import codec
 from cluster.state.core.records import Role
 from frontends.api.messages import METHODS, PREFIX
-from tests.api.scripts import HOUR_MS, serving
-from tests.services.certificates import client_uri
-from tests.services.running_server import reason_of
+from tests.support.api.scripts import HOUR_MS, REPORT, USERS, _version, serving
+from tests.support.services.certificates import client_uri
+from tests.support.services.running_server import reason_of
 from watchword import api_keys
 from watchword.v1.administration_pb2 import ROLE_HELPDESK
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
-USERS, REPORT = "Administration/ListUsers", "Console/GetReport"
+__all__ = ["_version"]  # fixtures
+
 FACTORS = {"kind": "REPORT_KIND_FACTORS"}
 OK = (200, "")
-
-
-@pytest.fixture(autouse=True)
-def _version(node, monkeypatch):
-    """The test node's status has no command version."""
-    monkeypatch.setattr(node, "cluster_status", lambda: GetStatusResponse(command_version=7))
 
 
 async def test_a_change_is_repeated_by_its_idempotency_key(scripts):

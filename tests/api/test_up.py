@@ -9,22 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import program
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import WAIT_S, Process
+from tests.support.debian_packages import program
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.json_output import watchword
+from tests.support.end_to_end.running import WAIT_S
 
 __all__ = ["start"]
 
 MANUAL = Path(__file__).parents[2] / "docs" / "api.md"
 pytestmark = pytest.mark.timeout(600)
-
-
-def watchword(cluster, *words):
-    process = Process(*words, "--json", "--profile", str(cluster.directory / "client.toml"))
-    code = process.wait()
-    process.close()
-    assert code == 0, process.output
-    return json.JSONDecoder().raw_decode(process.output[process.output.index("{") :])[0]
 
 
 def environment_of(cluster):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.api.test_api import USERS, _version
+from tests.support.api.scripts import USERS, _version
 from watchword.api_keys import new_key
 
 __all__ = ["_version"]

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.web.in_process import FakeCluster
+from tests.support.web.in_process import FakeCluster
 from watchword import errors
 from watchword.app_calls import AppCalls
 from watchword.v1 import app_pb2 as app

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from frontends.app.notices import DONE, ENDS, WRONG
 from frontends.errors import ConfigurationError
 from tests.app.fake import CODE, NUMBER, FakeAppCluster, a_question
-from tests.portal.test_portal import MARKUP, Visitor, alert, title
-from tests.web.in_process import Web, web
+from tests.support.portal.visitor import MARKUP, Visitor, alert, title
+from tests.support.web.in_process import Web, web
 from watchword import errors
 from watchword.v1 import app_pb2 as app
 

@@ -17,16 +17,15 @@ from playwright.sync_api import Browser, BrowserContext, Page
 
 from demo.telephones.behavior import NO, NOT_ME, YES
 from demo.web import key_digest
-from tests.chromium import chromium
-from tests.end_to_end.running import Cluster, Process, code, enrol, free_ports, wait_for
-from tests.portal.test_browser import scan
-from tests.radius.freeradius import FreeRadius, radclient, state_in
-from tests.radius.in_process import client
-from tests.radius.serving import RadiusServers, frontend
-from tests.web.accessibility import look
-from tests.web.browsing import activated, approve, authenticator, haproxy, kill, press, run, sees
-from tests.web.hand_written import app_configuration
-from tests.web.test_browser import context
+from tests.support.chromium import chromium
+from tests.support.end_to_end.running import Cluster, Process, code, enrol, free_ports, wait_for
+from tests.support.portal.authenticator import scan
+from tests.support.radius.freeradius import FreeRadius, radclient, state_in
+from tests.support.radius.in_process import client
+from tests.support.radius.serving import RadiusServers, frontend
+from tests.support.web.accessibility import look
+from tests.support.web.browsing import activated, approve, authenticator, context, haproxy, kill, press, run, sees
+from tests.support.web.hand_written import app_configuration
 from watchword.challenge import Challenge
 from watchword.v1 import settings_pb2
 

@@ -1,3 +1,3 @@
-from tests.setup.conftest import new_host
+from tests.support.setup.fixtures import new_host
 
 __all__ = ["new_host"]

@@ -11,9 +11,9 @@ import pytest
 
 from agent.machine.host import AGENT, NODE
 from tests.authority.thief import Thief
-from tests.end_to_end.running import SECRET, wait_for
-from tests.setup.test_setup_commands import with_gateway
-from tests.site.test_machines_together import User
+from tests.support.end_to_end.running import SECRET, wait_for
+from tests.support.setup.gateway import with_gateway
+from tests.support.site.user import User
 from tools.authority import replacing
 
 

@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
-from tests.client.fake_cluster import FakeCluster
-from tests.end_to_end.running import wait_for
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.end_to_end.running import wait_for
 from watchword import errors
 from watchword.blocking import BlockingClient
 from watchword.client import Client

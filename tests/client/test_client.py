@@ -10,9 +10,9 @@ import pytest
 
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.limits import RETRY_AFTER_S
-from tests.client.fake_cluster import HANG, FakeCluster, write_profile
-from tests.client.streaming import each, failing, ids
-from tests.services.certificates import Authority, client_uri
+from tests.support.client.fake_cluster import HANG, FakeCluster, write_profile
+from tests.support.client.streaming import each, failing, ids
+from tests.support.services.certificates import Authority, client_uri
 from watchword import errors
 from watchword.client import Client, Verification
 from watchword.failover import FailoverPolicy

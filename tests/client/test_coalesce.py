@@ -10,8 +10,8 @@ import pytest
 from google.protobuf.message import Message
 
 from cluster.services.errors import CallError, ErrorKind, invalid
-from tests.client.fake_cluster import FakeCluster
-from tests.client.streaming import Batches, client_of, decided, each, end, failing, ids, raised_by, some, until
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.client.streaming import Batches, client_of, decided, each, end, failing, ids, raised_by, some, until
 from watchword import errors
 from watchword.blocking import BlockingClient
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, VerifyResponse, VerifyResult, VerifyResults

@@ -9,8 +9,8 @@ import pytest
 from google.protobuf.message import Message
 
 from cluster.services.errors import CallError, ErrorKind
-from tests.client.fake_cluster import FakeCluster
-from tests.client.streaming import Batches, client_of, decided, each, end, failing, ids, some
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.client.streaming import Batches, client_of, decided, each, end, failing, ids, some
 from watchword.failover import FailoverPolicy
 from watchword.v1.authentication_pb2 import VerifyResults
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import FailedServer

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
-from tests.client.fake_cluster import FakeCluster, FakeNode
-from tests.client.streaming import decided, each, raised_by
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.streaming import decided, each, raised_by
 from watchword import errors
 from watchword.client import Client
 from watchword.failover import FailoverPolicy

@@ -10,7 +10,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding, pkcs7
 
-from tests.services.certificates import Authority
+from tests.support.services.certificates import Authority
 from watchword.pem_files import pem_file, pem_of
 from watchword.text_files import UnusableFile, plain, read_limited, read_private, secret_of, text_of
 from watchword.toml_files import option_problem, toml_of

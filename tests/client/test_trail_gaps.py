@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cluster.services.audit.event_source import EventPage, EventRecord, Missing
-from tests.rules.organization import organization
+from tests.support.rules.organization import organization
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.console_pb2 import ListSignInsRequest

@@ -13,7 +13,7 @@ from connectors.errors import ConfigurationError
 from connectors.mail.options import OauthOptions
 from connectors.outgoing import Failover, HttpAccess, NoServerAnswered, http_access, http_client, problem_of
 from connectors.reporting import current_report
-from tests.peers import faulty_peer
+from tests.support.peers import faulty_peer
 
 
 @pytest.fixture(autouse=True)

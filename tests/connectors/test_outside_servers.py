@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
-from tests.peers import FAULTS, Fault, faulty_peer
+from tests.support.peers import FAULTS, Fault, faulty_peer
 
 ADAPTERS = sorted(path.stem for path in (Path(__file__).parent.parent / "outside").glob("*.py"))
 CONNECTIONS: list[Connection] = [

@@ -13,7 +13,7 @@ import pytest
 from connectors.certificates import cluster_client
 from connectors.configuration import trusting
 from connectors.syslog.configuration import load_configuration
-from tests.services.certificates import Authority
+from tests.support.services.certificates import Authority
 from watchword import reloading
 from watchword.reloading import due_warnings, reload_all
 

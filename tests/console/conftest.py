@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.console.fake import CODE, LOCKED, NOW_MS, FakeConsoleCluster, explained
-from tests.web.in_process import Web, web
+from tests.support.console.fake import CODE, LOCKED, NOW_MS, FakeConsoleCluster, explained
+from tests.support.web.in_process import Web, web
 
 
 @pytest.fixture

@@ -1,111 +1,24 @@
 """The pages for applications, rules, imports and callers, in this process, with the cluster's real services."""
 
-import html
 import re
-import secrets
-from collections.abc import AsyncIterator
-from pathlib import Path
 
-import httpx
 import pytest
 
 from cluster.services.site.offsite import OffsiteCopies
-from demo.telephones.passkey import Browser
 from frontends.console.notices import DONE, WRONG
 from frontends.console.user_import import FILE_BYTES_MAX
 from frontends.site.reading import parsed
-from tests.console.test_console import MARKUP
-from tests.portal.test_portal import alert, title
-from tests.rules.organization import PHONE, Organization, organization
-from tests.services.direct_node import DirectNode
-from tests.web.in_process import BASE, OWN, web
+from tests.support.console.desk import RULES, SITE, Desk, desk, fields_in, text_of
+from tests.support.console.fake import MARKUP
+from tests.support.portal.visitor import alert, title
+from tests.support.rules.organization import PHONE
+from tests.support.services.direct_node import DirectNode
 from tools.site import changes
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import settings_pb2
 from watchword.v1.site_pb2 import Drill, OffsiteCopy
 
-SITE = """[web]
-address = "https://mfa.example.org"
-
-[applications.campus]
-kind = "radius"
-addresses = ["198.51.100.0/24"]
-secret = "secret:campus"
-on_unavailable = "accept"
-"""
-RULES = """# Who may do what
-
-# Asked for by the auditors
-[[rules]]
-name = "Administrators"
-groups = ["administrators"]
-methods = ["passkey", "oath-token"]
-
-[[rules]]
-name = "Nobody on campus"
-applications = ["campus"]
-action = "deny"  # for now
-"""
-
-
-class Desk:
-    """Olga, an operator, has signed in with her passkey."""
-
-    passkey: Browser
-
-    def __init__(self, cluster: Organization, browser: httpx.AsyncClient) -> None:
-        self.cluster, self.operator, self.browser = cluster, cluster.operator, browser
-
-    async def get(self, path: str) -> httpx.Response:
-        return await self.browser.get(f"/console{path}")
-
-    async def post(self, path: str, **fields: str) -> httpx.Response:
-        return await self.browser.post(f"/console{path}", data={"attempt": secrets.token_hex(4), **fields})
-
-    async def send(self, page: httpx.Response, path: str, **fields: str | None) -> httpx.Response:
-        """Send a page's form with its hidden and checked fields. None clears a check box."""
-        given = {name: value for name, value in (fields_in(page, path) | fields).items() if value is not None}
-        return await self.post(path, **given)
-
-    async def upload(self, file: bytes | None = None, **fields: str) -> httpx.Response:
-        files = {name: (None, value.encode()) for name, value in fields.items()}
-        files |= {} if file is None else {"file": ("users.csv", file)}
-        return await self.browser.post("/console/people/import", files=files)
-
-    async def applications(self) -> dict:
-        return parsed((await self.operator.get_site()).file)["applications"]
-
-
-def fields_in(page: httpx.Response, path: str) -> dict[str, str]:
-    form = page.text.partition(f'method="post" action="/console{path}"')[2].partition("</form>")[0]
-    hidden = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', form)
-    checked = re.findall(r'<input type="checkbox" name="([^"]+)" checked', form)
-    return {name: html.unescape(value) for name, value in hidden} | dict.fromkeys(checked, "on")
-
-
-def text_of(page: httpx.Response) -> str:
-    return " ".join(html.unescape(re.sub("<[^>]+>", " ", page.text)).split())
-
-
-@pytest.fixture
-async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
-    async with organization(tmp_path) as cluster:
-        await cluster.add("olga", token=False)
-        passkey, _ = await cluster.add_passkey(await cluster.session_by_link("olga"))
-        await cluster.add("anna", mail="anna@example.org", phone=PHONE, group="vpn", display_name=f"Anna {MARKUP}")
-        await cluster.operator.set_user_role("olga", administration.ROLE_OPERATOR)
-        await cluster.operator.approve_devices(
-            "olga", [each.token_id for each in await cluster.operator.list_tokens("olga")]
-        )
-        await cluster.operator.set_secret("campus", b"the secret of the campus", 0)
-        await changes.activate(cluster.operator, SITE, 0)
-        site = web(tmp_path, "posts_per_second = 10000\n[console]\n", cluster.role("console"))
-        transport = httpx.ASGITransport(site.client.app, client=("192.0.2.1", 1))
-        async with httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN, follow_redirects=True) as browser:
-            desk = Desk(cluster, browser)
-            desk.passkey = passkey
-            assert title(await desk.post("/passkey", passkey=await cluster.signed(passkey, "console"))) == "Dashboard"
-            yield desk
+__all__ = ["desk"]  # fixtures
 
 
 async def test_an_application_of_each_kind_is_added_changed_and_removed(desk: Desk) -> None:

@@ -17,32 +17,15 @@ import uvicorn
 from playwright.sync_api import Browser, Page
 
 from frontends.web.signing import new_key_file
-from tests.chromium import chromium
-from tests.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
-from tests.end_to_end.running import wait_for
-from tests.web.accessibility import LOOKS, look, problems_of
-from tests.web.in_process import BASE, Web, web
+from tests.console.visits import PAGES
+from tests.support.chromium import chromium
+from tests.support.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
+from tests.support.end_to_end.running import wait_for
+from tests.support.web.accessibility import LOOKS, look, problems_of
+from tests.support.web.in_process import BASE, Web, web
 from watchword.v1 import administration_pb2 as administration
 
 pytestmark = pytest.mark.timeout(300)
-PAGES = {
-    "today": "",
-    "users": "/people",
-    "person": "/person?user=anna",
-    "bypass": "/person/bypass?user=anna",
-    "block": "/person/block?user=anna",
-    "change": "/person/change?user=anna",
-    "lost-phone": "/person/lost?user=anna",
-    "resync": "/person/resync?user=anna&token=t1",
-    "month": "?days=30",
-    "sign-ins": "/sign-ins",
-    "audit": "/audit",
-    "reports": "/reports?kind=bypasses",
-    "mail": "/mail",
-    "phones": "/phones",
-    "directory": "/directory",
-    "settings": "/settings",
-}
 
 
 @dataclass

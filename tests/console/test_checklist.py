@@ -3,7 +3,7 @@
 import pytest
 
 from frontends.console.checklist_steps import TOPICS, Enrollment, Facts, is_finished, steps_of
-from tests.console.test_administration import Desk, desk, text_of
+from tests.support.console.desk import Desk, desk, text_of
 from tools.main import run
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.console_pb2 import OverviewProblem

@@ -10,11 +10,11 @@ from connectors.look import LOGO_BYTES_MAX
 from frontends.console.notices import DONE, WRONG
 from frontends.console.setting_hints import HINTS
 from frontends.site.reading import parsed
-from tests.console.test_administration import SITE, desk, fields_in, text_of
-from tests.console.test_console import MARKUP
-from tests.portal.test_portal import alert
-from tests.state.fixtures import reloaded
-from tests.state.test_console_changes import PNG, TENANT
+from tests.support.console.desk import SITE, desk, fields_in, text_of
+from tests.support.console.fake import MARKUP
+from tests.support.portal.visitor import alert
+from tests.support.state.applications import PNG, TENANT
+from tests.support.state.fixtures import reloaded
 from tools.site import changes
 from watchword import errors
 from watchword.v1.administration_pb2 import ROLE_HELPDESK

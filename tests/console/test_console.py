@@ -18,27 +18,19 @@ from cluster.state.staff import scopes
 from frontends.console import sign_in_problems, words
 from frontends.console.notices import DONE, WRONG
 from frontends.console.pages import PROOF_GOOD_S
-from tests.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
-from tests.portal.fake import FakePortalCluster
-from tests.portal.test_portal import Visitor, alert, title
-from tests.web.in_process import BASE, Web, web
+from tests.console.visits import signed_in
+from tests.support.console.fake import ALL_MAY, CODE, LOCKED, MARKUP, NOW_MS, FakeConsoleCluster, a_memory, explained
+from tests.support.portal.fake import FakePortalCluster
+from tests.support.portal.visitor import Visitor, alert, title
+from tests.support.web.in_process import BASE, Web, web
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
 from watchword.v1 import settings_pb2
 
-MARKUP = '"><script>alert(1)</script><b>&'
 PAGES = ("", "/people", "/sign-ins", "/reports", "/mail", "/phones", "/directory", "/settings", "/person?user=anna")
 FURTHER_PAGES = ("/applications", "/rules", "/servers", "/tokens", "/people/import", "/person/lost?user=anna")
-
-
-def signed_in(site: Web, role: int = administration.ROLE_HELPDESK) -> Visitor:
-    assert isinstance(site.cluster, FakeConsoleCluster)
-    site.cluster.role = role
-    visitor = Visitor(site)
-    assert title(visitor.post("/console/sign-in", user="boss", code=CODE)) == "Dashboard"
-    return visitor
 
 
 def test_why_anna_cant_sign_in_and_the_button_that_mends_it(site: Web, cluster: FakeConsoleCluster) -> None:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.console.test_console import signed_in
-from tests.web.in_process import web
+from tests.console.visits import signed_in
+from tests.support.web.in_process import web
 
 
 @pytest.mark.parametrize(

@@ -5,9 +5,9 @@ import json
 import pytest
 
 from frontends.console.notices import WRONG
-from tests.console.test_administration import Desk, desk, text_of
-from tests.portal.test_portal import alert
-from tests.rules.organization import PHONE, organization
+from tests.support.console.desk import Desk, desk, text_of
+from tests.support.portal.visitor import alert
+from tests.support.rules.organization import PHONE, organization
 from watchword import errors
 from watchword.v1.console_pb2 import FindPeopleRequest
 from watchword.v1.groups_pb2 import ListGroupsRequest

@@ -10,10 +10,11 @@ import pyotp
 import pytest
 from playwright.sync_api import Page
 
-from tests.chromium import chromium
-from tests.end_to_end.running import Cluster
-from tests.portal.test_browser import next_code
-from tests.web.browsing import run
+from tests.console.visits import sign_in
+from tests.support.chromium import chromium
+from tests.support.end_to_end.running import Cluster
+from tests.support.portal.authenticator import next_code
+from tests.support.web.browsing import run
 from watchword.v1 import settings_pb2
 
 pytestmark = pytest.mark.timeout(300)
@@ -99,12 +100,6 @@ def require_pins(cluster: Cluster, oath_pin: settings_pb2.OathPin.ValueType) -> 
             await client.set_settings(settings_pb2.Settings(oath_pin=oath_pin))
 
     run(change())
-
-
-def sign_in(page: Page, user: str, code: str) -> None:
-    page.get_by_label("User name").fill(user)
-    page.locator("#code").fill(code)  # its label follows a change of `oath_pin` only after a few seconds
-    page.keyboard.press("Enter")
 
 
 def find(page: Page, name: str) -> None:

@@ -27,9 +27,9 @@ from cluster.state.core.names import client_prefix
 from datastore.files import RealFiles
 from frontends.console import change_labels, charts, trail_search
 from frontends.console.clock import Clock
-from tests.console.test_administration import RULES, Desk, desk, text_of  # noqa: F401 - a fixture
-from tests.node.trails import open_trail
-from tests.rules.organization import DAY_MS, WRONG
+from tests.support.console.desk import RULES, Desk, desk, text_of  # noqa: F401 - a fixture
+from tests.support.node.trails import open_trail
+from tests.support.rules.organization import DAY_MS, WRONG
 from watchword import errors
 from watchword.v1 import console_pb2 as console
 

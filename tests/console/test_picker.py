@@ -3,8 +3,8 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.console.test_walks import Office, as_administrator, go_on, office, seen
-from tests.web.browsing import press, sees
+from tests.console.office import Office, as_administrator, go_on, office, seen
+from tests.support.web.browsing import press, sees
 
 __all__ = ["office"]
 

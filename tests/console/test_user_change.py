@@ -10,10 +10,10 @@ import pytest
 from frontends.console.notices import DONE, WRONG
 from frontends.console.user_change import FIELDS
 from frontends.console.user_list import request_of
-from tests.console.fake import FakeConsoleCluster
-from tests.console.test_console import MARKUP, signed_in
-from tests.portal.test_portal import alert
-from tests.web.in_process import Web
+from tests.console.visits import signed_in
+from tests.support.console.fake import MARKUP, FakeConsoleCluster
+from tests.support.portal.visitor import alert
+from tests.support.web.in_process import Web
 from watchword.v1 import people_pb2 as people
 
 CHANGE = "/console/person/change"

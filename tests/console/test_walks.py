@@ -1,26 +1,22 @@
 """Two tasks as new staff do them, in a real browser with a real cluster, and axe on every page of the console."""
 
-import json
 import re
 import subprocess
-from collections.abc import Iterator
-from dataclasses import dataclass
 
-import pyotp
 import pytest
-from playwright.sync_api import Browser, Page, expect
+from playwright.sync_api import Page, expect
 
-from tests.chromium import chromium
-from tests.console.test_browser import PAGES
-from tests.console.test_helpdesk import sign_in
-from tests.debian_packages import program
-from tests.end_to_end.running import Cluster, wait_for
-from tests.portal.test_browser import next_code, scan_app
-from tests.web.accessibility import examine
-from tests.web.browsing import activated, authenticator, press, run, sees
+from tests.console.office import Office, as_administrator, go_on, office, seen
+from tests.console.visits import PAGES, sign_in
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import wait_for
+from tests.support.portal.authenticator import next_code, scan_app
+from tests.support.web.browsing import activated, press, sees
 from watchword.v1 import people_pb2 as people
-from watchword.v1.administration_pb2 import ROLE_OPERATOR, TOKEN_TYPE_TOTP
+from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 from watchword.v1.site_pb2 import Drill
+
+__all__ = ["office"]  # fixtures
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 PHONE = "+493023125001"
@@ -36,53 +32,6 @@ FURTHER_PAGES = {
     "servers": "/servers",
     "factors": "/reports",
 }
-
-
-@dataclass
-class Office:
-    cluster: Cluster
-    browser: Browser
-    url: str
-    apps: dict[str, pyotp.TOTP]
-
-    def page(self) -> Page:
-        """A new browser that can make passkeys."""
-        context = self.browser.new_context(ignore_https_errors=True)
-        context.set_default_timeout(90_000)
-        authenticator(context, page := context.new_page())
-        return page
-
-    def call(self, name: str, *arguments, **named):
-        async def call():
-            async with self.cluster.client() as client:
-                return await getattr(client, name)(*arguments, **named)
-
-        return run(call())
-
-    def link_to(self, page: Page, address: str) -> str:
-        """The setup link in an email to this address."""
-        link = page.get_by_role("article").filter(has_text=address).locator('a[href*="/enrol"]').first
-        wait_for(lambda: page.goto(f"{self.url}/mailbox") and link.count(), "the email")
-        return self.url + re.sub("^https://[^/]+", "", link.get_attribute("href") or "")
-
-
-@pytest.fixture(scope="module")
-def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Office]:
-    cluster = Cluster.start(
-        tmp_path_factory.mktemp("walks") / "cluster", "--nodes", "1", "--web", "--phones", "--no-samples"
-    )
-    try:
-        web = cluster.directory / "web"
-        apps = {name: pyotp.TOTP(secret) for name, secret in json.loads((web / "apps.json").read_text()).items()}
-        url = json.loads((web / "addresses.json").read_text())["base"].replace("127.0.0.1", "localhost")
-        with chromium("--ignore-certificate-errors") as browser:
-            yield Office(cluster, browser, url, apps)
-    finally:
-        cluster.close()
-
-
-def seen(page: Page, name: str) -> None:
-    examine(page, f"console-{name}")
 
 
 def test_a_lost_phone_at_the_helpdesk(office: Office) -> None:
@@ -137,29 +86,6 @@ def radclient(server: str, secret: str, user: str, code: str) -> str:
     request = f'User-Name = "{user}", User-Password = "{code}", Message-Authenticator = 0x00\n'
     said = subprocess.run(words, input=request, capture_output=True, text=True, timeout=60, check=False).stdout
     return "".join(re.findall(r"Received (Access-\w+)", said))
-
-
-def as_administrator(office: Office, name: str = "ada") -> Page:
-    """The console of a new operator, who has enrolled a passkey from the welcome email."""
-    change = people.PersonChange(user_id=name, person=people.Person(mail=f"{name}@example.org"), welcome=True)
-    office.call("put_people", [change])
-    office.call("set_user_role", name, ROLE_OPERATOR)
-    page = office.page()
-    page.goto(office.link_to(page, f"{name}@example.org"))
-    press(page, "Get started")
-    press(page, "Create a passkey")
-    sees(page, "Add a backup method")
-    page.goto(f"{office.url}/console")
-    press(page, "Sign in with a passkey")
-    sees(page, "Dashboard")
-    return page
-
-
-def go_on(page: Page, name: str) -> None:
-    """Open a form. On a busy machine, the passkey is needed again."""
-    press(page, name)
-    if page.get_by_role("heading", name="Confirm your identity").is_visible():
-        press(page, "Sign in with a passkey")
 
 
 def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) -> None:

@@ -14,8 +14,8 @@ from frontends.console.attempts import described
 from frontends.console.clock import Clock
 from frontends.console.problems import PROBLEMS, shown
 from frontends.web import languages
-from tests.console.test_administration import desk, text_of  # noqa: F401 - a fixture
-from tests.rules import organization
+from tests.support.console.desk import desk, text_of  # noqa: F401 - a fixture
+from tests.support.rules import organization
 from watchword.v1.administration_pb2 import Attempt
 from watchword.v1.console_pb2 import OverviewProblem
 

@@ -6,8 +6,8 @@ from datastore.archive import ArchiveSummary, archive_name, write_archive
 from datastore.header import Identity
 from datastore.keys import KeyRing
 from datastore.segment import JournalEntry
-from tests.datastore.sample import IDENTITY, Random
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, Random
 
 DIRECTORY = "/node"
 

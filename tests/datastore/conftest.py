@@ -6,7 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from datastore.keys import KeyRing, new_kek
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
 
 
 @pytest.fixture

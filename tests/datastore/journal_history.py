@@ -9,7 +9,7 @@ from datastore.header import Identity
 from datastore.journal import Journal, JournalEntry, JournalLimits, PendingSync
 from datastore.keys import KeyRing, new_data_key, new_kek
 from datastore.resealing import reseal_segment
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
 
 IDENTITY = Identity("1c" * 16, 1, "2d" * 16)
 MEMBER = "3e" * 16

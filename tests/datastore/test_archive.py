@@ -15,8 +15,8 @@ from datastore.keys import KeyRing, new_kek
 from datastore.sealed import SealedWriter
 from datastore.segment import JournalEntry
 from tests.datastore.archives import digest_of, entries, path_of, write_entries
-from tests.datastore.sample import IDENTITY, OTHER_CLUSTER, OTHER_INCARNATION, Random, flips, with_version
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, OTHER_CLUSTER, OTHER_INCARNATION, Random, flips, with_version
 
 PATH = "/node/a.archive"
 

@@ -20,8 +20,8 @@ from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile
 from datastore.header import Identity
 from datastore.keys import KeyRing
 from tests.datastore.archives import DIRECTORY, digest_of, entries, path_of, write_entries
-from tests.datastore.sample import IDENTITY, OTHER_CLUSTER, OTHER_INCARNATION, Random
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, OTHER_CLUSTER, OTHER_INCARNATION, Random
 
 
 def write_backup(

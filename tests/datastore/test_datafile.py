@@ -26,8 +26,8 @@ from datastore.errors import Damaged, DatastoreError, ForeignFile, NewerFormat, 
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, new_kek
 from datastore.sealed import CHUNK_BYTES, SealedReader, SealedWriter
-from tests.datastore.sample import IDENTITY, OTHER_CLUSTER, Random, flips
-from tests.simulation.memory_files import MemoryFile, MemoryFiles
+from tests.support.datastore.memory_files import MemoryFile, MemoryFiles
+from tests.support.datastore.sample import IDENTITY, OTHER_CLUSTER, Random, flips
 
 PATH = "/node/mfa.data"
 POSITION = Position(index=1234, term=7, stamp_ms=1_790_000_000_000, running_digest=b"d" * 32)

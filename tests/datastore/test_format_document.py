@@ -12,8 +12,8 @@ from datastore.journal import Journal, JournalEntry, JournalLimits, PendingSync
 from datastore.keys import KeyRing, key_text, new_kek, passphrase_text
 from tests.datastore import format_decoder
 from tests.datastore.format_decoder import decode_archive, decode_data_file, decode_journal, kek_of, parse_header
-from tests.datastore.sample import IDENTITY, JOURNAL, MEMBER
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, JOURNAL, MEMBER
 
 
 def test_the_decoder_imports_no_code_of_the_project() -> None:

@@ -7,8 +7,8 @@ import pytest
 from datastore.datafile import Generations, Position, verify_data_file, write_data_file
 from datastore.errors import Damaged, NotFound, OlderThanCurrent, StorageFailed
 from datastore.keys import KeyRing, new_kek
-from tests.datastore.sample import IDENTITY, Random
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, Random
 
 
 def publish(files: MemoryFiles, keys: KeyRing, randbytes: Random, index: int, created_ms: int = 0) -> None:

@@ -11,8 +11,8 @@ from datastore.errors import AlreadyExists, InUse, JournalLost, StorageFailed
 from datastore.files import RealFiles
 from datastore.journal import Journal, JournalEntry, JournalLimits
 from datastore.keys import KeyRing
-from tests.datastore.sample import IDENTITY, JOURNAL, MEMBER, Random, add, new_journal, open_journal
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, JOURNAL, MEMBER, Random, add, new_journal, open_journal
 
 SMALL = JournalLimits(segment_bytes_max=2_000)
 

@@ -27,7 +27,8 @@ from datastore.segment import (
     segment_header,
     zeroed,
 )
-from tests.datastore.sample import (
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import (
     IDENTITY,
     JOURNAL,
     MEMBER,
@@ -42,7 +43,6 @@ from tests.datastore.sample import (
     open_journal,
     with_version,
 )
-from tests.simulation.memory_files import MemoryFiles
 
 FIRST, LAST = f"{JOURNAL}/00000001.journal", f"{JOURNAL}/00000002.journal"
 

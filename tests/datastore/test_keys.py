@@ -22,7 +22,7 @@ from datastore.keys import (
     write_kek_file,
 )
 from datastore.wrapping import unwrap, wrap
-from tests.datastore.sample import Random
+from tests.support.datastore.sample import Random
 
 CHEAP = {"memory_kib": 8 * 1024, "passes": 1, "lanes": 1}
 

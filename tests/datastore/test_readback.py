@@ -11,11 +11,11 @@ from datastore.errors import Damaged, DatastoreError, ForeignFile, NotFound
 from datastore.keys import KeyRing
 from datastore.readback import read_back_data_file, read_back_segment
 from datastore.resealing import reseal_segment
+from tests.datastore.damaged_journals import cut, delete, flip, paths, written
 from tests.datastore.journal_history import DIRECTORY, IDENTITY, Death, History
-from tests.datastore.sample import IDENTITY as DATA_IDENTITY
-from tests.datastore.sample import Random
-from tests.datastore.test_journal_rebuild import cut, delete, flip, paths, written
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY as DATA_IDENTITY
+from tests.support.datastore.sample import Random
 
 PATH = "/node/mfa.data"
 ASIDE = ".damaged-20261125T022750Z"

@@ -22,8 +22,8 @@ from datastore.recipients import (
     recovery_text,
 )
 from datastore.sealed import SealedReader, SealedWriter
-from tests.datastore.sample import IDENTITY, flips
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, flips
 
 PATH = "/node/file"
 Random = Callable[[int], bytes]

@@ -12,8 +12,8 @@ from datastore.header import header_of
 from datastore.journal import Journal
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key, new_kek
 from datastore.resealing import opens_only_with, reseal_data_file, reseal_segment
-from tests.datastore.sample import IDENTITY, JOURNAL, Random, add, new_journal, open_journal
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import IDENTITY, JOURNAL, Random, add, new_journal, open_journal
 
 RECORDS = [("users", bytes([n]), bytes(n * 700)) for n in range(1, 40)]
 DATA = "/node/mfa.data"

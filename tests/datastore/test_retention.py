@@ -17,7 +17,7 @@ from datastore.retention import (
     surplus_by_incarnation,
     unneeded_archives,
 )
-from tests.datastore.sample import IDENTITY
+from tests.support.datastore.sample import IDENTITY
 
 NOON = datetime(2026, 3, 1, 12, 30, tzinfo=UTC)
 

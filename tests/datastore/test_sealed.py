@@ -24,7 +24,8 @@ from datastore.files import RealFiles
 from datastore.header import SALT_BYTES, encode_header, read_header
 from datastore.keys import KeyRing, new_data_key, new_kek
 from datastore.sealed import CHUNK_BYTES, SYNCED_AT_ONCE_BYTES, Identity, SealedReader, SealedWriter
-from tests.datastore.sample import (
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import (
     IDENTITY,
     OTHER_CLUSTER,
     OTHER_INCARNATION,
@@ -33,7 +34,6 @@ from tests.datastore.sample import (
     header_length,
     with_version,
 )
-from tests.simulation.memory_files import MemoryFiles
 
 PATH = "/node/file"
 SEALED = CHUNK_BYTES + 16

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.end_to_end.running import COMMAND, WAIT_S, Process, free_ports, wait_for
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, free_ports, wait_for
 from watchword.client import Client
 from watchword.profile import Profile, load_profile
 

@@ -16,7 +16,7 @@ from cluster.node.consensus import file_keys
 from cluster.node.storage import opened_node
 from cluster.services.administration import AdministrationService
 from cluster.services.core import fields
-from tests.versions import NEXT, Greet
+from tests.support.versions import NEXT, Greet
 from tools.main import main
 from watchword.v1 import administration_pb2 as messages
 from watchword.version import __version__

@@ -12,7 +12,7 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.end_to_end.running import COMMAND, Process, free_ports, wait_for
+from tests.support.end_to_end.running import COMMAND, Process, free_ports, wait_for
 from watchword.client import Client
 from watchword.profile import load_profile
 

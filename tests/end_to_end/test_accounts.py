@@ -1,13 +1,12 @@
 """The commands for a lost phone, a shown link and approvals, and the limits of a portal, with a real node."""
 
 import asyncio
-import json
-import subprocess
 
 import pytest
 
-from tests.end_to_end.running import COMMAND, SECRET_BYTES, WAIT_S, code, enrol
-from tests.end_to_end.test_portal import profile_of
+from tests.support.end_to_end.clients import profile_of
+from tests.support.end_to_end.profiles import run
+from tests.support.end_to_end.running import SECRET_BYTES, code, enrol
 from watchword.client import Client
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as portal
@@ -16,16 +15,6 @@ from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 
 pytestmark = pytest.mark.timeout(240)
 PHONE, OTHER_PHONE = "+493023125001", "+493023125002"
-
-
-async def run(cluster, *words, expected=0, profile=None):
-    """What the command prints, on both streams; with --json, its document."""
-    command = [*COMMAND, *words, "--profile", str(profile or cluster.directory / "client.toml")]
-    done = await asyncio.to_thread(
-        subprocess.run, command, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=WAIT_S, check=False
-    )
-    assert done.returncode == expected, done.stderr
-    return json.loads(done.stdout) if "--json" in words else done.stdout + done.stderr
 
 
 async def test_a_lost_phone_and_a_link_that_is_shown(start):

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.app_phone import APPROVE, Phone
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster
+from tests.support.app_phone import APPROVE, Phone
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1 import app_pb2 as app

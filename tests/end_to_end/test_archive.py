@@ -6,55 +6,28 @@ import asyncio
 import shutil
 import subprocess
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import pytest
 
-from cluster.node.restore.source import recover_source
-from cluster.state.apply import State
-from cluster.state.users.reads import get_user
-from datastore.archive_directory import find_gaps, list_directory
+from datastore.archive_directory import list_directory
 from datastore.backup_files import BackupFiles
-from datastore.keys import load_kek_file
-from datastore.recipients import OpeningKeys
-from tests.end_to_end.running import WAIT_S, Cluster, Process, code, enrol, wait_for
+from tests.end_to_end.archives import Start, missing, restored, with_archive
+from tests.support.end_to_end.running import WAIT_S, Cluster, Process, code, enrol, wait_for
 from watchword.client import Client
 from watchword.errors import WatchwordError
 
-Start = Callable[..., Cluster]
 pytestmark = pytest.mark.timeout(240)
 RECOVERY_POINT_S = 5.0
-
-
-def with_archive(start: Start, directory: Path, *options: str, more: str = "") -> Cluster:
-    """A cluster whose nodes share one directory."""
-    cluster = start(*options)
-    assert cluster.stop() == 0
-    for path in cluster.directory.glob("node-*/watchword.toml"):
-        with path.open("a") as file:
-            file.write(f'\n[backups]\ndirectory = "{directory}"\narchive_interval_s = 1\n{more}')
-    return start(*options)
-
-
-def restored(cluster: Cluster, directory: Path) -> State:
-    """The state that can be restored from the directory alone."""
-    files = BackupFiles()
-    assert find_gaps(list_directory(files, str(directory)).holdings[-1].archives) == []
-    keys = OpeningKeys((load_kek_file(files, str(cluster.directory / "kek.key")),))
-    return recover_source(files, directory, keys).state
 
 
 def all_archived(cluster: Cluster, directory: Path, users: Iterable[str]) -> bool:
     """False if there is no backup yet."""
     holdings = list_directory(BackupFiles(), str(directory)).holdings
     return bool(holdings and holdings[-1].backups) and missing(restored(cluster, directory), users) == []
-
-
-def missing(state: State, users: Iterable[str]) -> list[str]:
-    return [user for user in users if get_user(state, user, 0) is None]
 
 
 async def problem(cluster: Cluster, name: str) -> None:

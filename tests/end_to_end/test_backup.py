@@ -19,7 +19,7 @@ from cluster.state.users.records import USERS
 from datastore.backup_files import BackupFiles
 from datastore.keys import load_kek_file
 from datastore.recipients import OpeningKeys
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, code, enrol
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, code, enrol
 from watchword.client import Client
 
 Start = Callable[..., Cluster]

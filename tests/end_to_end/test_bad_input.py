@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.fake_time import faketime
-from tests.end_to_end.running import Cluster, Process, code, enrol
+from tests.support.end_to_end.fake_time import faketime
+from tests.support.end_to_end.running import Cluster, Process, code, enrol
 from watchword.errors import Unavailable
 
 Start = Callable[..., Cluster]

@@ -17,12 +17,9 @@ from contextlib import AsyncExitStack
 import pyotp
 import pytest
 
-from demo.telephones.behavior import PREFIX
-from tests.end_to_end.running import COMMAND, Cluster
-from tests.end_to_end.test_reload import events
-from watchword.challenge import Challenge
-from watchword.client import Client
-from watchword.v1 import people_pb2 as people
+from tests.end_to_end.logs import events
+from tests.end_to_end.sign_ins import add, call
+from tests.support.end_to_end.running import COMMAND, Cluster
 from watchword.v1.settings_pb2 import Settings
 
 pytestmark = pytest.mark.timeout(240)
@@ -50,16 +47,6 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     running = Cluster.start(tmp_path_factory.mktemp("calls") / "cluster", "--phones")
     yield running
     running.close()
-
-
-async def add(client: Client, user: str, phone: str, backup: str = "") -> None:
-    own = people.Person(phone=PREFIX + phone, backup_phone=backup and PREFIX + backup, method=people.METHOD_PHONE_CALL)
-    assert await client.put_people([people.PersonChange(user_id=user, person=own)]) == [None]
-
-
-async def call(client: Client, user: str) -> Challenge:
-    challenge = await client.begin(user, secrets.token_bytes(16))
-    return await client.await_(challenge.challenge_id) if challenge.decision == "PENDING" else challenge
 
 
 @pytest.mark.long

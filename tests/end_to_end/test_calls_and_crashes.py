@@ -16,8 +16,8 @@ import pytest_asyncio
 
 from demo.telephones.behavior import PREFIX, Behavior, behavior_of
 from demo.telephones.telephone import Telephones
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
-from tests.end_to_end.test_calls import add, call
+from tests.end_to_end.sign_ins import add, call
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
 from watchword.v1.settings_pb2 import (
     CALL_EXPECTS_HASH,
     CALL_EXPECTS_NUMBER,

@@ -10,7 +10,7 @@ from random import randbytes
 
 import pytest
 
-from tests.end_to_end.running import WAIT_S, Cluster, code, enrol
+from tests.support.end_to_end.running import WAIT_S, Cluster, code, enrol
 from watchword.errors import WatchwordError
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, AddTokenRequest
 

@@ -23,8 +23,8 @@ from cluster.node.certificates.x509 import (
 )
 from cluster.node.clock import system_wall_ms
 from cluster.state.core.names import CertificateIdentity, parse_identity
-from tests.end_to_end.running import WAIT_S, Cluster, Process, code, enrol
-from tests.node.shown_certificate import until_shown
+from tests.support.end_to_end.running import WAIT_S, Cluster, Process, code, enrol
+from tests.support.node.shown_certificate import until_shown
 from watchword.client import Client
 from watchword.errors import NotAllowed, WatchwordError
 from watchword.profile import Profile, load_profile

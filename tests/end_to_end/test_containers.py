@@ -15,7 +15,7 @@ import psutil
 import pytest
 
 from datastore.keys import key_text, new_kek
-from tests.end_to_end.running import COMMAND, WAIT_S, Process, free_ports, wait_for
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, free_ports, wait_for
 
 
 class Containers:

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from tests.end_to_end.machines import Machines
-from tests.end_to_end.running import Process, code, enrol, wait_for
-from tests.end_to_end.test_membership import signing_in
+from tests.end_to_end.sign_ins import signing_in
+from tests.support.end_to_end.running import Process, code, enrol, wait_for
 from tools.main import run
 from tools.nodes import recovery
 

@@ -11,10 +11,10 @@ from starlette.responses import PlainTextResponse
 
 from demo.telephones.handset import Handset
 from demo.tour.server import guarded
-from tests.chromium import chromium
-from tests.end_to_end.running import Cluster, wait_for
-from tests.web.accessibility import examine
-from tests.web.browsing import press, sees
+from tests.support.chromium import chromium
+from tests.support.end_to_end.running import Cluster, wait_for
+from tests.support.web.accessibility import examine
+from tests.support.web.browsing import press, sees
 
 URL = "http://127.0.0.1:7417"
 WAIT_MS = 60_000

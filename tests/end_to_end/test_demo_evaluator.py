@@ -9,10 +9,10 @@ import pytest
 from playwright.sync_api import Error, Page, expect
 
 from frontends.mailbox.service import codes_of
-from tests.chromium import chromium
-from tests.end_to_end.running import Cluster, wait_for
-from tests.web.accessibility import examine
-from tests.web.browsing import press, sees
+from tests.support.chromium import chromium
+from tests.support.end_to_end.running import Cluster, wait_for
+from tests.support.web.accessibility import examine
+from tests.support.web.browsing import press, sees
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 WAIT_MS = 60_000

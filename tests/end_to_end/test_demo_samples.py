@@ -22,11 +22,11 @@ from demo.samples.recorder import Recorder
 from demo.users import LOCKED_YESTERDAY
 from frontends.errors import ConfigurationError
 from frontends.site import services
-from tests.console.fake import FakeConsoleCluster
-from tests.end_to_end.running import free_ports
-from tests.state.accounts import Accounts
-from tests.state.fixtures import new_state
-from tests.web.in_process import web
+from tests.support.console.fake import FakeConsoleCluster
+from tests.support.end_to_end.running import free_ports
+from tests.support.state.accounts import Accounts
+from tests.support.state.fixtures import new_state
+from tests.support.web.in_process import web
 from watchword.errors import WatchwordError
 
 NOW_MS = 1_800_000_000_000

@@ -14,7 +14,7 @@ from typing import Any
 import psutil
 import pytest
 
-from tests.end_to_end.running import Cluster, Process, wait_for
+from tests.support.end_to_end.running import Cluster, Process, wait_for
 from tests.warm_start import USUAL
 from watchword.client import Client
 from watchword.errors import WatchwordError

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from tests.end_to_end.running import Cluster, code, enrol
+from tests.support.end_to_end.running import Cluster, code, enrol
 from watchword.client import Client
 from watchword.v1 import authentication_pb2, events_pb2
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings

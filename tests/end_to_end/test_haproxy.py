@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import program
-from tests.end_to_end.running import BETWEEN_S, Cluster, code, enrol, free_ports, wait_for
-from tests.haproxy import check_confined, for_this_user
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import BETWEEN_S, Cluster, code, enrol, free_ports, wait_for
+from tests.support.haproxy import check_confined, for_this_user
 from watchword.client import Client
 
 Start = Callable[..., Cluster]

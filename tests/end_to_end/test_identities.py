@@ -12,10 +12,10 @@ import httpx
 import jwt
 import pytest
 
-from tests.end_to_end.running import Cluster, Process, code, enrol, free_ports
-from tests.oidc.flow import BACK, SECRET, TABLES, VERIFIER, answer_in, challenge, hidden, oidc_files
-from tests.web.entra import StandIn
-from tests.web.hand_written import web_configuration
+from tests.support.end_to_end.running import Cluster, Process, code, enrol, free_ports
+from tests.support.oidc.flow import BACK, SECRET, TABLES, VERIFIER, answer_in, challenge, hidden, oidc_files
+from tests.support.web.entra import StandIn
+from tests.support.web.hand_written import web_configuration
 from tools.main import run
 
 ANNA = "anna.new@example.org"

@@ -15,8 +15,8 @@ import pytest
 from datastore.files import RealFiles
 from datastore.header import header_of
 from tests.end_to_end.machines import Machines
-from tests.end_to_end.running import Process, wait_for
-from tests.end_to_end.test_membership import signing_in
+from tests.end_to_end.sign_ins import signing_in
+from tests.support.end_to_end.running import Process, wait_for
 
 EXIT_DATA_REFUSED = 5
 EXIT_WRONG_KEY = 3  # of `backup verify`

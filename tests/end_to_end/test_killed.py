@@ -18,7 +18,7 @@ from datastore.backup_files import BackupFiles
 from datastore.files import RealFiles
 from datastore.keys import load_kek_file
 from datastore.recipients import OpeningKeys
-from tests.end_to_end.running import Cluster
+from tests.support.end_to_end.running import Cluster
 
 Start = Callable[..., Cluster]
 ROOT = Path(__file__).resolve().parents[2]

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
 from watchword.profile import load_profile

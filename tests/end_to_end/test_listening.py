@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import program
-from tests.end_to_end.running import COMMAND, WAIT_S, Process
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
 
 ISOLATED = '"$1" link set lo up && mount --bind "$2" /etc/hosts && shift 2 && exec "$@"'
 

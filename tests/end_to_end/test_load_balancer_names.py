@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end.machines import Machines
-from tests.end_to_end.running import code, enrol
+from tests.support.end_to_end.running import code, enrol
 from watchword.client import Client
 from watchword.errors import NoConnection
 

@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import shutil
-from collections.abc import AsyncIterator, Iterator
-from itertools import count
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.end_to_end.machines import EXIT_REMOVED, Machines
-from tests.end_to_end.running import BETWEEN_S, SECRET_BYTES, Process, code, enrol
-from watchword.client import Client
-from watchword.v1 import administration_pb2
+from tests.end_to_end.sign_ins import signing_in
+from tests.support.end_to_end.running import Process, code, enrol
 
 
 @pytest.fixture(scope="module")
@@ -35,30 +32,6 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
 
 def members(machines: Machines) -> list[tuple[str, str, bool]]:
     return sorted((name, node["member_id"], node["voter"]) for name, node in machines.listed().items())
-
-
-@contextlib.asynccontextmanager
-async def signing_in(client: Client, *names: str) -> AsyncIterator[list[bool]]:
-    """Sign these users in again and again; yields the list of decisions."""
-    accepted: list[bool] = []
-    stop = asyncio.Event()
-
-    async def one(user: str) -> None:
-        for counter in count(1):
-            if stop.is_set():
-                return
-            accepted.append((await client.verify(user, code(counter))).accepted)
-            await asyncio.sleep(BETWEEN_S)
-
-    for name in names:
-        await client.add_user(name)
-        await client.add_token(name, administration_pb2.TOKEN_TYPE_HOTP, secret=SECRET_BYTES, counter=1)
-    tasks = [asyncio.create_task(one(name)) for name in names]
-    try:
-        yield accepted
-    finally:
-        stop.set()
-        await asyncio.gather(*tasks)
 
 
 async def test_three_machines_sign_in_through_any_of_them(machines: Machines) -> None:

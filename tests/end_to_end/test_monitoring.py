@@ -19,7 +19,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from cluster.node.events.verification import files_of, verify
-from tests.end_to_end.running import Cluster, Process, code, enrol, wait_for
+from tests.support.end_to_end.running import Cluster, Process, code, enrol, wait_for
 from watchword.client import Client
 from watchword.v1 import events_pb2
 

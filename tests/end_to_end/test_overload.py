@@ -13,7 +13,7 @@ import pytest
 from bench.http2 import Connection, connect
 from bench.overload import OK, REFUSED
 from cluster.services.core.admission import SIGN_IN
-from tests.end_to_end.running import Cluster, code, enrol
+from tests.support.end_to_end.running import Cluster, code, enrol
 from watchword.v1.authentication_pb2 import VerifyRequest
 
 pytestmark = pytest.mark.timeout(240)

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from tests.end_to_end.running import COMMAND, Cluster, code, enrol
+from tests.support.end_to_end.running import COMMAND, Cluster, code, enrol
 from watchword.client import Client
 from watchword.errors import Overloaded
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings

@@ -3,31 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
 from collections.abc import Callable
-from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster
+from tests.support.end_to_end.clients import profile_of
+from tests.support.end_to_end.running import Cluster
 from watchword.client import Client
-from watchword.profile import Profile, load_profile
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as portal
 
 pytestmark = pytest.mark.timeout(240)
 
 PRESSES = 30
-
-
-def profile_of(cluster: Cluster, name: str, role: str) -> Profile:
-    """The profile of a new client with this role."""
-    out = cluster.directory / name
-    command = [*COMMAND, "client", "add", name, "--role", role, "--out", str(out)]
-    subprocess.run(
-        [*command, "--profile", str(cluster.directory / "client.toml")], check=True, capture_output=True, timeout=WAIT_S
-    )
-    return load_profile(Path(out) / "client.toml")
 
 
 async def test_one_of_thirty_presses_is_in(start: Callable[..., Cluster]) -> None:

@@ -11,10 +11,10 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from tests.app_phone import Phone
-from tests.connectors.push.push_service import CONTACT, push_service
-from tests.end_to_end.clients import ensure_client
-from tests.end_to_end.running import Cluster, Process
+from tests.support.app_phone import Phone
+from tests.support.end_to_end.clients import ensure_client
+from tests.support.end_to_end.running import Cluster, Process
+from tests.support.push.push_service import CONTACT, push_service
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1 import settings_pb2

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, wait_for
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, wait_for
 
 pytestmark = pytest.mark.timeout(240)
 

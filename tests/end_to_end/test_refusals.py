@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster
 
 pytestmark = pytest.mark.timeout(480)
 

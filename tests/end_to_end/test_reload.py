@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import pty
 import signal
@@ -13,23 +12,18 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import httpx
 import pytest
 
-from tests.end_to_end.running import WAIT_S, Cluster, Process, free_ports, wait_for
-from tests.services.certificates import Authority
+from tests.end_to_end.logs import events
+from tests.support.end_to_end.running import WAIT_S, Cluster, Process, free_ports, wait_for
+from tests.support.services.certificates import Authority
 from tests.warm_start import usual
 from watchword.signing_keys import VALID_DAYS, new_key_file
 
 pytestmark = pytest.mark.timeout(400)
 SECRET = "4f1d0c7be2a94c55a0d3e86b17f29c40"
-
-
-def events(log: Path, name: str) -> list[dict[str, Any]]:
-    lines = log.read_text().splitlines(keepends=True) if log.exists() else []
-    return [json.loads(line) for line in lines if f'"event": "{name}"' in line and line.endswith("\n")]
 
 
 def has_reloaded(log: Path) -> bool:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import os
 import shutil
 import subprocess
 import time
@@ -15,13 +14,13 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import pyotp
 import pytest
 
-from tests.end_to_end.running import COMMAND, SECRET_BYTES, WAIT_S, Cluster, Process, code, enrol, wait_for
-from tests.end_to_end.test_archive import missing, restored, with_archive
+from tests.end_to_end.archives import missing, restored, with_archive
+from tests.end_to_end.restoring import command, run
+from tests.support.end_to_end.running import SECRET_BYTES, WAIT_S, Cluster, Process, code, enrol, wait_for
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.v1 import administration_pb2
@@ -49,25 +48,6 @@ class Person:
         if accepted:
             self.used.append(shown)
         return accepted
-
-
-def run(cluster: Cluster, *arguments: str | Path, stdin: str = "") -> dict[str, Any]:
-    done = command(cluster, *arguments, stdin=stdin)
-    assert done.returncode == 0, done.stderr
-    answer: dict[str, Any] = json.loads(done.stdout)
-    return answer
-
-
-def command(cluster: Cluster, *arguments: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [*COMMAND, *map(str, arguments), "--json"],
-        input=stdin,
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=WAIT_S,
-        env={**os.environ, "WATCHWORD_PROFILE": str(cluster.directory / "client.toml")},
-    )
 
 
 async def enrolled(client: Client) -> list[Person]:

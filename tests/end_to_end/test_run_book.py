@@ -16,9 +16,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from tests.end_to_end.fake_time import faketime, warm
 from tests.end_to_end.run_book import BOOK, Machines, blocks
-from tests.end_to_end.running import WAIT_S, code, enrol, wait_for
+from tests.support.end_to_end.fake_time import faketime, warm
+from tests.support.end_to_end.running import WAIT_S, code, enrol, wait_for
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.profile import load_profile

@@ -13,7 +13,7 @@ import pytest
 from cluster.node.service_manager import ServiceManager
 from datastore.files import RealFiles
 from demo.files import open_or_make
-from tests.end_to_end.running import Process, free_ports
+from tests.support.end_to_end.running import Process, free_ports
 
 pytestmark = pytest.mark.timeout(120)
 

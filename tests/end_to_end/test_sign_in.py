@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.running import SECRET, SECRET_BYTES, Cluster, code, enrol
+from tests.support.end_to_end.running import SECRET, SECRET_BYTES, Cluster, code, enrol
 from watchword.client import Client
 from watchword.errors import Unavailable
 from watchword.v1.people_pb2 import Person, PersonChange

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from tests.end_to_end.running import Cluster, code, enrol
+from tests.support.end_to_end.running import Cluster, code, enrol
 
 
 async def test_the_status_says_whether_users_sign_in(start: Callable[..., Cluster]) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.end_to_end.running import Cluster, code, enrol
+from tests.support.end_to_end.running import Cluster, code, enrol
 from watchword.client import Client
 from watchword.coalesce import CoalescingVerifier
 

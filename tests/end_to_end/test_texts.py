@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.connectors.sms.provider_stand_in import StandIn, provider
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, Process, wait_for
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, Process, wait_for
+from tests.support.sms.provider_stand_in import StandIn, provider
 
 pytestmark = pytest.mark.timeout(180)
 NUMBER = "+493023125001"

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.running import Cluster, Process, free_ports, wait_for
+from tests.support.end_to_end.running import Cluster, Process, free_ports, wait_for
 
 Start = Callable[..., Cluster]
 pytestmark = pytest.mark.timeout(240)

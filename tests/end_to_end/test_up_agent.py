@@ -20,9 +20,9 @@ from joserfc.jwk import RSAKey
 from datastore.files import RealFiles
 from demo.files import open_or_make
 from frontends.web.signing import new_key_file
-from tests.end_to_end.running import Cluster, code, enrol, free_ports
-from tests.end_to_end.test_restore import run
-from tests.radius.asking import ACCEPT, REJECT, Gateway, access_request, proven
+from tests.end_to_end.restoring import run
+from tests.support.end_to_end.running import Cluster, code, enrol, free_ports
+from tests.support.radius.asking import ACCEPT, REJECT, Gateway, access_request, proven
 
 Start = Callable[..., Cluster]
 pytestmark = pytest.mark.timeout(400)

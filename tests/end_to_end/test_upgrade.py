@@ -13,7 +13,7 @@ import pytest
 
 from cluster.state.core.commands import VERSION
 from tests.end_to_end.machines import Machines
-from tests.end_to_end.running import BETWEEN_S, COMMAND, SECRET_BYTES, WAIT_S, code, wait_for
+from tests.support.end_to_end.running import BETWEEN_S, COMMAND, SECRET_BYTES, WAIT_S, code, wait_for
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.v1 import administration_pb2

@@ -14,15 +14,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.connectors.directory import samba
-from tests.connectors.directory.servers import ldif, modification
-from tests.connectors.directory.site import Site, connector_profile
-from tests.connectors.mail import postfix
-from tests.connectors.mail.test_sending import pin_in, text_of
-from tests.end_to_end.running import SECRET_BYTES, Cluster, Process, code, wait_for
-from tests.radius.asking import ACCEPT, REJECT, Gateway
-from tests.radius.freeradius import FreeRadius
-from tests.radius.serving import RadiusServers, frontend
+from tests.support.directory import samba
+from tests.support.directory.servers import ldif, modification
+from tests.support.directory.site import Site, connector_profile
+from tests.support.end_to_end.running import SECRET_BYTES, Cluster, Process, code, wait_for
+from tests.support.mail import postfix
+from tests.support.mail.messages import pin_in, text_of
+from tests.support.radius.asking import ACCEPT, REJECT, Gateway
+from tests.support.radius.freeradius import FreeRadius
+from tests.support.radius.serving import RadiusServers, frontend
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
 

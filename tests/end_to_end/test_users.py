@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster
 
 pytestmark = pytest.mark.timeout(240)
 

@@ -1,10 +1,8 @@
 """`failover`, fencing and `rejoin` with real nodes. node-3 stands for the location that was cut off."""
 
 import asyncio
-import json
 import socket
 import ssl
-import subprocess
 
 import httpx
 import pytest
@@ -21,23 +19,13 @@ from cluster.state.restored_state import Options
 from datastore.backup_files import BackupFiles
 from datastore.keys import load_kek
 from datastore.recipients import OpeningKeys
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import COMMAND, code, wait_for
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.running import code, wait_for
+from tests.support.locations.commands import command, run
 
 __all__ = ["start"]
 
 SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
-
-
-def command(cluster, *words, stdin=""):
-    line = [*COMMAND, *map(str, words), "--profile", str(cluster.directory / "client.toml")]
-    return subprocess.run(line, input=stdin, capture_output=True, text=True, check=False, timeout=120)
-
-
-def run(cluster, *words, stdin=""):
-    done = command(cluster, *words, "--json", stdin=stdin)
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
 
 
 def readiness(cluster, number):

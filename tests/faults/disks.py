@@ -16,8 +16,8 @@ from typing import Protocol
 
 import pytest
 
-from tests.debian_packages import program
-from tests.end_to_end.running import Process, wait_for
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import Process, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 GOING_DOWN = 0x8004587D  # FS_IOC_GOINGDOWN

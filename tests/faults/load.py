@@ -10,11 +10,11 @@ from random import Random
 
 import pyotp
 
-from tests.end_to_end.running import SECRET, SECRET_BYTES
-from tests.faults.fleet import OPERATOR
 from tests.faults.record import ACCEPTED, LOCKED, POLICY, lost, unordered, violations, word
 from tests.linearizability.operations import Operation, Value
 from tests.linearizability.recorder import ClientRecorder
+from tests.support.end_to_end.running import SECRET, SECRET_BYTES
+from tests.support.faults.fleet import OPERATOR
 from watchword.client import Client
 from watchword.profile import Profile
 from watchword.v1 import administration_pb2

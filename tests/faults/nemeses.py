@@ -15,8 +15,8 @@ from random import Random
 from cluster.node.certificates.x509 import DAY_MS, NODE_DAYS
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import EXIT_CONFIGURATION, EXIT_STORAGE_FAILED
-from tests.faults.fleet import Fleet
 from tests.faults.load import Load
+from tests.support.faults.fleet import Fleet
 
 Nemesis = Callable[[Fleet, Load, Random], Awaitable[None]]
 OPERATIONS = 15

@@ -12,9 +12,9 @@ from random import Random
 
 from datastore.files import RealFiles
 from demo.files import open_or_make
-from tests.end_to_end.running import COMMAND, WAIT_S, Process, free_ports
 from tests.faults.disks import Disk
 from tests.faults.sign_in_ledger import Ledger
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, free_ports
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.profile import load_profile

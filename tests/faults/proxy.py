@@ -9,9 +9,9 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from tests.debian_packages import program
-from tests.end_to_end.running import wait_for
-from tests.faults.fleet import PORT, PROXY_HOST, Fleet
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import wait_for
+from tests.support.faults.fleet import PORT, PROXY_HOST, Fleet
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "docs" / "haproxy.cfg"
 # A relative path, since the path of a socket must be short.

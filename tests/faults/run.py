@@ -26,7 +26,7 @@ import pytest
 
 from tests.faults.history import Summary, history
 from tests.faults.nemeses import NEMESES, Nemesis
-from tests.faults.network import programs
+from tests.support.faults.network import programs
 
 SEEDS = 2**32
 # Then a new cluster begins, with the other number of nodes.

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from tests.end_to_end.running import code, enrol
+from tests.support.end_to_end.running import code, enrol
 from watchword.client import Client
 from watchword.errors import WatchwordError
 

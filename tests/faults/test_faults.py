@@ -12,8 +12,8 @@ import pytest
 
 from tests.faults import nemeses
 from tests.faults.history import history
-from tests.faults.network import programs
 from tests.faults.record import ACCEPTED
+from tests.support.faults.network import programs
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.end_to_end.running import wait_for
-from tests.faults.network import PREFIX, Network, lives, programs, run
+from tests.support.end_to_end.running import wait_for
+from tests.support.faults.network import PREFIX, Network, lives, programs, run
 
 PORT = 7400
 ECHO = f"""
@@ -25,7 +25,7 @@ while True:
 
 KILLED = """
 import subprocess, time
-from tests.faults.network import Network
+from tests.support.faults.network import Network
 network = Network()
 network.add(1)
 left = subprocess.Popen([*network.inside(1), "sleep", "600"], stdout=subprocess.DEVNULL)

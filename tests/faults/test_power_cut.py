@@ -11,9 +11,9 @@ from random import Random
 import pytest
 
 from cluster.node.errors import EXIT_STORAGE_FAILED
-from tests.end_to_end.running import COMMAND, WAIT_S
 from tests.faults.disks import Disk, Ext4Disk, UnsyncedDisk
 from tests.faults.powered import WORKERS, LostWrites, PoweredCluster
+from tests.support.end_to_end.running import COMMAND, WAIT_S
 
 MUTANT = [*COMMAND, str(Path(__file__).with_name("mutant_node.py"))]
 Make = Callable[..., PoweredCluster]

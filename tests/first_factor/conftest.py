@@ -3,7 +3,7 @@
 import pytest
 
 from frontends.web import sign_in_flow
-from tests.rules.conftest import org
+from tests.support.rules.fixtures import org
 
 __all__ = ["org"]
 

@@ -5,11 +5,10 @@ from uuid import uuid4
 
 import pytest
 
-from tests.first_factor.wiki import CAFE, HOME, LET_IN
-from tests.rules.directory import Connector
-from tests.rules.organization import DAY_MS, PHONE
-from tests.rules.test_browsers import WEEK
-from tests.rules.test_enforcement import rule
+from tests.support.first_factor.wiki import CAFE, HOME, LET_IN
+from tests.support.rules.directory import Connector
+from tests.support.rules.examples import WEEK, rule
+from tests.support.rules.organization import DAY_MS, PHONE
 from watchword.access import AccessContext
 from watchword.browser_calls import SignIn
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL

@@ -4,10 +4,10 @@ from urllib.parse import urlencode
 
 import pytest
 
-from tests.oidc.flow import Flow
-from tests.sso.organization import PASSWORD, running
-from tests.web.accessibility import examine
-from tests.web.browsing import press
+from tests.support.oidc.flow import Flow
+from tests.support.sso.organization import PASSWORD, running
+from tests.support.web.accessibility import examine
+from tests.support.web.browsing import press
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 

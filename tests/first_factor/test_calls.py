@@ -4,14 +4,14 @@ import pytest
 
 from cluster.services.core.call_streams import _CallStream
 from cluster.services.core.gate import Gate
-from tests.first_factor.test_flow import connector, id_of, ldap
-from tests.first_factor.wiki import Wiki, is_in
-from tests.ldap_proxy.proxy import running
-from tests.oidc import flow
-from tests.radius.asking import ACCEPT
-from tests.radius.in_process import client, written
-from tests.radius.openldap import PASSWORD, SERVICE_PASSWORD
-from tests.rules.front_ends import Plugin, asked, radius
+from tests.support.first_factor.directory import connector, id_of, ldap
+from tests.support.first_factor.wiki import Wiki, is_in
+from tests.support.ldap_proxy.proxy import running
+from tests.support.oidc import flow
+from tests.support.radius.asking import ACCEPT
+from tests.support.radius.in_process import client, written
+from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD
+from tests.support.rules.front_ends import Plugin, asked, radius
 
 __all__ = ["connector", "ldap"]
 

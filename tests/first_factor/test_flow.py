@@ -3,9 +3,7 @@
 import asyncio
 import re
 import time
-from contextlib import closing
 from unittest.mock import AsyncMock
-from uuid import NAMESPACE_X500, uuid5
 
 import pytest
 
@@ -16,33 +14,19 @@ from frontends.password.directories import Directories
 from frontends.password.options import LdapOptions
 from frontends.portal.password import Passwords
 from frontends.web import sign_in_flow as pages
-from tests.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
-from tests.node.test_codes_used_later import MEMBER
-from tests.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, UMLAUTS, OpenLdap
-from tests.rules.directory import Connector
-from tests.rules.test_enforcement import WIKI, rule
+from tests.support.first_factor.directory import connector, id_of, ldap, passkey_of
+from tests.support.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
+from tests.support.node.new_member import MEMBER
+from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD, UMLAUTS
+from tests.support.rules.examples import WIKI, rule
 from watchword.browser_calls import SignIn
 from watchword.client import Client
 from watchword.errors import Unavailable
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
 
+__all__ = ["connector", "ldap"]  # fixtures
+
 PIN = "739184"
-
-
-def id_of(name):
-    return str(uuid5(NAMESPACE_X500, name))
-
-
-@pytest.fixture(scope="module")
-def ldap(tmp_path_factory):
-    people = re.sub(r"dn: uid=(\w+),dc=example\n", lambda found: f"{found[0]}entryUUID: {id_of(found[1])}\n", PEOPLE)
-    with closing(OpenLdap(tmp_path_factory.mktemp("ldap"), people)) as server:
-        yield server
-
-
-@pytest.fixture
-async def connector(org):
-    return await Connector.of(org)
 
 
 @pytest.fixture
@@ -73,10 +57,6 @@ def binds(monkeypatch):
 
     monkeypatch.setattr(Session, "bind", recording)
     return sent
-
-
-async def passkey_of(org, user):
-    return (await org.add_passkey(await org.session_by_link(user)))[0]
 
 
 async def test_strangers_get_two_binds_and_the_owner_signs_in(org, wiki, binds):

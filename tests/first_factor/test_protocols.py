@@ -6,15 +6,15 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from frontends.portal.enrollment import RETURNS
-from tests.first_factor.test_flow import connector, id_of, ldap, passkey_of
-from tests.first_factor.wiki import LET_IN, Wiki, is_in, says
-from tests.oidc import flow
-from tests.radius.in_process import written
-from tests.radius.openldap import PASSWORD, SERVICE_PASSWORD
-from tests.rules.test_enforcement import rule
-from tests.saml.documents import ENTITY, deflated, encoded, request
-from tests.saml.test_responses import attribute, key_file, values
-from tests.web.in_process import web
+from tests.support.first_factor.directory import connector, id_of, ldap, passkey_of
+from tests.support.first_factor.wiki import LET_IN, Wiki, is_in, says
+from tests.support.oidc import flow
+from tests.support.radius.in_process import written
+from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD
+from tests.support.rules.examples import rule
+from tests.support.saml.documents import ENTITY, deflated, encoded, request
+from tests.support.saml.responses import attribute, key_file, values
+from tests.support.web.in_process import web
 from watchword.v1.self_service_pb2 import Link
 
 __all__ = ["connector", "ldap"]

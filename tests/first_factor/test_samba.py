@@ -9,13 +9,13 @@ from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.options import LdapOptions
 from frontends.web import sign_in_flow as pages
-from tests.connectors.directory import samba
-from tests.connectors.directory.servers import modification
-from tests.connectors.directory.site import Site
-from tests.connectors.directory.test_directories import DISABLED, ENABLED, STAFF, active_directory
-from tests.connectors.directory.test_hidden import COMPATIBLE, Connector, binary, domain
-from tests.end_to_end.running import SECRET_BYTES, Cluster, code
-from tests.first_factor.wiki import Wiki, is_in, says
+from tests.support.directory import samba
+from tests.support.directory.examples import DISABLED, ENABLED, STAFF, active_directory
+from tests.support.directory.hidden import COMPATIBLE, Connector, binary, domain
+from tests.support.directory.servers import modification
+from tests.support.directory.site import Site
+from tests.support.end_to_end.running import SECRET_BYTES, Cluster, code
+from tests.support.first_factor.wiki import Wiki, is_in, says
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 from watchword.v1.settings_pb2 import Settings
 

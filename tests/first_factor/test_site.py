@@ -8,7 +8,7 @@ import pytest
 from cluster.services.site.new_options import new_options
 from cluster.state.site.upgrades import takes_new_options
 from frontends.site import reading, services
-from tests.first_factor.wiki import LET_IN
+from tests.support.first_factor.wiki import LET_IN
 from tools.site import changes
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import GetStatusResponse

@@ -15,7 +15,7 @@ import tempfile
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from tests.debian_packages import program
+from tests.support.debian_packages import program
 
 # The folders of an overlay file system, uppermost first.
 Base = tuple[Path, ...]

@@ -8,9 +8,9 @@ import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
-from tests.debian_packages import program
 from tests.install import bases, packages
 from tests.install.bases import ROOT, call
+from tests.support.debian_packages import program
 from watchword.version import __version__
 
 NAME = "watchword:latest"

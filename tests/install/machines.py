@@ -32,8 +32,8 @@ from typing import Self
 
 import psutil
 
-from tests.debian_packages import program
 from tests.install.bases import PATH, ROOT, Base, call
+from tests.support.debian_packages import program
 
 DOMAIN = "corp.example"
 NETWORK = "192.0.2"

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.debian_packages import program
 from tests.install import bases, packages
 from tests.install.machines import Lab, Machine, wait_for
+from tests.support.debian_packages import program
 
 ANSWERS = """
 web = {{name = "{host}", host = "{host}", certificate = "temporary"}}

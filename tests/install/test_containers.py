@@ -17,11 +17,11 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.debian_packages import program
-from tests.end_to_end.running import SECRET, code
 from tests.install import image
 from tests.install.bases import ROOT, call
 from tests.install.machines import Lab, wait_for
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import SECRET, code
 
 SERVICES = yaml.safe_load((ROOT / "packaging/containers/compose.yaml").read_text())["services"]
 FIRST, SECOND, THIRD = SERVICES

@@ -13,12 +13,12 @@ import pyotp
 import pytest
 from playwright.sync_api import Error, sync_playwright
 
-from tests.chromium import chromium_program
 from tests.install import bases, domain, packages
 from tests.install.gateway import ACCEPTED, REJECTED, Gateway, Token
 from tests.install.machines import DOMAIN, Lab, Machine, wait_for
 from tests.install.terminal import from_manual, typed
-from tests.web.browsing import press
+from tests.support.chromium import chromium_program
+from tests.support.web.browsing import press
 from tools.install.dialog import QUESTIONS
 from tools.install.topics import CONFIRM
 

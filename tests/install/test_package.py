@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import program
 from tests.install import bases, packages
 from tests.install.machines import Lab, Machine, wait_for
+from tests.support.debian_packages import program
 
 INIT = "watchword init --dir /var/lib/watchword/node --address $(hostname):7400 --write-kek /etc/watchword/kek.key"
 

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import INSTALL_S, program
-from tests.ldap_proxy.proxy import SERVICE
-from tests.radius.openldap import SERVICE_PASSWORD
+from tests.support.debian_packages import INSTALL_S, program
+from tests.support.ldap_proxy.proxy import SERVICE
+from tests.support.radius.openldap import SERVICE_PASSWORD
 
 CONFIGURATION = """
 [sssd]

@@ -1,31 +1,26 @@
 """Real applications sign in through the agent's LDAP proxy, to Samba and to OpenLDAP, while a node is killed."""
 
 import asyncio
-import base64
 import os
 import subprocess
 import tempfile
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
 from pathlib import Path
 
 import httpx
 import pytest
 import tomli_w
 
-from tests.api.test_up import watchword
-from tests.connectors.directory import openldap, samba
-from tests.connectors.directory.servers import ldif, modification
-from tests.debian_packages import packages, program
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import WAIT_S, Process, code, enrol, free_ports
+from tests.ldap_proxy.directories import PASSWORD, PHONES, directory
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.json_output import watchword
+from tests.support.end_to_end.running import WAIT_S, Process, code, enrol, free_ports
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, Person, PersonChange
 
-__all__ = ["start"]
+__all__ = ["directory", "start"]
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
-PASSWORD = "Correct-horse"
-PHONES = {"alice": "+493023125001", "bob": "+493023126001", "carol": "+493023125002"}  # carol hangs up
 APACHE = """
 ServerName localhost
 Listen 127.0.0.1:{port}
@@ -49,41 +44,6 @@ LDAPReferrals Off
 Require valid-user
 </Location>
 """
-
-
-@dataclass
-class Directory:
-    """`names`: the forms in which alice can bind. `attribute` has the logon name, which is the name in Watchword."""
-
-    url: str
-    ca_file: Path
-    base: str
-    reader: str
-    password: str
-    attribute: str
-    names: tuple[str, ...]
-
-
-@pytest.fixture(params=["samba", "slapd"])
-def directory(request, tmp_path):
-    if request.param == "slapd":
-        dn = {name: f"uid={name},{openldap.BASE}" for name in PHONES}
-        people = "".join(ldif(dn[name], "inetOrgPerson", cn=name, sn=name, userPassword=PASSWORD) for name in PHONES)
-        with closing(openldap.Slapd(tmp_path / "slapd", people)) as server:
-            account = (openldap.READER, openldap.READER_PASSWORD)
-            yield Directory(server.url, server.ca_file, openldap.BASE, *account, "uid", (dn["alice"],))
-        return
-    dn = {name: f"CN={name},CN=Users,{samba.BASE}" for name in PHONES}
-    people = "".join(ldif(dn[name], "user", sAMAccountName=name, userAccountControl="544") for name in PHONES)
-    with closing(samba.Domain(tmp_path / "samba", people)) as server:
-        encoded = base64.b64encode(f'"{PASSWORD}"'.encode("utf-16-le")).decode()
-        server.change(
-            "".join(modification(each, "unicodePwd", f": {encoded}") for each in dn.values()).replace(": : ", ":: ")
-        )
-        names = (dn["alice"], "alice@example.test", "EXAMPLE\\alice")
-        yield Directory(
-            server.url, server.ca_file, samba.BASE, samba.READER, samba.READER_PASSWORD, "sAMAccountName", names
-        )
 
 
 def add_application(cluster, directory, scratch):

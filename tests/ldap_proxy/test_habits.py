@@ -11,18 +11,27 @@ from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.frames import element
 from frontends.ldap_proxy.password_changes import BoundPassword, for_directory
 from frontends.ldap_proxy.second_factor import SecondFactor
-from tests.connectors.voice.calling import until
-from tests.end_to_end.running import WAIT_S, code, enrol, free_ports
-from tests.ldap_proxy import messages
-from tests.ldap_proxy.test_proxy import ALICE, REFUSED, ldapsearch, operator, person, proxy, start, telephone
-from tests.radius.freeradius import PASSWORD
-from tests.radius.openldap import PEOPLE, OpenLdap
-from tests.services.conftest import authority, node, server
+from tests.ldap_proxy.fixtures import (
+    ALICE,
+    OWN_PASSWORDS,
+    REFUSED,
+    ldapsearch,
+    operator,
+    person,
+    proxy,
+    start,
+    telephone,
+)
+from tests.support.end_to_end.running import WAIT_S, code, enrol, free_ports
+from tests.support.ldap_proxy import messages
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.openldap import PEOPLE, OpenLdap
+from tests.support.services.fixtures import authority, node, server
+from tests.support.voice.calling import until
 from watchword.v1.challenges_pb2 import OUTCOME_PRESSED
 
 __all__ = ["authority", "node", "operator", "proxy", "server", "start"]
 
-OWN_PASSWORDS = "access to attrs=userPassword by self write by anonymous auth\naccess to * by * read\n"
 REFERRAL = "\ndn: ou=far,dc=example\nobjectClass: referral\nobjectClass: extensibleObject\nref: ldap://far.invalid/\n"
 
 

@@ -1,40 +1,26 @@
 """The guards of the LDAP proxy, with a real OpenLDAP and a node's real gRPC server."""
 
 import asyncio
-import os
 import ssl
-from contextlib import asynccontextmanager
 
 import pytest
-import structlog
 
-from connectors.jobs import serve_jobs
 from connectors.ldap import Code, LdapError, Scope, connected
 from frontends.ldap_proxy import frames, requests
 from frontends.ldap_proxy.connection import REQUEST_BYTES_MAX
-from tests.api.scripts import client_of
-from tests.connectors.voice.calling import until
-from tests.debian_packages import program
-from tests.end_to_end.running import WAIT_S, code, enrol
-from tests.ldap_proxy import messages
-from tests.ldap_proxy.proxy import SERVICE, running
-from tests.radius.freeradius import PASSWORD
-from tests.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
-from tests.rules.organization import organization
-from tests.services.conftest import authority, node, server
+from tests.ldap_proxy.fixtures import ALICE, OUTSIDE, REFUSED, ldapsearch, operator, person, proxy, start, telephone
+from tests.support.end_to_end.running import WAIT_S, code, enrol
+from tests.support.ldap_proxy import messages
+from tests.support.ldap_proxy.proxy import SERVICE, running
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.openldap import PEOPLE, SERVICE_PASSWORD, OpenLdap
+from tests.support.rules.organization import organization
+from tests.support.services.fixtures import authority, node, server
+from tests.support.voice.calling import until
 from watchword.errors import NotAllowed
 from watchword.v1.challenges_pb2 import OUTCOME_PRESSED
-from watchword.v1.people_pb2 import METHOD_PHONE_CALL, METHOD_TEXT_MESSAGE, Person, PersonChange
-from watchword.v1.phones_pb2 import Country
 
-__all__ = ["authority", "node", "server"]
-
-ALICE, OUTSIDE = "uid=alice,dc=example", "uid=outside,ou=guests,dc=example"
-REFUSED = Code.INVALID_CREDENTIALS
-
-
-def person(name, uid, more=""):
-    return f"\ndn: {name}\nobjectClass: inetOrgPerson\nuid: {uid}\ncn: {uid}\nsn: s\nuserPassword: {PASSWORD}\n{more}"
+__all__ = ["authority", "node", "operator", "proxy", "server", "start"]
 
 
 @pytest.fixture(scope="module")
@@ -45,40 +31,6 @@ def slapd(tmp_path_factory):
     made = OpenLdap(tmp_path_factory.mktemp("slapd"), people)
     yield made
     made.close()
-
-
-@pytest.fixture
-async def operator(server):
-    async with client_of(server, "operator") as client:
-        await enrol(client, "alice")
-        yield client
-
-
-@pytest.fixture
-async def start(slapd, server, operator, node, tmp_path_factory):
-    def now_s():
-        return node.now_ms / 1000
-
-    async with client_of(server, "frontend") as cluster:
-        yield lambda **options: running(tmp_path_factory.mktemp("proxy"), slapd, cluster, now_s, **options)
-
-
-@pytest.fixture
-async def proxy(start):
-    async with start() as started:
-        yield started
-
-
-async def ldapsearch(proxy, url, *options):
-    process = await asyncio.create_subprocess_exec(
-        *(program("ldapsearch", "ldap-utils"), "-H", url, *options, "-LLL", "-E", "pr=2/noprompt", "-b", "dc=example"),
-        env=os.environ | {"LDAPTLS_CACERT": str(proxy.ca_file)},
-        stdin=asyncio.subprocess.DEVNULL,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT,
-    )
-    output, _ = await process.communicate()
-    return process.returncode, output.decode()
 
 
 async def test_ldapsearch_needs_the_password_and_a_new_code(proxy):
@@ -253,29 +205,6 @@ async def test_a_bind_is_remembered_briefly_for_its_application_and_password_fie
             assert await one.bind(ALICE, f"{PASSWORD},000000") == REFUSED, "a refused bind was remembered"
         node.now_ms += 30_000
         assert await one.bind(ALICE, typed) == REFUSED, "a bind was remembered for too long"
-
-
-@asynccontextmanager
-async def telephone(server, operator, *, texts=False):
-    """Alice's phone. Yields a queue with a function for each call, which reports how it went, or each text's job."""
-    calls = asyncio.Queue()
-
-    async def ring(job, report):
-        calls.put_nowait(job if texts else report)
-        await asyncio.Event().wait()
-
-    await operator.set_countries([Country(country="DE", calls=True, texts=texts, home=True)])
-    person = Person(phone="+493023125001", method=METHOD_TEXT_MESSAGE if texts else METHOD_PHONE_CALL)
-    await operator.put_people([PersonChange(user_id="alice", person=person)])
-    async with client_of(server, "caller") as caller:
-        connector = asyncio.create_task(serve_jobs(caller, "texts" if texts else "voice", ring, structlog.get_logger()))
-        while not any(lease.held for lease in (await operator.get_phones()).leases):  # noqa: ASYNC110
-            await asyncio.sleep(0.02)
-        try:
-            yield calls
-        finally:
-            connector.cancel()
-            await asyncio.gather(connector, return_exceptions=True)
 
 
 async def test_a_call_follows_the_right_password_and_ends_with_its_bind(proxy, server, operator):

@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import packages, program
-from tests.end_to_end.running import code, enrol
-from tests.ldap_proxy import messages, sssd
-from tests.ldap_proxy.test_applications import PASSWORD as DOMAIN_PASSWORD
-from tests.ldap_proxy.test_applications import directory
-from tests.ldap_proxy.test_habits import OWN_PASSWORDS
-from tests.ldap_proxy.test_proxy import REFUSED, operator, person, start
-from tests.radius.freeradius import PASSWORD
-from tests.radius.in_process import written
-from tests.radius.openldap import PEOPLE, OpenLdap
-from tests.services.conftest import authority, node, server
+from tests.ldap_proxy import sssd
+from tests.ldap_proxy.directories import PASSWORD as DOMAIN_PASSWORD
+from tests.ldap_proxy.directories import directory
+from tests.ldap_proxy.fixtures import OWN_PASSWORDS, REFUSED, operator, person, start
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.running import code, enrol
+from tests.support.ldap_proxy import messages
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.in_process import written
+from tests.support.radius.openldap import PEOPLE, OpenLdap
+from tests.support.services.fixtures import authority, node, server
 
 __all__ = ["authority", "directory", "node", "operator", "server", "start"]
 

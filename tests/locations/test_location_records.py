@@ -5,40 +5,16 @@ import pytest
 from cluster.node.configuration.options import load_configuration, parse_configuration
 from cluster.node.consensus.versions import location_due
 from cluster.node.errors import ConfigurationError
-from cluster.state.clients.records import IssuingKey
-from cluster.state.core.commands import VERSION
-from cluster.state.core.records import ClusterIdentity, Role
 from cluster.state.core.results import Code
-from cluster.state.genesis import genesis
 from cluster.state.members import locations
 from cluster.state.members.commands import SetLocation
-from cluster.state.members.records import LOCATIONS, LOCATIONS_KEPT, Member
+from cluster.state.members.records import LOCATIONS, LOCATIONS_KEPT
 from cluster.state.settings.commands import SetSettings
 from cluster.state.site.commands import RemoveMachine
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state, reloaded
-from tests.state.site import PREFIX, Site
+from tests.locations.members import located, member
+from tests.support.state.fixtures import new_state, reloaded
+from tests.support.state.site import PREFIX
 from tools.main import run
-
-
-def member(number: int) -> str:
-    return f"{number:02}" * 16
-
-
-def located(*places: str) -> Site:
-    """A state with node-1, node-2 and so on at these locations."""
-    numbers = range(1, len(places) + 1)
-    site = Site(
-        genesis(
-            cluster=ClusterIdentity(CLUSTER_ID, 1, "1c" * 16, START_MS, VERSION),
-            members={member(each): Member(f"node-{each}", f"h{each}:2", f"h{each}:1") for each in numbers},
-            roles={OPERATOR: [Role.OPERATOR]},
-            issuing_key=IssuingKey(b"private", b"certificate", b"root"),
-            digest_key=bytes(32),
-        )
-    )
-    for number, place in zip(numbers, places, strict=True):
-        assert not place or site.run(SetLocation(f"node-{number}", place)).code is Code.OK
-    return site
 
 
 @pytest.mark.parametrize(

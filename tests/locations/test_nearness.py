@@ -6,8 +6,8 @@ import time
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
-from tests.client.conftest import authority, fake_cluster
-from tests.client.streaming import client_of, decided, each, failing, until
+from tests.support.client.fake_cluster import authority, fake_cluster
+from tests.support.client.streaming import client_of, decided, each, failing, until
 from watchword import nearness
 from watchword.client import Client
 from watchword.v1.authentication_pb2 import VerifyResponse

@@ -8,8 +8,8 @@ from cluster.node.consensus.preferred_leader import CALM_S, STEADY_S
 from cluster.raft.membership import Configuration
 from cluster.raft.status import PeerStatus
 from cluster.state.members.commands import TransferLeadership
-from tests.locations.test_location_records import located, member
-from tests.state.fixtures import START_MS
+from tests.locations.members import located, member
+from tests.support.state.fixtures import START_MS
 
 STEP_S = 0.25
 

@@ -10,12 +10,12 @@ import httpx
 import pyotp
 import pytest
 
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import SECRET, SECRET_BYTES, code, enrol
-from tests.failover.test_failover import command, run
-from tests.faults.fleet import PORT
-from tests.locations.two_locations import EAST, ROUND_TRIP_MS, TwoLocations
-from tests.radius.asking import ACCEPT
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.running import SECRET, SECRET_BYTES, code, enrol
+from tests.support.faults.fleet import PORT
+from tests.support.locations.commands import command, run
+from tests.support.locations.two_locations import EAST, ROUND_TRIP_MS, TwoLocations
+from tests.support.radius.asking import ACCEPT
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
 __all__ = ["start"]

@@ -37,7 +37,7 @@ def _row(name, guards, patch, test, *arguments):
     module, _, start = test.partition(":")
 
     async def in_organization(folder):
-        from tests.rules.organization import organization
+        from tests.support.rules.organization import organization
 
         found = vars(import_module(f"tests.rules.test_{module}"))
         (function,) = (each for key, each in found.items() if key.startswith(f"test_{start}"))

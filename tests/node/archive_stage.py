@@ -27,8 +27,8 @@ from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
 from datastore.retention import KeepNumbers
 from datastore.segment import JournalEntry
-from tests.simulation.memory_files import MemoryFiles
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state
 
 T = TypeVar("T")
 

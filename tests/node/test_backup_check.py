@@ -20,11 +20,11 @@ from datastore.errors import Damaged, DatastoreError, ForeignFile, NewerFormat, 
 from datastore.header import Identity
 from datastore.recipients import OpeningKeys, new_recovery_key
 from datastore.sealed import CHUNK_BYTES, SealedWriter
-from tests.datastore.sample import header_length, with_version
-from tests.node.backups import PATH, identity_of, new_files, new_ring, write_backup
-from tests.simulation.memory_files import MemoryFiles
-from tests.state.fixtures import Driver
-from tests.state.test_invariants import busy
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.datastore.sample import header_length, with_version
+from tests.support.node.backups import PATH, identity_of, new_files, new_ring, write_backup
+from tests.support.state.fixtures import Driver
+from tests.support.state.populated import busy
 
 SEALED = CHUNK_BYTES + 16
 KEYS = new_ring()

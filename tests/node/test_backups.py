@@ -20,9 +20,9 @@ from datastore.errors import StorageFailed
 from datastore.files import RealFiles
 from datastore.generations import Generations
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
-from tests.node.backups import CREATED_MS, identity_of, new_ring
-from tests.state.fixtures import Driver
-from tests.state.test_invariants import busy
+from tests.support.node.backups import CREATED_MS, identity_of, new_ring
+from tests.support.state.fixtures import Driver
+from tests.support.state.populated import busy
 
 KEYS = new_ring()
 LIMIT_S = 30.0

@@ -24,6 +24,7 @@ from cluster.state.core.names import Address
 from datastore.keys import KeyRing, new_kek
 from datastore.private_files import replace_file
 from tests.node.credentials import TestCluster
+from tests.support.node.workers import at_once
 
 CLUSTER_ID, MEMBER_ID = "c" * 32, "a" * 32
 NOW_MS = system_wall_ms() // 1000 * 1000
@@ -98,15 +99,6 @@ class Stage:
 
     def on_disk(self) -> x509.Certificate:
         return x509.load_pem_x509_certificate((self.directory / "node.pem").read_bytes())
-
-
-def at_once(work: Callable[[], Any], then: Callable[[Any], None], failed: Callable[[Exception], None]) -> None:
-    try:
-        result = work()
-    except Exception as error:  # noqa: BLE001 - like the worker
-        failed(error)
-    else:
-        then(result)
 
 
 @pytest.fixture

@@ -24,9 +24,9 @@ from cluster.services.core.health import Health
 from cluster.services.server import HEALTH_NAMES, build_server
 from cluster.state.core.names import Address
 from tests.node.credentials import TestCluster
-from tests.node.shown_certificate import until_shown
-from tests.services.certificates import CLUSTER_ID
-from tests.services.direct_node import DirectNode
+from tests.support.node.shown_certificate import until_shown
+from tests.support.services.certificates import CLUSTER_ID
+from tests.support.services.direct_node import DirectNode
 from watchword.client import Client
 from watchword.profile import Profile
 from watchword.v1 import backup_pb2_grpc, events_pb2_grpc

@@ -16,7 +16,6 @@ from cluster.raft.messages import Group
 from cluster.state.apply import State
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import Command
-from cluster.state.members.records import Member
 from cluster.state.restored_state import ClockIsEarlier, Options, Successor, reincarnate
 from cluster.state.sign_in.commands import Verify
 from cluster.state.tokens.commands import AddToken, DeleteToken, ResyncToken
@@ -26,7 +25,8 @@ from datastore.backup_files import BackupFiles
 from datastore.header import Identity
 from datastore.journal import JournalEntry
 from factors.otp import Algorithm, Otp, code_at, step_at
-from tests.node.stopped import KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
+from tests.support.node.new_member import MEMBER
+from tests.support.node.stopped import KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
 
 SECRET = b"12345678901234567890"
 OTHER_SECRET = SECRET[::-1]
@@ -34,7 +34,6 @@ OTP, OTHER_OTP = (Otp(secret, Algorithm.SHA1, 6) for secret in (SECRET, OTHER_SE
 USES = 40
 FIRST_USE, RESYNC, DELETED = 5, 5 + USES, 6 + USES
 LAST = 8 + USES
-MEMBER = Member("node-1", "127.0.0.1:1", "127.0.0.1:2")
 
 
 class Used(Stopped):

@@ -18,8 +18,8 @@ from cluster.services.audit.event_source import EventRecord, Wanted
 from cluster.state.apply import State
 from cluster.state.core.results import Code, Result
 from datastore.files import RealFiles
-from tests.node.trails import NOW_MS, sign_in, writer
-from tests.state.fixtures import new_state
+from tests.support.node.trails import NOW_MS, sign_in, writer
+from tests.support.state.fixtures import new_state
 
 ONE, OTHER = "203.0.113.7", "2001:db8::1234:5678:9abc"
 TIME = "2026-11-24T22:26:01.123Z"

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from cluster.node.events import lines
 from cluster.node.events.lines import CHAIN_START, DamagedLine, Line, Place, chained, lines_of, unchained
 from cluster.state.core.results import ChangeEvent, Event, Reason
-from tests.node.trails import NOW_MS, PREFIX, PSEUDONYMS, locked, sign_in
+from tests.support.node.trails import NOW_MS, PREFIX, PSEUDONYMS, locked, sign_in
 
 EVENTS = [sign_in(reason=Reason.WRONG), locked()]
 MADE = lines_of(7, NOW_MS + 5, EVENTS, PSEUDONYMS.of, PREFIX)

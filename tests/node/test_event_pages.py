@@ -15,8 +15,8 @@ from cluster.node.events.lines import lines_of
 from cluster.node.events.pages import Search
 from cluster.services.audit.event_source import EventPage, EventPlace, Wanted
 from cluster.state.core.results import Reason
-from tests.node.test_event_reader import Written
-from tests.node.trails import NOW_MS, PREFIX, locked, sign_in
+from tests.node.written_trail import Written
+from tests.support.node.trails import NOW_MS, PREFIX, locked, sign_in
 
 
 @pytest.fixture

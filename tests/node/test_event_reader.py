@@ -8,44 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.events.reader import TrailReader
-from cluster.node.events.trail import Trail, TrailLimits
 from cluster.services.audit.event_source import EventBatch, SourceClosed, Wanted
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.records import REQUEST_KEY_BYTES
-from cluster.state.core.results import Event
 from cluster.state.users.commands import AddUser, DeleteUser, ForgetUser
-from datastore.files import RealFiles
-from tests.node.trails import NOW_MS, PREFIX, open_trail, sign_in
-from tests.state.fixtures import Driver
-
-FILES = RealFiles()
-
-
-class Written:
-    """A trail that the test writes, and its reader."""
-
-    def __init__(self, path: Path, file_bytes: int = 2_000) -> None:
-        self.driver = Driver()
-        self.path = path / "events"
-        self.trail: Trail = open_trail(FILES, str(self.path), limits=TrailLimits(file_bytes=file_bytes))
-        self.reader = TrailReader(self.path, lambda: self.driver.state)
-        self.index = 1
-
-    def write(self, *events: Event) -> None:
-        from cluster.node.events.lines import lines_of
-
-        for event in events:
-            self.index += 1
-            self.trail.append(
-                lines_of(self.index, NOW_MS + self.index, [event], self.driver.state.pseudonyms.of, PREFIX)
-            )
-            if self.trail.is_full():
-                self.trail.rotate()
-
-    async def past(self, wanted: Wanted | None = None, limit: int = 1_000) -> list[int]:
-        batches = [batch async for batch in self.reader.read(wanted or Wanted(), limit=limit, follow=False)]
-        return [event.index for batch in batches for event in batch.events]
+from tests.node.written_trail import Written
+from tests.support.node.trails import NOW_MS, sign_in
 
 
 @pytest.fixture

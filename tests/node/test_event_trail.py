@@ -11,7 +11,7 @@ from cluster.node.events.trail import Owner, Trail, TrailLimits, file_name
 from cluster.node.events.verification import files_of, verify
 from datastore.errors import InsecurePermissions
 from datastore.files import RealFiles
-from tests.node.trails import (
+from tests.support.node.trails import (
     CLUSTER_ID,
     NOW_MS,
     OWNER,

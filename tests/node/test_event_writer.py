@@ -19,8 +19,8 @@ from cluster.node.events.writer import EventWriter
 from cluster.state.core.results import Event
 from datastore.errors import StorageFailed
 from datastore.files import RealFiles
-from tests.node.trails import NOW_MS, events_in, lines_in, locked, quiet_log, sign_in, writer
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.node.trails import NOW_MS, events_in, lines_in, locked, quiet_log, sign_in, writer
 
 DIRECTORY = "/node/events"
 

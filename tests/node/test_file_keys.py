@@ -29,8 +29,8 @@ from datastore.errors import DatastoreError, WrongKey
 from datastore.header import Identity, header_of
 from datastore.journal import Journal, JournalEntry
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key, new_kek
-from tests.simulation.memory_files import MemoryFiles
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state
 
 T = TypeVar("T")
 MEMBER = "0a" * 16

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 from cluster.raft.known_hosts import KnownHosts
-from tests.node.test_links import MEMBERS, Endpoint, end, start, until
+from tests.node.endpoints import MEMBERS, Endpoint, end, start, until
 
 __all__ = ["start"]
 

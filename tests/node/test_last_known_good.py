@@ -18,7 +18,19 @@ from cluster.state.genesis import unfilled
 from datastore.errors import Damaged, WrongKey
 from datastore.journal import JournalEntry
 from datastore.keys import KeyRing, new_kek
-from tests.node.test_opening import FILES, KEK, NOW, advance, append, close, contents, make_cluster, opened, write
+from tests.support.node.directories import (
+    FILES,
+    KEK,
+    NOW,
+    advance,
+    append,
+    close,
+    contents,
+    flip,
+    make_cluster,
+    opened,
+    write,
+)
 
 KEYS = KeyRing.generate(KEK, os.urandom)
 
@@ -35,12 +47,6 @@ def made(directory: Path, nodes: int = 3) -> Path:
     append(running, 2)
     close(running)
     return node
-
-
-def flip(path: Path) -> None:
-    data = bytearray(path.read_bytes())
-    data[len(data) * 2 // 3] ^= 1
-    path.write_bytes(data)
 
 
 def examined(node: Path) -> Examined:

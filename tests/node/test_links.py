@@ -4,108 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import io
-import json
 import socket
 import ssl
 import struct
-from collections.abc import AsyncIterator, Callable
-from random import Random
+from collections.abc import Callable
 
 import pytest
 
-from cluster.node.certificates.tls_files import node_of_certificate
-from cluster.node.logs import make_logger
 from cluster.raft.handshake import Introduction
-from cluster.raft.links import Links, LinkSettings, PeerAddress
+from cluster.raft.links import PeerAddress
 from tests.node.credentials import TestCluster
+from tests.node.endpoints import CLUSTER, MEMBERS, Endpoint, end, pair, start, until
 
-CLUSTER = TestCluster.make("c" * 32)
-MEMBERS = ["1" * 32, "2" * 32, "3" * 32]
+__all__ = ["start"]  # fixtures
+
 DAY_MS = 86_400_000
-
-
-def listening_socket() -> socket.socket:
-    listening = socket.create_server(("127.0.0.1", 0))
-    listening.setblocking(False)
-    return listening
-
-
-class Endpoint:
-    """A node's links, with what they reported."""
-
-    def __init__(self, member_id: str, cluster: TestCluster = CLUSTER, **changed: object) -> None:
-        settings = LinkSettings(**{"handshake_timeout_s": 2.0, "retry_late_s": 0.2, "retry_soon_s": 0.1, **changed})  # type: ignore[arg-type]
-        self.member_id = member_id
-        self.cluster = cluster
-        self.received: list[tuple[str, bytes]] = []
-        self.states: list[tuple[str, str]] = []
-        self.log = io.StringIO()
-        self.incarnation = (1, "e" * 32)
-        self.credential = cluster.node(member_id)
-        self.settings = settings
-        self.place: tuple[str, int] = ("", 0)  # where it says that it is reached
-        self.session = ""
-        self.removed: set[str] = set()
-        self.elsewhere = 0
-        self.met: list[str] = []
-        self.told: list[str] = []
-        self.socket = listening_socket()
-        self.address = PeerAddress("127.0.0.1", self.socket.getsockname()[1])
-        self.changed = asyncio.Event()
-
-    def start(self) -> None:
-        server_tls, client_tls = self.cluster.contexts(self.credential)
-        self.links = Links(
-            own=Introduction(self.cluster.cluster_id, *self.incarnation, self.member_id, *self.place, self.session),
-            identify=node_of_certificate,
-            server_tls=server_tls,
-            client_tls=client_tls,
-            receive=lambda member, frame: self.note(self.received, (member, frame)),
-            connected=lambda member: self.note(self.states, ("connected", member)),
-            disconnected=lambda member: self.note(self.states, ("disconnected", member)),
-            random=Random(1),
-            log=make_logger(self.log, "info"),
-            settings=self.settings,
-            was_removed=self.removed.__contains__,
-            told_of_removal=self.told.append,
-            told_of_another=self.told_of_another,
-            met=self.met.append,
-        )
-        self.links.listen(self.socket)
-
-    def told_of_another(self) -> None:
-        self.elsewhere += 1
-
-    def note(self, into: list[tuple[str, bytes]] | list[tuple[str, str]], what: tuple[str, bytes | str]) -> None:
-        into.append(what)  # type: ignore[arg-type]
-        self.changed.set()
-
-    def logged(self, event: str) -> list[dict[str, str]]:
-        lines = [json.loads(line) for line in self.log.getvalue().splitlines()]
-        return [line for line in lines if line["event"] == event]
-
-
-async def until(condition: Callable[[], bool], within_s: float = 10.0) -> None:
-    async with asyncio.timeout(within_s):
-        while not condition():  # noqa: ASYNC110 - the conditions are of several objects
-            await asyncio.sleep(0.005)
-
-
-@pytest.fixture
-async def start() -> AsyncIterator[Callable[..., None]]:
-    started: list[Endpoint] = []
-
-    def begin(*endpoints: Endpoint) -> None:
-        for endpoint in endpoints:
-            endpoint.start()
-            started.append(endpoint)
-        for endpoint in endpoints:
-            endpoint.links.set_peers({e.member_id: e.address for e in endpoints if e is not endpoint})
-
-    yield begin
-    for endpoint in started:
-        await endpoint.links.close()
 
 
 async def test_three_nodes_send_frames_each_way_in_order(start: Callable[..., None]) -> None:
@@ -157,13 +70,6 @@ async def test_sending_to_nobody_is_dropped(start: Callable[..., None]) -> None:
     start(one)
     one.links.send(MEMBERS[1], b"lost")
     assert one.received == []
-
-
-def pair(**second: object) -> tuple[Endpoint, Endpoint]:
-    one, two = Endpoint(MEMBERS[0]), Endpoint(MEMBERS[1])
-    for name, value in second.items():
-        setattr(two, name, value)
-    return one, two
 
 
 async def refused(start: Callable[..., None], one: Endpoint, two: Endpoint, words: str) -> None:
@@ -240,12 +146,6 @@ async def test_a_client_certificate_is_no_peer(start: Callable[..., None]) -> No
 async def dial(one: Endpoint, member: str = MEMBERS[1]) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     _, client_tls = CLUSTER.contexts(CLUSTER.node(member))
     return await asyncio.open_connection(*one.address, ssl=client_tls)
-
-
-async def end(writer: asyncio.StreamWriter) -> None:
-    writer.close()
-    with contextlib.suppress(OSError):
-        await writer.wait_closed()
 
 
 @pytest.mark.parametrize(

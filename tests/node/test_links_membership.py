@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from tests.node.test_links import CLUSTER, MEMBERS, Endpoint, pair, start, until
+from tests.node.endpoints import CLUSTER, MEMBERS, Endpoint, pair, start, until
 
 __all__ = ["start"]
 

@@ -20,10 +20,10 @@ from cluster.services.core.gate import Gate
 from cluster.state.core.results import Code, Reason, Result
 from datastore.errors import StorageFailed
 from datastore.files import RealFiles
-from tests.node.test_consensus import BARRIER, Lone
-from tests.node.test_links import until
-from tests.node.test_opening import make_cluster
-from tests.node.trails import CLUSTER_ID, events_in, lines_in, quiet_log
+from tests.node.endpoints import until
+from tests.node.lone import BARRIER, Lone
+from tests.support.node.directories import make_cluster
+from tests.support.node.trails import CLUSTER_ID, events_in, lines_in, quiet_log
 
 
 @pytest.fixture
@@ -142,7 +142,7 @@ async def test_answers_are_counted_by_reason(lone: Lone) -> None:
 
 
 def test_prometheus_can_parse_the_metrics() -> None:
-    from tests.test_metrics_documents import page
+    from tests.support.node.metrics import page
 
     families = {family.name: family for family in text_string_to_metric_families(page().decode())}
     assert families["watchword_sync_seconds"].type == "histogram"

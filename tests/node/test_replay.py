@@ -13,7 +13,7 @@ from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION
 from cluster.state.users.commands import AddUser
 from datastore.segment import JournalEntry
-from tests.state.fixtures import OPERATOR, START_MS, new_state
+from tests.support.state.fixtures import OPERATOR, START_MS, new_state
 
 MEMBER = "0a" * 16
 

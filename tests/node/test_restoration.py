@@ -36,7 +36,7 @@ from datastore.errors import ForeignFile, InUse, StorageFailed
 from datastore.files import RealFiles
 from datastore.keys import new_kek
 from tests.node.failing_files import FailingFiles, Killed
-from tests.node.stopped import FILES, KEK, KEYS, NOW, SECOND, Stopped, stopped_node
+from tests.support.node.stopped import FILES, KEK, KEYS, NOW, SECOND, Stopped, stopped_node
 from watchword.profile import load_profile
 
 LATER = NOW + 100 * SECOND

@@ -12,8 +12,8 @@ from cluster.node.storage.replay import Until
 from datastore.errors import StorageFailed
 from datastore.files import RealFile
 from datastore.keys import new_kek
-from tests.node.stopped import Stopped, flip, stopped_node
-from tests.node.test_restore_source import recover, same
+from tests.support.node.recovering import recover, same
+from tests.support.node.stopped import Stopped, flip, stopped_node
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def test_a_backup_under_another_key_or_on_a_bad_sector_is_skipped(
     node.backup(shelf / "1.backup", 3)
     node.archive(shelf, 2, 9)
     with monkeypatch.context() as other_key:
-        other_key.setattr("tests.node.stopped.KEK", new_kek(os.urandom))
+        other_key.setattr("tests.support.node.stopped.KEK", new_kek(os.urandom))
         node.backup(shelf / "2.backup", 6)
     recovered = recover(shelf)
     assert same(recovered.state, node.state_at(9))
@@ -69,7 +69,7 @@ def test_a_restore_does_not_go_back_because_a_key_is_missing(
     """The newest backup needs a newer key, and no archived entries lead as far."""
     older = node.backup(shelf / "1.backup", 3)
     with monkeypatch.context() as other_key:
-        other_key.setattr("tests.node.stopped.KEK", new_kek(os.urandom))
+        other_key.setattr("tests.support.node.stopped.KEK", new_kek(os.urandom))
         node.backup(shelf / "2.backup", 6)
     with pytest.raises(DataRefusedError, match=rf"no other file reaches as far.*specify {older} to go back to entry 3"):
         recover(shelf)
@@ -82,7 +82,7 @@ def test_a_restore_to_a_moment_does_not_skip_a_backup_that_may_be_nearer(
 ) -> None:
     node.backup(shelf / "1.backup", 3)
     with monkeypatch.context() as other_key:
-        other_key.setattr("tests.node.stopped.KEK", new_kek(os.urandom))
+        other_key.setattr("tests.support.node.stopped.KEK", new_kek(os.urandom))
         node.backup(shelf / "2.backup", 6)
     moment = Until(stamp_ms=node.state_at(4).position.stamp_ms)
     with pytest.raises(DataRefusedError, match=r"2\.backup was sealed under .* no other file reaches as far"):

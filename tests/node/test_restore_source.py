@@ -13,9 +13,8 @@ from cluster.node.directory import DirectoryLock, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.source import BACKUP, NODE, recover_source
-from cluster.node.restore.state_copy import Recovered
 from cluster.node.storage.replay import Until
-from cluster.state.apply import Position, State
+from cluster.state.apply import Position
 from cluster.state.core.records import ClusterIdentity
 from cluster.state.genesis import unfilled
 from cluster.state.members.records import Member
@@ -28,21 +27,14 @@ from datastore.files import RealFile
 from datastore.header import Identity
 from datastore.keys import new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key
-from tests.node.stopped import FILES, KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
+from tests.support.node.recovering import recover, same
+from tests.support.node.stopped import FILES, KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
 from tools.backup.copy_summary import advised
 
 
 @pytest.fixture
 def node(tmp_path: Path) -> Stopped:
     return stopped_node(tmp_path)
-
-
-def recover(source: Path, until: Until | None = None) -> Recovered:
-    return recover_source(BackupFiles(), source, KEYS, until or Until())
-
-
-def same(state: State, other: State) -> bool:
-    return state.position == other.position and list(state.records()) == list(other.records())
 
 
 def contents(directory: Path) -> dict[str, bytes]:

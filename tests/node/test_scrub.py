@@ -21,10 +21,10 @@ from cluster.node.scrub.detection import Kind
 from cluster.node.scrub.scrub import DAMAGED, PIECE_BYTES, REPAIRED, SET_ASIDE_MAX, Scrub, is_watched, pace_of
 from datastore.errors import DatastoreError, StorageFailed
 from datastore.files import RealFiles
-from tests.node import test_consensus
-from tests.node.test_consensus import BARRIER, Lone
-from tests.node.test_links import until
-from tests.node.test_opening import make_cluster, opened
+from tests.node import lone as lone_node
+from tests.node.endpoints import until
+from tests.node.lone import BARRIER, Lone
+from tests.support.node.directories import make_cluster, opened
 
 Damage = Callable[[Path, Path], None]
 
@@ -111,7 +111,7 @@ class Scrubbed:
 @pytest.fixture
 async def scrubbed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Scrubbed]:
     soon = RaftOptions(heartbeat_ms=20, election_timeout_min_ms=100, election_timeout_max_ms=150)
-    monkeypatch.setattr(test_consensus, "OPTIONS", msgspec.structs.replace(test_consensus.OPTIONS, raft=soon))
+    monkeypatch.setattr(lone_node, "OPTIONS", msgspec.structs.replace(lone_node.OPTIONS, raft=soon))
     scrubbed = Scrubbed(make_cluster(tmp_path, nodes=1)[0])
     await scrubbed.fill()
     yield scrubbed

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.node.test_opening import make_cluster, opened
-from tests.node.test_snapshots import FullDisk, Stage
+from tests.node.snapshot_stage import FullDisk, Stage
+from tests.support.node.directories import make_cluster, opened
 
 
 def test_a_download_finishes_although_newer_data_files_were_written(tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ from cluster.node.errors import ClockError, DataRefusedError
 from cluster.node.storage.opened_node import OpenedNode, last_stamp_ms
 from cluster.raft import entries
 from datastore.journal import JournalEntry
-from tests.node.test_opening import NOW, append, close, make_cluster, opened
+from tests.support.node.directories import NOW, append, close, make_cluster, opened
 
 
 def add(node: OpenedNode, data: bytes) -> None:

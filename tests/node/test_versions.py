@@ -17,8 +17,8 @@ from cluster.state.core.results import Result
 from cluster.state.members.commands import AddMember, ReportMember
 from cluster.state.members.records import MemberReport
 from cluster.state.settings.commands import SetSettings
-from tests.state.fixtures import CLUSTER_ID, Driver, new_state
-from tests.versions import NEXT
+from tests.support.state.fixtures import CLUSTER_ID, Driver, new_state
+from tests.support.versions import NEXT
 
 OWN, OTHER = "0a" * 16, "0b" * 16
 REPORT = MemberReport(NEXT.version, "1.0", ("k",))

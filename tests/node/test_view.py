@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from cluster.node.view import ROLES
-from tests.node.test_consensus import Lone
-from tests.node.test_links import until
-from tests.node.test_opening import make_cluster
+from tests.node.endpoints import until
+from tests.node.lone import Lone
+from tests.support.node.directories import make_cluster
 from watchword.v1 import cluster_pb2
 
 

@@ -1,7 +1,7 @@
 import pytest
 
-from tests.offsite.servers import s3_server, sftp_server
-from tests.setup.conftest import new_host
+from tests.support.offsite.servers import s3_server, sftp_server
+from tests.support.setup.fixtures import new_host
 
 __all__ = ["new_host"]
 

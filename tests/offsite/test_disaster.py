@@ -13,13 +13,13 @@ import pytest
 import tomli_w
 
 from agent.machine.host import AGENT, NODE
-from tests.end_to_end.running import code, wait_for
-from tests.faults.network import THIS_MACHINE
-from tests.locations.distant_hosts import location_of, locations
-from tests.locations.two_locations import answer_to
-from tests.offsite.servers import USER, s3_server
-from tests.radius.asking import ACCEPT, access_request
-from tests.setup.test_setup_commands import CODES, add_bob, is_accepted
+from tests.support.end_to_end.running import code, wait_for
+from tests.support.faults.network import THIS_MACHINE
+from tests.support.locations.distant_hosts import location_of, locations
+from tests.support.locations.two_locations import answer_to
+from tests.support.offsite.servers import USER, s3_server
+from tests.support.radius.asking import ACCEPT, access_request
+from tests.support.setup.gateway import CODES, add_bob, is_accepted
 from tools.install.starting import client_of
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from agent.offsite.store import SHORT_S, Access, Store, StoreFailed
 from frontends.site.offsite import OffsiteOptions
-from tests.debian_packages import program
+from tests.support.debian_packages import program
 
 
 class Bucket(BaseHTTPRequestHandler):

@@ -7,7 +7,7 @@ import pytest
 
 from agent.offsite.store import REFUSED, Store, StoreFailed
 from tests.offsite.folders import Folder, fetch
-from tests.offsite.servers import new_key
+from tests.support.offsite.servers import new_key
 
 
 def test_sftp_as_the_manual_sets_it_up(sftp, tmp_path):

@@ -8,7 +8,7 @@ from agent.units import unit_of
 from cluster.services.problems.site import of_site
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.machine_options import MachineOptions
-from tests.site.documents import WHOLE, changed, delivery, plans, refusal
+from tests.support.site.documents import WHOLE, changed, delivery, plans, refusal
 from tools.cluster import services_view
 from watchword.v1.site_pb2 import ListMachinesResponse, Machine, MachineReport, OffsiteCopy, RecoveryKit
 

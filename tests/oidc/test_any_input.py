@@ -14,7 +14,7 @@ from frontends.oidc.clients import OidcClient, authenticated
 from frontends.oidc.options import OidcClientOptions
 from frontends.pins import may_be_passcode
 from frontends.plugins.fields import address_of_user, user_of
-from tests.oidc.flow import BACK, challenge
+from tests.support.oidc.flow import BACK, challenge
 
 WIKI = OidcClient(OidcClientOptions("wiki", "The Wiki", (BACK,)), b"a secret of the wiki")
 CLIENTS = {"wiki": WIKI}

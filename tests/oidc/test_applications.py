@@ -20,13 +20,13 @@ import uvicorn
 from axe_playwright_python.sync_playwright import Axe
 from starlette.requests import Request
 
-from tests.chromium import chromium
-from tests.debian_packages import packages, program
-from tests.end_to_end.running import free_ports, wait_for
-from tests.node_packages import node_modules
-from tests.oidc.flow import BACK, CODE, SECRET, TABLES, challenge, hidden, oidc_files
-from tests.web import in_process
-from tests.web.in_process import OWN, FakeCluster
+from tests.support.chromium import chromium
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.running import free_ports, wait_for
+from tests.support.node_packages import node_modules
+from tests.support.oidc.flow import BACK, CODE, SECRET, TABLES, challenge, hidden, oidc_files
+from tests.support.web import in_process
+from tests.support.web.in_process import OWN, FakeCluster
 
 with warnings.catch_warnings():
     import authlib.deprecate  # noqa: F401  # it shows its warnings, whatever filters there are

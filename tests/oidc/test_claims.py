@@ -9,9 +9,8 @@ import jwt
 import pytest
 
 from frontends.errors import ConfigurationError
-from tests.oidc.flow import CODE, TABLES, Flow, answer_in
-from tests.oidc.test_code_flow import claims_of
-from tests.web.in_process import ACCEPTED, accepted_by
+from tests.support.oidc.flow import CODE, TABLES, Flow, answer_in, claims_of
+from tests.support.web.in_process import ACCEPTED, accepted_by
 from watchword.verification import Verification
 
 REFUSED = "does not accept this method"

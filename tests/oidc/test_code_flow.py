@@ -5,14 +5,11 @@ from __future__ import annotations
 import base64
 import json
 from pathlib import Path
-from typing import Any
 
 import pytest
-from joserfc import jwt
-from joserfc.jwk import KeySet
 
-from tests.oidc.flow import BACK, CODE, SECRET, TABLES, Flow, answer_in
-from tests.web.in_process import BASE, OTHER_SITE
+from tests.support.oidc.flow import BACK, CODE, SECRET, TABLES, Flow, answer_in, claims_of
+from tests.support.web.in_process import BASE, OTHER_SITE
 from watchword import errors
 
 ISSUER = f"{BASE}/oidc"
@@ -21,13 +18,6 @@ ISSUER = f"{BASE}/oidc"
 @pytest.fixture
 def flow(tmp_path: Path) -> Flow:
     return Flow.of(tmp_path)
-
-
-def claims_of(flow: Flow, id_token: str) -> dict[str, Any]:
-    keys = KeySet.import_key_set(flow.web.client.get("/oidc/keys").json())
-    token = jwt.decode(id_token, keys, algorithms=["RS256"])
-    assert token.header["kid"]
-    return token.claims
 
 
 def test_a_sign_in(flow: Flow) -> None:

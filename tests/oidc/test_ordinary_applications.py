@@ -14,17 +14,16 @@ from cluster.state.users.records import FRAUD_REPORTS
 from frontends.errors import ConfigurationError
 from frontends.web import claims
 from frontends.web.questions import Answered, FirstFactor, FirstProof, Question
-from tests.first_factor.test_flow import connector, id_of, ldap
-from tests.first_factor.wiki import Wiki, is_in, is_prompt, says
-from tests.oidc import flow
-from tests.radius.in_process import written
-from tests.radius.openldap import PASSWORD, SERVICE_PASSWORD
-from tests.rules.conftest import org
-from tests.rules.organization import Organization
-from tests.rules.test_browsers import WEEK
-from tests.rules.test_helpdesk_scopes import problems
-from tests.web.entra import form_in
-from tests.web.in_process import web
+from tests.support.first_factor.directory import connector, id_of, ldap
+from tests.support.first_factor.wiki import Wiki, is_in, is_prompt, says
+from tests.support.oidc import flow
+from tests.support.radius.in_process import written
+from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD
+from tests.support.rules.examples import WEEK
+from tests.support.rules.fixtures import org
+from tests.support.rules.organization import Organization, problems
+from tests.support.web.entra import form_in
+from tests.support.web.in_process import web
 from watchword.client import Client
 from watchword.errors import InvalidArgument, Unavailable
 from watchword.v1.settings_pb2 import Settings

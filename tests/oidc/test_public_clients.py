@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.oidc.flow import CODE, TABLES, Flow, action_of, answer_in, hidden
+from tests.support.oidc.flow import CODE, TABLES, Flow, action_of, answer_in, hidden
 
 
 @pytest.mark.parametrize(

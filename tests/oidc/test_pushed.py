@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import base64
-import json
 from pathlib import Path
-from typing import Any
 
 import httpx
 import pytest
 
 from frontends.web.forms import FormSealer
-from tests.oidc.flow import CODE, SECRET, TABLES, Flow, answer_in
-from tests.web.in_process import BASE
-from tests.web.test_phones import ACCEPTED, RINGS, wait_for_phone
-
-CHECKED = TABLES.replace('secret = "file:wiki"', 'secret = "file:wiki"\npassword_checked = true')
+from tests.support.oidc.flow import CODE, Flow, answer_in
+from tests.support.oidc.pushed import CHECKED, claims, push
+from tests.support.web.in_process import BASE
+from tests.support.web.phones import ACCEPTED, RINGS, wait_for_phone
 
 
 @pytest.fixture
@@ -25,21 +21,11 @@ def flow(tmp_path: Path) -> Flow:
     return flow
 
 
-def push(flow: Flow, **changes: str) -> httpx.Response:
-    return flow.web.client.post("/oidc/push", data=flow.question | {"client_secret": SECRET} | changes)
-
-
 def come(flow: Flow, pushed: httpx.Response, client: str = "wiki") -> httpx.Response:
     """The browser, with the address that the application has got."""
     assert pushed.status_code == 201, pushed.text
     query = {"client_id": client, "request_uri": pushed.json()["request_uri"], "login_hint": "bob"}
     return flow.web.client.get("/oidc/authorize", params=query)
-
-
-def claims(flow: Flow, code: str) -> dict[str, Any]:
-    payload = flow.token(code).json()["id_token"].split(".")[1]
-    found: dict[str, Any] = json.loads(base64.urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
-    return found
 
 
 def test_a_call(flow: Flow) -> None:

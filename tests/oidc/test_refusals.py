@@ -3,8 +3,8 @@
 import json
 from pathlib import Path
 
-from tests.oidc.flow import SECRET, Flow
-from tests.oidc.test_pushed import CHECKED, push
+from tests.support.oidc.flow import SECRET, Flow
+from tests.support.oidc.pushed import CHECKED, push
 
 
 def test_each_refusal_is_logged_with_its_application_and_cause(tmp_path: Path) -> None:

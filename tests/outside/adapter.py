@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from connectors.reporting import current_report
-from tests.peers import Transport
+from tests.support.peers import Transport
 
 TIMEOUT_S = 1.0  # the value of `timeout_s` for all clients
 

@@ -19,8 +19,8 @@ from frontends.password.directories import Directories
 from frontends.password.options import LdapOptions
 from frontends.password.results import RightPassword
 from tests.outside.adapter import TIMEOUT_S, Client, Connection, reported
-from tests.radius.freeradius import PASSWORD
-from tests.radius.openldap import SERVICE_PASSWORD, OpenLdap
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.openldap import SERVICE_PASSWORD, OpenLdap
 from tools.users.directory_view import status_document, status_lines
 
 

@@ -10,9 +10,8 @@ from connectors.outgoing import HttpAccess
 from connectors.push.keys import PushKey
 from connectors.push.messages import Fate, Messages
 from connectors.push.options import Options
-from tests.connectors.push.push_service import CONTACT
-from tests.connectors.push.test_push import Phone
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
+from tests.support.push.push_service import CONTACT, Phone
 
 
 @asynccontextmanager

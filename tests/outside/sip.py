@@ -9,8 +9,8 @@ from typing import Literal
 from connectors.voice.options import TrunkOptions
 from connectors.voice.trunks import Trunk
 from demo.telephones.telephone import Telephones
-from tests.connectors.voice.calling import Cluster, caller_of, job_to, short_prompts, sip_process
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
+from tests.support.voice.calling import Cluster, caller_of, job_to, short_prompts, sip_process
 
 WORKING_TIMEOUT_S = 10.0
 

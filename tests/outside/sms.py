@@ -6,8 +6,8 @@ from pathlib import Path
 
 from connectors.sms.configuration import load_configuration
 from connectors.sms.provider import Fate, Text
-from tests.connectors.sms import scripted_center as center
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
+from tests.support.sms import scripted_center as center
 
 
 @asynccontextmanager

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from connectors.mail.configuration import Server
 from connectors.mail.delivery import MailServer
-from tests.connectors.mail.test_outbox import LEASE, Cluster, outbox
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
+from tests.support.mail.outbox import LEASE, Cluster, outbox
 from watchword.v1.people_pb2 import MAIL_KIND_NEW_USER, Mail
 
 # The server dies after it has received the message, when only its confirmation is missing.

@@ -4,8 +4,8 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from tests.connectors.syslog.forwarding import START, forwarding_to, problem_of
 from tests.outside.adapter import Client, Connection, reported
+from tests.support.syslog.forwarding import START, forwarding_to, problem_of
 
 
 @asynccontextmanager

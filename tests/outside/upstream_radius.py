@@ -16,9 +16,9 @@ from frontends.radius.first_factor import Authenticated
 from frontends.radius.running import first_factors_of
 from frontends.radius.typed import Typed
 from tests.outside.adapter import TIMEOUT_S, Client, Connection, reported
-from tests.radius.asking import SECRET, access_request, accounting_request
-from tests.radius.freeradius import PASSWORD, FreeRadius
-from tests.radius.in_process import client, configured
+from tests.support.radius.asking import SECRET, access_request, accounting_request
+from tests.support.radius.freeradius import PASSWORD, FreeRadius
+from tests.support.radius.in_process import client, configured
 
 
 @asynccontextmanager

@@ -5,7 +5,7 @@ import runpy
 import httpx
 import pytest
 
-from tests.packaging.environments import ROOT
+from tests.support.packaging.environments import ROOT
 
 audit = runpy.run_path(str(ROOT / "packaging/audit.py"))["audit"]
 CLEAN = {}

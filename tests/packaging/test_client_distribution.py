@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.client.fake_cluster import FakeCluster
-from tests.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
 from watchword.v1 import authentication_pb2, authentication_pb2_grpc
 
 REQUIRED = ("cryptography", "googleapis-common-protos", "grpcio", "protobuf")

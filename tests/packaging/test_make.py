@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.environments import ROOT
+from tests.support.packaging.environments import ROOT
 
 FILES = ("Makefile", "requirements.txt", "requirements-dev.txt", "tools/install.sh")
 

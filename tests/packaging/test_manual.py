@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.chromium import chromium
+from tests.support.chromium import chromium
 
 ROOT = Path(__file__).resolve().parents[2]
 

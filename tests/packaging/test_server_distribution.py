@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.running import Process, free_ports
-from tests.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
+from tests.support.end_to_end.running import Process, free_ports
+from tests.support.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
 
 FOLDERS = (
     "agent",

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from cluster.services.sign_in.hashing import NICENESS
-from tests.debian_packages import program
-from tests.packaging.environments import ROOT
+from tests.support.debian_packages import program
+from tests.support.packaging.environments import ROOT
 
 UNITS = ROOT / "packaging"
 NODE = "watchword.service"
@@ -31,7 +31,7 @@ RATINGS = {"OK", "SAFE", "PERFECT"}
 FILTERED = """
 import asyncio, ctypes, errno, os, sys
 from cluster.services.sign_in import hashing
-from tests.steady_network import ALLOW, FAIL_WITH
+from tests.support.steady_network import ALLOW, FAIL_WITH
 library = ctypes.CDLL("libseccomp.so.2")
 library.seccomp_init.restype = ctypes.c_void_p
 rules = ctypes.c_void_p(library.seccomp_init(FAIL_WITH | errno.EPERM))

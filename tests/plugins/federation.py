@@ -13,8 +13,8 @@ from typing import Any
 from joserfc import jwt
 from joserfc.jwk import OctKey
 
-from tests.web.entra import StandIn, claims_by_certificate, form_in
-from tests.web.in_process import BASE, OTHER_SITE, Web
+from tests.support.web.entra import StandIn, claims_by_certificate, form_in
+from tests.support.web.in_process import BASE, OTHER_SITE, Web
 
 METHODS = "http://schemas.microsoft.com/claims/authnmethodsreferences"
 MULTIPLE = "http://schemas.microsoft.com/claims/multipleauthn"

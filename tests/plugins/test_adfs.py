@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from joserfc.jwk import OctKey
 
-from tests.oidc.flow import key_file
 from tests.plugins.federation import AdFs, Application, Entra, Person, Plugin
-from tests.web.entra import CLIENT, ISSUER, REDIRECT, TENANT, StandIn
-from tests.web.in_process import FakeCluster, Web, web
+from tests.support.oidc.flow import key_file
+from tests.support.web.entra import CLIENT, ISSUER, REDIRECT, TENANT, StandIn
+from tests.support.web.in_process import FakeCluster, Web, web
 
 SECRET = "0123456789abcdef" * 2
 TABLES = f"""

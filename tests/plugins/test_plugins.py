@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import pytest
 
-from tests.web.in_process import ACCEPTED, BY_CODE, FakeCluster, Web, web
+from tests.support.web.in_process import ACCEPTED, BY_CODE, FakeCluster, Web, web
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.verification import Verification

@@ -13,23 +13,16 @@ import httpx
 import jwt
 import pyotp
 import pytest
-import zxingcpp
 from playwright.sync_api import Page
 
-from tests.end_to_end.running import enrol, wait_for
-from tests.web.browsing import Place, authenticator, kill, press, run, running, sees
-from tests.web.test_browser import context
+from tests.support.end_to_end.running import enrol, wait_for
+from tests.support.portal.authenticator import next_code, scan_app
+from tests.support.web.browsing import Place, authenticator, context, kill, press, run, running, sees
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import settings_pb2
 
 pytestmark = pytest.mark.timeout(300)
 OWN = {"sec-fetch-site": "same-origin"}
-SIDE = 400
-PIXELS = """(picture, side) => {
-    const canvas = new OffscreenCanvas(side, side).getContext("2d");
-    canvas.drawImage(picture, 0, 0, side, side);
-    return [...canvas.getImageData(0, 0, side, side).data].filter((_, at) => at % 4 == 0);
-}"""
 
 
 @pytest.fixture(scope="module")
@@ -71,24 +64,6 @@ def link_for(place: Place, user: str, **person: Any) -> str:
         mail = page.get_by_role("article").filter(has_text=mail)
         mail.wait_for()
         return re.sub("^https://[^/]+", place.base, mail.get_by_role("link").inner_text())
-
-
-def scan(page: Page) -> str:
-    """Scan the QR code, as a phone does."""
-    pixels = page.get_by_role("img", name="QR code").evaluate(PIXELS, SIDE)
-    (found,) = zxingcpp.read_barcodes(memoryview(bytes(pixels)).cast("B", (SIDE, SIDE)))
-    return found.text
-
-
-def scan_app(page: Page) -> pyotp.TOTP:
-    made = pyotp.parse_uri(scan(page))
-    assert isinstance(made, pyotp.TOTP)
-    return made
-
-
-def next_code(app: pyotp.TOTP) -> str:
-    """A code that was not used yet. Nodes take the one that comes in 30 seconds, too."""
-    return app.at(int(time.time()) + 30)
 
 
 def open_link(page: Page, link: str) -> None:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from frontends.portal.notices import DONE, WRONG
-from tests.portal.fake import CODE, LINK, FakePortalCluster
-from tests.portal.test_portal import Visitor, alert, title
-from tests.web.in_process import web
+from tests.support.portal.fake import CODE, LINK, FakePortalCluster
+from tests.support.portal.visitor import Visitor, alert, title
+from tests.support.web.in_process import web
 from watchword.v1 import people_pb2 as people
 
 

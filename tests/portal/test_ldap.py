@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.portal.fake import CODE, FakePortalCluster, a_user
-from tests.portal.test_portal import Visitor, alert, title
-from tests.radius.openldap import PASSWORD, OpenLdap
-from tests.web.in_process import web
+from tests.support.portal.fake import CODE, FakePortalCluster, a_user
+from tests.support.portal.visitor import Visitor, alert, title
+from tests.support.radius.openldap import PASSWORD, OpenLdap
+from tests.support.web.in_process import web
 
 
 @pytest.fixture

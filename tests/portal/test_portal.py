@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import html
 import json
 import re
-import secrets
 import time
-from collections.abc import Mapping
-from dataclasses import dataclass, field
 from pathlib import Path
 
 import httpx
@@ -22,8 +18,9 @@ from frontends.password.results import RefusedPassword, RightPassword
 from frontends.portal import phone_sign_in
 from frontends.portal.notices import DONE, WRONG
 from frontends.portal.password import Passwords
-from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
-from tests.web.in_process import BASE, OWN, Web, web
+from tests.support.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
+from tests.support.portal.visitor import MARKUP, Visitor, alert, title
+from tests.support.web.in_process import BASE, OWN, Web, web
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.v1 import people_pb2 as people
@@ -31,46 +28,6 @@ from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1.self_service_pb2 import SECOND_PROOF_PIN
 
 WITH_LDAP = '[portal.ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
-MARKUP = '"><script>alert(1)</script><b>&'
-
-
-@dataclass
-class Visitor:
-    """A browser that keeps its cookies and follows redirects."""
-
-    site: Web
-    cookies: httpx.Cookies = field(default_factory=httpx.Cookies)
-    language: str = "en"
-
-    def _send(self, method: str, path: str, data: Mapping[str, str] | None = None) -> httpx.Response:
-        async def send() -> httpx.Response:
-            transport = httpx.ASGITransport(self.site.client.app, client=("192.0.2.1", 1))
-            headers = {**OWN, "accept-language": self.language}
-            async with httpx.AsyncClient(
-                transport=transport, base_url=BASE, cookies=self.cookies, headers=headers, follow_redirects=True
-            ) as client:
-                answer = await client.request(method, path, data=data)
-                self.cookies = client.cookies
-                return answer
-
-        return asyncio.run(send())
-
-    def get(self, path: str) -> httpx.Response:
-        return self._send("GET", path)
-
-    def post(self, path: str, **fields: str) -> httpx.Response:
-        return self._send("POST", path, {"attempt": secrets.token_hex(4), **fields})
-
-
-def title(answer: httpx.Response) -> str:
-    found = re.search(r"<h1[^>]*>(.*?)</h1>", answer.text)
-    assert found is not None, answer.text
-    return html.unescape(found[1])
-
-
-def alert(answer: httpx.Response) -> str:
-    found = re.search(r'role="(?:alert|status)"[^>]*>(.*?)</p>', answer.text)
-    return html.unescape(found[1]) if found else ""
 
 
 @pytest.fixture

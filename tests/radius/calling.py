@@ -17,11 +17,11 @@ from connectors.voice.running import run
 from demo.telephones.behavior import Behavior
 from demo.telephones.telephone import Telephones
 from frontends.radius.cluster import WatchwordCluster
-from tests.app_phone import Phone
-from tests.connectors.voice.calling import short_prompts, until
-from tests.end_to_end.running import Cluster
-from tests.radius.in_process import Running, serving
-from tests.radius.serving import frontend
+from tests.support.app_phone import Phone
+from tests.support.end_to_end.running import Cluster
+from tests.support.radius.in_process import Running, serving
+from tests.support.radius.serving import frontend
+from tests.support.voice.calling import short_prompts, until
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_CALLER

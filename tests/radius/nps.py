@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 from string import Template
 
-from tests.debian_packages import program
-from tests.end_to_end.running import Process
-from tests.radius.asking import SECRET, free_udp_ports
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import Process
+from tests.support.radius.asking import SECRET, free_udp_ports
 
 PASSWORD = "a password of the directory"
 CONFIGURATION = Template("""

@@ -10,10 +10,10 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.end_to_end.running import Process, wait_for
-from tests.radius.asking import SECRET
-from tests.radius.in_process import FakeCluster, client, serving
-from tests.services.certificates import Authority
+from tests.support.end_to_end.running import Process, wait_for
+from tests.support.radius.asking import SECRET
+from tests.support.radius.in_process import FakeCluster, client, serving
+from tests.support.services.certificates import Authority
 
 CODE = "755224"
 NAME = "127.0.0.1"

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.peers import faulty_peer
-from tests.radius.asking import ACCEPT, PROXY_STATE, Gateway, accounting_request
-from tests.radius.freeradius import FreeRadius, radclient
-from tests.radius.in_process import FakeCluster, client, serving
+from tests.support.peers import faulty_peer
+from tests.support.radius.asking import ACCEPT, PROXY_STATE, Gateway, accounting_request
+from tests.support.radius.freeradius import FreeRadius, radclient
+from tests.support.radius.in_process import FakeCluster, client, serving
 
 RECORD = ("User-Name = anna", "Acct-Session-Id = anna-17")
 

@@ -17,10 +17,10 @@ from frontends.password.results import RefusedPassword, RightPassword
 from frontends.radius import packets
 from frontends.radius.first_factor import Authenticated, DirectoryCheck, Refused
 from frontends.radius.typed import Typed
-from tests.connectors.directory import samba
-from tests.connectors.directory.servers import ldif, modification
-from tests.radius.asking import SECRET, access_request
-from tests.radius.in_process import written
+from tests.support.directory import samba
+from tests.support.directory.servers import ldif, modification
+from tests.support.radius.asking import SECRET, access_request
+from tests.support.radius.in_process import written
 
 STAFF = f"OU=Staff,{samba.BASE}"
 PASSWORD = "Müßig-12345"

@@ -3,9 +3,9 @@
 from contextlib import closing
 from pathlib import Path
 
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway
-from tests.radius.in_process import FakeCluster, client, serving, written
-from tests.radius.openldap import SERVICE_PASSWORD, UMLAUTS, OpenLdap
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway
+from tests.support.radius.in_process import FakeCluster, client, serving, written
+from tests.support.radius.openldap import SERVICE_PASSWORD, UMLAUTS, OpenLdap
 
 CODE = "755224"
 

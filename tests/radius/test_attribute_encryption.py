@@ -11,7 +11,7 @@ from pyrad.packet import AuthPacket
 from frontends.radius import dictionary, packets
 from frontends.radius.attribute_encryption import ASCEND, USER_PASSWORD, Encryption, decrypted, encrypted
 from frontends.radius.packets import Attribute, Hop
-from tests.radius.asking import access_request
+from tests.support.radius.asking import access_request
 
 NAMES = dictionary.load([])
 ENCRYPTIONS = dictionary.encryptions_of(NAMES)

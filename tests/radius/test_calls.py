@@ -10,11 +10,11 @@ import pytest
 import pytest_asyncio
 from pyrad.packet import AuthPacket
 
-from tests.connectors.voice.calling import until
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway, access_request, proven
 from tests.radius.calling import Office, office
-from tests.radius.freeradius import radclient, state_in
-from tests.radius.in_process import client
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway, access_request, proven
+from tests.support.radius.freeradius import radclient, state_in
+from tests.support.radius.in_process import client
+from tests.support.voice.calling import until
 from watchword.v1 import app_pb2 as app
 from watchword.v1.settings_pb2 import Settings
 

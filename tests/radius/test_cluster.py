@@ -18,14 +18,23 @@ import pytest
 from agent.machine.client_files import making_files
 from factors.ms_chap import response_of
 from frontends.radius.cluster import Standing, WatchwordCluster
-from tests.debian_packages import program
-from tests.end_to_end.running import Cluster, Process, code, enrol
-from tests.radius import manual
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway, access_request, free_udp_ports, proven
-from tests.radius.freeradius import ANSWER, CLASSES, PASSWORD, RECEIVE_KEY, SEND_KEY, FreeRadius, radclient
-from tests.radius.in_process import client, serving
-from tests.radius.serving import RadiusServers, frontend
-from tests.radius.test_ms_chap import hidden_request
+from tests.radius.ms_chap import hidden_request
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import Cluster, Process, code, enrol
+from tests.support.radius import manual
+from tests.support.radius.asking import (
+    ACCEPT,
+    CHALLENGE,
+    REJECT,
+    STATE,
+    Gateway,
+    access_request,
+    free_udp_ports,
+    proven,
+)
+from tests.support.radius.freeradius import ANSWER, CLASSES, PASSWORD, RECEIVE_KEY, SEND_KEY, FreeRadius, radclient
+from tests.support.radius.in_process import client, serving
+from tests.support.radius.serving import RadiusServers, frontend
 from watchword.client import Client
 from watchword.errors import NotAllowed
 from watchword.profile import load_profile

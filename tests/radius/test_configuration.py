@@ -18,10 +18,10 @@ from frontends.password.access import ldap_access
 from frontends.password.options import LdapOptions
 from frontends.radius.configuration import ClientTable, RadiusClient, load_configuration
 from frontends.radius.options import ClientOptions, Options, Prompts, UpstreamOptions
-from tests.debian_packages import packages
-from tests.radius import manual
-from tests.radius.in_process import client, configured
-from tests.services.certificates import Authority
+from tests.support.debian_packages import packages
+from tests.support.radius import manual
+from tests.support.radius.in_process import client, configured
+from tests.support.services.certificates import Authority
 
 UPSTREAM = '[upstream]\nservers = ["127.0.0.1:1812"]\nsecret = "file:secret"\n'
 LDAP = '[ldap]\nservers = ["ldaps://a"]\n'

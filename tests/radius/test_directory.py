@@ -18,14 +18,14 @@ from frontends.radius import packets
 from frontends.radius.errors import Discarded
 from frontends.radius.first_factor import Authenticated, DirectoryCheck, Refused
 from frontends.radius.typed import Typed
-from tests.connectors.directory.openldap import BASE, READER_PASSWORD, Slapd
-from tests.connectors.scripted_ldap import answering, scripted_server
-from tests.peers import Fault, faulty_peer
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, STATE, Gateway, access_request
-from tests.radius.freeradius import PASSWORD
-from tests.radius.in_process import FakeCluster, client, serving
-from tests.radius.openldap import OpenLdap
-from tests.services.certificates import Authority
+from tests.support.directory.openldap import BASE, READER_PASSWORD, Slapd
+from tests.support.directory.scripted_ldap import answering, scripted_server
+from tests.support.peers import Fault, faulty_peer
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, STATE, Gateway, access_request
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.in_process import FakeCluster, client, serving
+from tests.support.radius.openldap import OpenLdap
+from tests.support.services.certificates import Authority
 
 GONE = "ldaps://127.0.0.1:1"
 

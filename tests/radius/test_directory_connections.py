@@ -10,8 +10,8 @@ from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.options import LdapOptions
 from frontends.password.results import RightPassword
-from tests.radius.freeradius import PASSWORD
-from tests.radius.openldap import SERVICE_PASSWORD, OpenLdap
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.openldap import SERVICE_PASSWORD, OpenLdap
 
 
 async def test_a_connection_is_reused_only_after_a_finished_check(tmp_path, monkeypatch):

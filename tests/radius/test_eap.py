@@ -3,22 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-from pyrad.packet import AuthPacket
 
 from frontends.radius import packets
 from frontends.radius.answers import Accepted, Challenged
 from frontends.radius.eap import GTC, IDENTITY, MS_CHAP, EapSignIn
 from frontends.radius.first_factor import Authenticated
 from frontends.radius.sign_in import SignIn
-from tests.debian_packages import packages, program
-from tests.radius.asking import REJECT, SECRET, STATE, Gateway, access_request
-from tests.radius.in_process import FakeCluster, client, configured, serving
+from tests.radius.eap import connects, eap_request
+from tests.radius.namespaces import may_have_a_network
+from tests.support.debian_packages import packages
+from tests.support.radius.asking import REJECT, SECRET, STATE, Gateway
+from tests.support.radius.in_process import FakeCluster, client, configured, serving
 
 CODE = "755224"
 UPSTREAM = '[upstream]\nservers = ["127.0.0.1:1"]\nsecret = "file:secret"\n'
@@ -32,16 +32,6 @@ STRONGSWAN = (
 )
 
 
-def connects(directory: Path, port: int, method: str, code: str) -> bool:
-    settings = directory / "eap.conf"
-    settings.write_text(f'network={{\nkey_mgmt=IEEE8021X\neap={method}\nidentity="alice"\npassword="{code}"\n}}\n')
-    asks = [program("eapol_test", "eapoltest"), "-c", str(settings), "-a", "127.0.0.1", "-p", str(port), "-s", SECRET]
-    without_keys = ["-n"] if method == "GTC" else []
-    return not subprocess.run(
-        [*asks, "-t", "10", *without_keys], capture_output=True, timeout=60, check=False
-    ).returncode
-
-
 @pytest.mark.parametrize("method", ["MSCHAPV2", "GTC", "GTC MSCHAPV2"])
 async def test_a_code_in_the_password_field(tmp_path: Path, method: str) -> None:
     """Our server offers EAP-MSCHAPv2 first, and a device can ask for EAP-GTC."""
@@ -51,14 +41,6 @@ async def test_a_code_in_the_password_field(tmp_path: Path, method: str) -> None
         assert not await asyncio.to_thread(connects, tmp_path, running.port, method, "000000")
 
 
-def may_have_a_network() -> bool:
-    unshare = shutil.which("unshare")
-    return (
-        unshare is not None
-        and not subprocess.run([unshare, "--net", "--mount", "true"], capture_output=True, check=False).returncode
-    )
-
-
 @pytest.mark.skipif(not may_have_a_network(), reason="machine: only root may have a network of its own")
 @pytest.mark.long
 def test_strongswan_as_gateway_and_client(tmp_path: Path) -> None:
@@ -66,13 +48,6 @@ def test_strongswan_as_gateway_and_client(tmp_path: Path) -> None:
     command = ["unshare", "--net", "--mount", sys.executable, "-m", "tests.radius.strongswan", str(tmp_path)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=100, check=False)
     assert "initiate completed successfully" in done.stdout, done.stdout + done.stderr
-
-
-def eap_request(kind: int, data: bytes, state: bytes | None = None, **options: bool | None) -> AuthPacket:
-    packet = access_request("alice", "", state=state, **options)
-    del packet[2]
-    packet[79] = [bytes([2, 7]) + (5 + len(data)).to_bytes(2, "big") + bytes([kind]) + data]
-    return packet
 
 
 class AnyPassword:

@@ -13,9 +13,9 @@ from frontends.radius.answers import Accepted, Answer
 from frontends.radius.cluster import WatchwordCluster
 from frontends.radius.first_factor import Authenticated
 from frontends.radius.sign_in import SignIn
-from tests.radius.asking import access_request
-from tests.radius.in_process import UNAVAILABLE, FakeCluster, client, configured
-from tests.radius.test_upstream import KEY, SlowUpstream, upstream
+from tests.radius.upstreams import KEY, SlowUpstream, upstream
+from tests.support.radius.asking import access_request
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, configured
 from watchword import errors
 from watchword.v1.cluster_pb2 import GetStatusResponse
 

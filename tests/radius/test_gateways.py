@@ -12,13 +12,13 @@ from frontends.radius.first_factor import Authenticated, Refused
 from frontends.radius.packets import read
 from frontends.radius.sign_in import SignIn
 from frontends.radius.upstream import Upstream
-from tests.api.scripts import client_of
-from tests.end_to_end.running import code, enrol
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, Gateway, access_request, accounting_request
-from tests.radius.in_process import FakeCluster, client, configured, serving, written
-from tests.radius.test_phones import APP, ASKS_IN_APP, CALL, CALLING, PRESSED, RINGS, TEXT, TEXTED, UPSTREAM
-from tests.radius.test_sign_in import rounds
-from tests.services.conftest import authority, node, server
+from tests.radius.dialog import rounds
+from tests.radius.phones import APP, ASKS_IN_APP, CALL, CALLING, PRESSED, RINGS, TEXT, TEXTED, UPSTREAM
+from tests.support.api.scripts import client_of
+from tests.support.end_to_end.running import code, enrol
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, Gateway, access_request, accounting_request
+from tests.support.radius.in_process import FakeCluster, client, configured, serving, written
+from tests.support.services.fixtures import authority, node, server
 
 __all__ = ["authority", "node", "server"]
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from frontends.names import domains_of, full_name
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, STATE, Gateway, access_request, proven
-from tests.radius.freeradius import PASSWORD
-from tests.radius.in_process import FakeCluster, client, serving, written
-from tests.radius.openldap import SERVICE_PASSWORD, UMLAUTS, OpenLdap
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, STATE, Gateway, access_request, proven
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.in_process import FakeCluster, client, serving, written
+from tests.support.radius.openldap import SERVICE_PASSWORD, UMLAUTS, OpenLdap
 from watchword.verification import Verification
 
 CODE = "755224"

@@ -15,9 +15,9 @@ from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
 from frontends.radius.configuration_warnings import warnings_about
 from frontends.radius.first_factor import Authenticated
 from frontends.radius.sign_in import SignIn
-from tests.radius.asking import access_request
-from tests.radius.in_process import FakeCluster, client, configured
-from tests.radius.test_upstream import KEY, SlowUpstream, upstream
+from tests.radius.upstreams import KEY, SlowUpstream, upstream
+from tests.support.radius.asking import access_request
+from tests.support.radius.in_process import FakeCluster, client, configured
 from watchword.verification import Verification
 
 CODE = "755224"

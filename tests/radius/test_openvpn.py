@@ -14,16 +14,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import packages, program
-from tests.end_to_end.running import Process, wait_for
-from tests.radius import manual
-from tests.radius.asking import free_udp_ports
-from tests.radius.freeradius import PASSWORD
-from tests.radius.in_process import FakeCluster, client, serving, written
-from tests.radius.openldap import OpenLdap
-from tests.radius.test_pam import may_mount
-from tests.radius.test_phones import CALL, PRESSED, RINGS, TEXT, TEXTED
-from tests.services.certificates import Authority
+from tests.radius.namespaces import may_mount
+from tests.radius.phones import CALL, PRESSED, RINGS, TEXT, TEXTED
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.running import Process, wait_for
+from tests.support.radius import manual
+from tests.support.radius.asking import free_udp_ports
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.in_process import FakeCluster, client, serving, written
+from tests.support.radius.openldap import OpenLdap
+from tests.support.services.certificates import Authority
 
 PAGE = manual.GATEWAYS / "openvpn.md"
 SECRET = "one-word-of-enough-bytes"

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from frontends.radius import packets
 from frontends.radius.errors import Discarded
 from frontends.radius.packets import Code
-from tests.radius.asking import ACCEPT, PROXY_STATE, REJECT, SECRET, Gateway, access_request, proven
-from tests.radius.in_process import FakeCluster, client, serving
+from tests.support.radius.asking import ACCEPT, PROXY_STATE, REJECT, SECRET, Gateway, access_request, proven
+from tests.support.radius.in_process import FakeCluster, client, serving
 
 KEY = SECRET.encode()
 HOST = IPv4Address("192.0.2.1")

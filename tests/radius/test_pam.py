@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from tests.debian_packages import packages, program
-from tests.radius.in_process import FakeCluster, client, serving, written
+from tests.radius.namespaces import may_mount
+from tests.support.debian_packages import packages, program
+from tests.support.radius.in_process import FakeCluster, client, serving, written
 from watchword.verification import Verification
 
 SERVICE = "vpn"
@@ -37,14 +37,6 @@ def sign_in(directory: Path, port: int, *typed: str) -> tuple[int, str]:
         check=False,
     )
     return done.returncode, done.stderr
-
-
-def may_mount() -> bool:
-    unshare = shutil.which("unshare")
-    return (
-        unshare is not None
-        and not subprocess.run([unshare, "--mount", "true"], capture_output=True, check=False).returncode
-    )
 
 
 @pytest.mark.skipif(not may_mount(), reason="machine: only root may have services of PAM for itself")

@@ -11,25 +11,18 @@ from cluster.state.sign_in import real_addresses
 from frontends.radius.first_factor import Authenticated as Checked
 from frontends.radius.real_addresses import is_real_address
 from frontends.radius.upstream import Upstream
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway, access_request
-from tests.radius.in_process import FakeCluster, client, serving
-from tests.radius.test_sign_in import rounds
+from tests.radius.dialog import rounds
+from tests.radius.phones import APP, ASKS_IN_APP, CALL, CALLING, DENIED, PRESSED, RINGS, TEXT, TEXTED, UPSTREAM
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway, access_request
+from tests.support.radius.in_process import FakeCluster, client, serving
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.enrollment import never_enrolled
 from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, Methods, Person
 
-CALL, TEXT, APP = "PHONE_CALL", "TEXT_MESSAGE", "APP"
-RINGS = Challenge(False, "PENDING", "ab" * 24, CALL, "…4711")
-TEXTED = Challenge(False, "CHALLENGE", "cd" * 24, TEXT, "…4711")
-PRESSED = Challenge(True, "ACCEPT", "ab" * 24, CALL, group="Admins")
-DENIED = Challenge(False, "REJECT", advice="TRY_AGAIN")
 NOT_REACHED = Challenge(False, "REJECT", method=CALL, advice="OTHER_METHOD", others=(TEXT,))
-ASKS_IN_APP = Challenge(False, "PENDING", "ef" * 24, APP, "Pixel", number="47")
 APPROVED = Challenge(True, "ACCEPT", "ef" * 24, APP)
-CALLING = "We are calling …4711. Press # there, then Enter here."
-UPSTREAM = '[upstream]\nservers = ["127.0.0.1:1"]\nsecret = "file:secret"\n'
 ASKS, HOLDS = client('password = "ignored"'), client('password = "ignored"', 'phones = "hold"')
 
 

@@ -8,11 +8,19 @@ import subprocess
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.debian_packages import program
-from tests.end_to_end.running import Process
-from tests.radius import manual
-from tests.radius.asking import ACCEPT, SECRET, Gateway, access_request, accounting_request, free_udp_ports, proven
-from tests.radius.in_process import FakeCluster, client, serving
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import Process
+from tests.support.radius import manual
+from tests.support.radius.asking import (
+    ACCEPT,
+    SECRET,
+    Gateway,
+    access_request,
+    accounting_request,
+    free_udp_ports,
+    proven,
+)
+from tests.support.radius.in_process import FakeCluster, client, serving
 
 GATEWAY = """
 ListenUDP 127.0.0.1:{udp}

@@ -19,13 +19,13 @@ from frontends.radius.packets import Request, read
 from frontends.radius.relay import Relay
 from frontends.radius.typed import Typed
 from frontends.radius.upstream import Upstream
-from tests.radius.asking import ACCEPT, REJECT, REPLY_MESSAGE, SECRET, Gateway, access_request
-from tests.radius.in_process import FakeCluster, client, serving
+from tests.radius.eap import connects, eap_request
+from tests.radius.ms_chap import hidden_request, microsofts_answer
 from tests.radius.nps import PASSWORD, Nps
-from tests.radius.test_eap import connects, eap_request
-from tests.radius.test_ms_chap import hidden_request, microsofts_answer
-from tests.radius.test_phones import CALL, DENIED, PRESSED, RINGS
-from tests.radius.test_upstream import upstream
+from tests.radius.phones import CALL, DENIED, PRESSED, RINGS
+from tests.radius.upstreams import upstream
+from tests.support.radius.asking import ACCEPT, REJECT, REPLY_MESSAGE, SECRET, Gateway, access_request
+from tests.support.radius.in_process import FakeCluster, client, serving
 
 FILTER_ID, CHAP_PASSWORD, PEAP = 11, 3, 25
 RELAYS = client('password = "relay"', 'phones = "hold"', "timeout_s = 60")

@@ -14,8 +14,8 @@ from pyrad.packet import AuthPacket, StatusServer
 from frontends.addresses import Address
 from frontends.radius import server as server_module
 from frontends.radius.sockets import listen
-from tests.radius.asking import ACCEPT, REJECT, SECRET, STATE, Gateway, access_request, proven
-from tests.radius.in_process import UNAVAILABLE, FakeCluster, Running, client, serving
+from tests.support.radius.asking import ACCEPT, REJECT, SECRET, STATE, Gateway, access_request, proven
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, Running, client, serving
 from watchword.errors import NotAllowed
 
 CLIENTS = 500

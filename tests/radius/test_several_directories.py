@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from frontends.errors import ConfigurationError
-from tests.peers import faulty_peer
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway
-from tests.radius.freeradius import PASSWORD
-from tests.radius.in_process import client, configured, serving, written
-from tests.radius.openldap import PEOPLE, SERVICE_PASSWORD, UMLAUTS, OpenLdap
+from tests.support.peers import faulty_peer
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.in_process import client, configured, serving, written
+from tests.support.radius.openldap import PEOPLE, SERVICE_PASSWORD, UMLAUTS, OpenLdap
 
 CODE, LAB_PASSWORD = "755224", "of the lab"
 FINDING = 'base = "dc=example"\nbind_name = "cn=service,dc=example"\npassword = "file:ldap-password"\n'

@@ -16,8 +16,8 @@ from frontends.radius.packets import Request
 from frontends.radius.shared_answers import SharedAnswers
 from frontends.radius.sign_in import SignIn
 from frontends.radius.typed import Typed
-from tests.radius.asking import SECRET, access_request
-from tests.radius.in_process import UNAVAILABLE, FakeCluster, client, configured
+from tests.support.radius.asking import SECRET, access_request
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, configured
 from watchword import errors
 
 KEY = SECRET.encode()

@@ -6,24 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT, REPLY_MESSAGE, STATE, Gateway, access_request
-from tests.radius.in_process import UNAVAILABLE, FakeCluster, client, serving
+from tests.radius.dialog import rounds
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, STATE, Gateway, access_request
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, serving
 from watchword import errors
 from watchword.verification import Verification
 
 PIN_DUE = Verification(accepted=True, reason="", advice="CHANGE_PIN", token_id="")
 PASSCODE, NEXT = "2468 755224", "287082"
-
-
-async def rounds(port: int, user: str, *typed: str) -> list[tuple[int, str]]:
-    """The answer to each typed line: its code and its message."""
-    seen, state = [], None
-    with Gateway() as gateway:
-        for line in typed:
-            answer = await gateway.sign_in(port, user, line, state)
-            state = answer.get(STATE, [None])[0]
-            seen.append((answer.code, answer.get(REPLY_MESSAGE, [b""])[0].decode()))
-    return seen
 
 
 async def test_a_passcode_in_the_password_field(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ import pytest
 from frontends.addresses import parse_listen
 from frontends.errors import ConfigurationError
 from frontends.radius.sockets import listen_on_all
-from tests.radius.test_eap import may_have_a_network
+from tests.radius.namespaces import may_have_a_network
 
 PORT = 1812
 

@@ -8,11 +8,11 @@ import pytest
 from pyrad.dictionary import Dictionary
 from pyrad.packet import AcctPacket
 
-from tests.end_to_end.running import WAIT_S, Cluster
-from tests.end_to_end.test_accounts import run
-from tests.radius.asking import SECRET, accounting_request
-from tests.radius.in_process import client
-from tests.radius.serving import RadiusServers, frontend
+from tests.support.end_to_end.profiles import run
+from tests.support.end_to_end.running import WAIT_S, Cluster
+from tests.support.radius.asking import SECRET, accounting_request
+from tests.support.radius.in_process import client
+from tests.support.radius.serving import RadiusServers, frontend
 
 pytestmark = pytest.mark.timeout(240)
 

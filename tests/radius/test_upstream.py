@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import Iterator
-from dataclasses import dataclass
 from ipaddress import ip_address
 from pathlib import Path
 from socket import AF_INET, SOCK_DGRAM, socket
@@ -23,22 +22,21 @@ from frontends.radius.options import UpstreamOptions
 from frontends.radius.sign_in import SignIn
 from frontends.radius.typed import Typed
 from frontends.radius.upstream import Upstream
-from tests.radius.asking import (
+from tests.radius.upstreams import KEY, SlowUpstream, upstream
+from tests.support.radius.asking import (
     ACCEPT,
     CHALLENGE,
     REJECT,
     REPLY_MESSAGE,
-    SECRET,
     STATE,
     Gateway,
     access_request,
     free_udp_ports,
 )
-from tests.radius.freeradius import ANSWER, CLASSES, PASSWORD, FreeRadius
-from tests.radius.in_process import UNAVAILABLE, FakeCluster, client, configured, serving
+from tests.support.radius.freeradius import ANSWER, CLASSES, PASSWORD, FreeRadius
+from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, configured, serving
 
 FILTER_ID, CLASS, PROMPT = 11, 25, 76
-KEY = SECRET.encode()
 
 
 @pytest.fixture(scope="module")
@@ -46,12 +44,6 @@ def free(tmp_path_factory: pytest.TempPathFactory) -> Iterator[FreeRadius]:
     started = FreeRadius(tmp_path_factory.mktemp("freeradius"), [1])
     yield started
     started.close()
-
-
-def upstream(*ports: int, **options: str) -> str:
-    servers = ", ".join(f'"127.0.0.1:{port}"' for port in ports)
-    more = "".join(f"{name} = {value}\n" for name, value in options.items())
-    return f'[upstream]\nservers = [{servers}]\nsecret = "file:secret"\n{more}'
 
 
 async def test_upstream_attributes_survive_the_challenge(tmp_path: Path, free: FreeRadius) -> None:
@@ -209,20 +201,6 @@ async def test_only_two_options_accept_without_a_second_factor(tmp_path: Path, f
             assert (await gateway.sign_in(running.port, "alice", "wrong")).code == REJECT
     assert '"because": "unknown_user"' in running.log.getvalue()
     assert '"because": "unavailable"' in running.log.getvalue()
-
-
-@dataclass
-class SlowUpstream:
-    """An upstream server that accepts every password after a pause."""
-
-    person: Authenticated
-    after_s: float = 0
-
-    async def check(
-        self, _user: str, _password: Typed, _request: packets.Request, _challenge: UpstreamChallenge | None = None
-    ) -> Authenticated:
-        await asyncio.sleep(self.after_s)
-        return self.person
 
 
 async def test_a_slow_upstream_server_does_not_make_the_cluster_unavailable(tmp_path: Path) -> None:

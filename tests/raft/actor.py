@@ -17,7 +17,7 @@ from cluster.raft.messages import Body, Frame, decode
 from cluster.raft.snapshot_transfer import Installed
 from datastore.header import Identity
 from datastore.journal import Journal, JournalEntry
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
 
 if TYPE_CHECKING:
     from tests.raft.stage import Stage

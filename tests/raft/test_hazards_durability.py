@@ -11,7 +11,7 @@ from cluster.raft.messages import Append, AppendReply, Heartbeat, HeartbeatReply
 from datastore.errors import Damaged, StorageFailed
 from datastore.journal import Journal, JournalEntry, JournalLimits
 from tests.raft.stage import DIRECTORY, IDENTITY, Stage, entries, entry, group, member
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
 
 
 class PowerCut(BaseException):

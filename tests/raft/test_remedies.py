@@ -1,19 +1,11 @@
 """Each hazard's test fails with the expected message if the remedy is removed."""
 
-import inspect
-
 import pytest
 
 from tests.mutants.hazards import HAZARDS, Remedy
 from tests.mutants.mutant import describe
-from tests.raft import test_hazards_durability as durable
-from tests.raft import test_hazards_elections as elects
-from tests.raft import test_hazards_engine as engines
-from tests.raft import test_hazards_matching as matches
-from tests.raft import test_hazards_snapshots as snaps
 
 ROWS = range(1, 34)
-SUITES = (matches, elects, durable, snaps, engines)
 
 
 @pytest.mark.parametrize("remedy", HAZARDS, ids=lambda remedy: remedy.name)
@@ -28,9 +20,3 @@ def test_every_hazard_has_a_remedy_that_is_missed() -> None:
     assert sorted({remedy.row for remedy in HAZARDS}) == list(ROWS)
     for remedy in HAZARDS:
         assert remedy.test.__name__.startswith(f"test_hazard_{remedy.row:02d}_")
-
-
-def test_every_hazard_has_a_test_of_its_name() -> None:
-    names = {name for suite in SUITES for name, _ in inspect.getmembers(suite, inspect.isfunction)}
-    for row in ROWS:
-        assert any(name.startswith(f"test_hazard_{row:02d}_") for name in names), row

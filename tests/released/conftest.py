@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.fake_time import warm
 from tests.released.releases import COMMAND_VERSIONS, StoredCluster
+from tests.support.end_to_end.fake_time import warm
 
 
 @pytest.fixture(scope="module", params=list(COMMAND_VERSIONS))

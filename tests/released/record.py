@@ -8,9 +8,9 @@ import tempfile
 import zipfile
 from pathlib import Path
 
-from tests.end_to_end.running import COMMAND, SECRET, WAIT_S, Process, code
-from tests.packaging.environments import repository, wheel
 from tests.released.releases import HERE, PIN, PORT, PRINTED, TOTP_SECRET
+from tests.support.end_to_end.running import COMMAND, SECRET, WAIT_S, Process, code
+from tests.support.packaging.environments import repository, wheel
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.version import __version__

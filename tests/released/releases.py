@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tests.debian_packages import program
-from tests.end_to_end.fake_time import faketime
-from tests.end_to_end.running import COMMAND, WAIT_S, Process
+from tests.support.debian_packages import program
+from tests.support.end_to_end.fake_time import faketime
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
 
 HERE = Path(__file__).parent
 COMMAND_VERSIONS = {"0.1.0": 5, "0.2.0": 6, "0.3.0": 7, "0.4.0": 8}  # by release, oldest first

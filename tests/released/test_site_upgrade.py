@@ -16,13 +16,12 @@ import jwt
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.connectors.directory.servers import certified
-from tests.end_to_end.running import COMMAND, WAIT_S, code, enrol, wait_for
-from tests.oidc.flow import BACK, VERIFIER, action_of, answer_in, challenge, hidden
-from tests.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request, proven
 from tests.released.releases import COMMAND_VERSIONS, missing, old_program
-from tests.site.machines import Site
-from tests.site.test_site_restore import SKIPPED
+from tests.support.directory.servers import certified
+from tests.support.end_to_end.running import COMMAND, WAIT_S, code, enrol, wait_for
+from tests.support.oidc.flow import BACK, VERIFIER, action_of, answer_in, challenge, hidden
+from tests.support.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request, proven
+from tests.support.site.machines import SKIPPED, Site
 from watchword.v1.people_pb2 import Person, PersonChange
 
 pytestmark = [pytest.mark.timeout(1200), pytest.mark.long]

@@ -10,8 +10,8 @@ from pathlib import Path
 import pyotp
 import pytest
 
-from tests.end_to_end.running import Process, code
 from tests.released.releases import HERE, PIN, PORT, PRINTED, TOTP_SECRET, StoredCluster, missing
+from tests.support.end_to_end.running import Process, code
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
 every_archive = pytest.mark.parametrize(

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 from tests.released.releases import COMMAND_VERSIONS, PIN, StoredCluster, old_program
+from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
 EARLIER = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION]

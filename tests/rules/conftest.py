@@ -1,14 +1,5 @@
 """The fixture of the tests of access rules."""
 
-from collections.abc import AsyncIterator
-from pathlib import Path
+from tests.support.rules.fixtures import org
 
-import pytest
-
-from tests.rules.organization import Organization, organization
-
-
-@pytest.fixture
-async def org(tmp_path: Path) -> AsyncIterator[Organization]:
-    async with organization(tmp_path) as made:
-        yield made
+__all__ = ["org"]  # fixtures

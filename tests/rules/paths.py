@@ -10,18 +10,18 @@ from typing import Any
 import httpx
 
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES, UserChallenges
-from tests.ldap_proxy import proxy
-from tests.oidc import flow
-from tests.oidc.test_pushed import CHECKED
-from tests.radius.asking import ACCEPT, CHALLENGE
-from tests.radius.freeradius import PASSWORD
-from tests.radius.in_process import client
-from tests.radius.openldap import PEOPLE, OpenLdap
-from tests.rules.front_ends import Plugin, asked, radius
-from tests.rules.organization import DAY_MS, PHONE, Organization
-from tests.web import test_entra
-from tests.web.entra import TENANT, StandIn, form_in
-from tests.web.in_process import BASE, OWN, web
+from tests.support.ldap_proxy import proxy
+from tests.support.oidc import flow
+from tests.support.oidc.pushed import CHECKED
+from tests.support.radius.asking import ACCEPT, CHALLENGE
+from tests.support.radius.freeradius import PASSWORD
+from tests.support.radius.in_process import client
+from tests.support.radius.openldap import PEOPLE, OpenLdap
+from tests.support.rules.front_ends import Plugin, asked, radius
+from tests.support.rules.organization import DAY_MS, PHONE, Organization
+from tests.support.web import entra_service
+from tests.support.web.entra import TENANT, StandIn, form_in
+from tests.support.web.in_process import BASE, OWN, web
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import people_pb2 as people
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -76,9 +76,9 @@ class Paths:
         }
         org.node.cluster_status = lambda: GetStatusResponse(command_version=7)  # the API asks for it
         self._apps["api"] = web(folder, "[api]", await org.service("api")).client.app
-        options = _TOP + test_entra.OPTIONS.replace("[entra]", '[entra]\napplication_key = "microsoft"')
+        options = _TOP + entra_service.OPTIONS.replace("[entra]", '[entra]\napplication_key = "microsoft"')
         bound = "".join(f"{TENANT},{_object_id(each)},{each}\n" for each in GROUPS)
-        self._apps["entra"] = test_entra.entra(folder, await org.service("entra"), bound, options).web.client.app
+        self._apps["entra"] = entra_service.entra(folder, await org.service("entra"), bound, options).web.client.app
         self._key, *_ = await org.operator.add_api_key(
             "script", [administration.ROLE_FRONTEND], lifetime_ms=800 * DAY_MS
         )
@@ -136,7 +136,7 @@ class Paths:
             return await self._on_page(browser, browser.get("/oidc/authorize", params=query), user, method)
 
     async def microsoft(self, user: str, address: str, method: str) -> str:
-        form = StandIn(test_entra.MICROSOFT.key, person=f"{user}@example.org").form(hint={"oid": _object_id(user)})
+        form = StandIn(entra_service.MICROSOFT.key, person=f"{user}@example.org").form(hint={"oid": _object_id(user)})
         async with self._browser("entra", address) as browser:
             return await self._on_page(browser, browser.post("/entra/authorize", data=form), user, method)
 

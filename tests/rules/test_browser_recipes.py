@@ -25,14 +25,14 @@ from starlette.responses import HTMLResponse
 from starlette.routing import Route
 
 from frontends.site import reading, texts
-from tests.chromium import chromium
-from tests.end_to_end.running import Cluster, code, enrol, free_ports, wait_for
-from tests.oidc.flow import SECRET, VERIFIER, challenge
-from tests.portal.test_browser import next_code, scan_app
-from tests.radius import manual
-from tests.web.accessibility import look
-from tests.web.browsing import Microsoft, authenticator, press, run, sees, send, served
-from tests.web.entra import StandIn
+from tests.support.chromium import chromium
+from tests.support.end_to_end.running import Cluster, code, enrol, free_ports, wait_for
+from tests.support.oidc.flow import SECRET, VERIFIER, challenge
+from tests.support.portal.authenticator import next_code, scan_app
+from tests.support.radius import manual
+from tests.support.web.accessibility import look
+from tests.support.web.browsing import Microsoft, authenticator, press, run, sees, send, served
+from tests.support.web.entra import StandIn
 from tools.site import changes
 from watchword.client import Client
 from watchword.v1 import people_pb2 as people

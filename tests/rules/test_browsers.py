@@ -10,15 +10,15 @@ import pytest
 from cluster.services.core.ports import Cause, Unavailable
 from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, REMEMBER_WITHIN_MS
 from cluster.state.sign_in.records import FAILURES
-from tests.rules.organization import DAY_MS, Organization
-from tests.rules.test_enforcement import rule
-from tests.state.restored import restore
+from tests.rules.revocations import block, delete_another_device, disable
+from tests.support.rules.examples import WEEK, rule
+from tests.support.rules.organization import DAY_MS, Organization
+from tests.support.state.restored import restore
 from watchword import errors
 from watchword.access import ALL_METHODS, AccessContext
 from watchword.browser_calls import Remembered, SignIn
 from watchword.v1 import administration_pb2 as administration
 
-WEEK = rule('remember = "7d"')
 ANNA = SignIn("anna", AccessContext("wiki", password_checked=True), "The Wiki")
 ACCEPTED, REMEMBERED = "the browser was accepted", "the browser was remembered"
 
@@ -140,20 +140,6 @@ async def test_a_user_has_at_most_ten(org: Organization) -> None:
     oldest, *others = [await remembered(org) for _ in range(BROWSERS_MAX + 1)]
     assert await use(org, oldest) is None, ACCEPTED
     assert await use(org, others[0])
-
-
-async def disable(org: Organization) -> None:
-    await org.operator.disable_user("anna")
-    await org.operator.enable_user("anna")
-
-
-async def block(org: Organization) -> None:
-    await org.operator.block_user("anna", "theft")
-    await org.operator.unblock_user("anna")
-
-
-async def delete_another_device(org: Organization) -> None:
-    await org.operator.delete_token((await org.operator.add_token("anna", administration.TOKEN_TYPE_HOTP)).token_id)
 
 
 async def give_a_role(org: Organization) -> None:

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from frontends.site import texts
-from tests.rules.organization import Organization
-from tests.rules.test_enforcement import rule
-from tests.rules.test_recipes import recipe
+from tests.rules.recipes import recipe
+from tests.support.rules.examples import rule
+from tests.support.rules.organization import Organization
 
 Capture = pytest.CaptureFixture[str]
 

@@ -14,9 +14,9 @@ from cluster.state.challenges.records import CHALLENGES
 from cluster.state.core.expiring import MINUTE_BYTES
 from demo.telephones.passkey import FLAG, Browser
 from factors.otp import Algorithm, Otp, code_at
-from tests.app_phone import Phone
-from tests.rules.organization import ORIGIN, PHONE, Organization
-from tests.rules.test_enforcement import WIKI, rule
+from tests.support.app_phone import Phone
+from tests.support.rules.examples import WIKI, rule
+from tests.support.rules.organization import ORIGIN, PHONE, Organization
 from watchword.access import AccessContext
 from watchword.browser_calls import SignIn
 from watchword.v1 import authentication_pb2 as authentication

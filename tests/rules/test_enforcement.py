@@ -4,27 +4,17 @@ import pytest
 
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.sign_in.records import FAILURES
-from tests.rules.organization import DAY_MS, PHONE, WRONG, Organization
-from tests.services.test_site import reason
+from tests.support.rules.examples import BY_PHONE, WIKI, rule
+from tests.support.rules.organization import DAY_MS, WRONG, Organization
+from tests.support.services.site import reason
 from watchword.access import AccessContext, Requirement
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import errands_pb2 as errands
-from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1 import settings_pb2
 
 SESSION = bytes(16)
-BY_PHONE = {
-    "phone": PHONE,
-    "method": people.METHOD_PHONE_CALL,
-    "allowed": people.Methods(methods=[people.METHOD_TEXT_MESSAGE]),
-}
-WIKI = AccessContext("wiki", password_checked=True)
-
-
-def rule(*lines: str, name: str = "One") -> str:
-    return "\n".join(("[[rules]]", f'name = "{name}"', *lines, ""))
 
 
 async def test_a_denial_is_an_ordinary_rejection_that_counts_no_failure_and_uses_up_no_code(org: Organization) -> None:

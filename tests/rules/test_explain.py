@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import tomli_w
 
-from tests.rules.organization import Organization
 from tests.rules.paths import ALONE, GROUPS, TRIED, WITHOUT_ADDRESS, WITHOUT_PASSWORD, Paths
+from tests.support.rules.organization import Organization
 from watchword.rule_calls import requirement_of
 
 APPLICATIONS = list(TRIED)

@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from cluster.services.core.ports import Cause, Unavailable
-from tests.radius import freeradius, manual
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT
-from tests.radius.in_process import client
-from tests.rules.front_ends import Plugin, asked, message_of, radius
-from tests.rules.organization import WRONG, Organization
-from tests.rules.test_enforcement import BY_PHONE, rule
+from tests.support.radius import freeradius, manual
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT
+from tests.support.radius.in_process import client
+from tests.support.rules.examples import BY_PHONE, rule
+from tests.support.rules.front_ends import Plugin, asked, message_of, radius, table
+from tests.support.rules.organization import WRONG, Organization
 from watchword.v1 import settings_pb2
 
 TOLD = {
@@ -28,10 +28,6 @@ def other_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[freeradiu
     server = freeradius.FreeRadius(tmp_path_factory.mktemp("freeradius"), [9])  # its proxy is not used
     yield server
     server.close()
-
-
-def table(name: str, server: freeradius.FreeRadius, *lines: str) -> str:
-    return "\n".join((f"[{name}]", f'servers = ["127.0.0.1:{server.passwords}"]', 'secret = "file:secret"', *lines, ""))
 
 
 async def with_obstacles(org: Organization) -> None:

@@ -6,21 +6,13 @@ from connectors.directory.configuration import load_configuration
 from connectors.directory.reading import GroupMembers
 from connectors.directory.rule_groups import follow_groups, memberships_of
 from connectors.directory.users import Entry
-from tests.connectors.directory import openldap
-from tests.connectors.directory.servers import ldif
-from tests.radius.in_process import written
-from tests.rules.organization import Organization
-from tests.rules.test_enforcement import rule
+from tests.rules.entries import BASE, ENTRIES
+from tests.support.directory import openldap
+from tests.support.radius.in_process import written
+from tests.support.rules.examples import rule
+from tests.support.rules.organization import Organization
 from watchword.v1.people_pb2 import HeldLease, PersonChange
 from watchword.v1.rules_pb2 import RuleGroup
-
-BASE = openldap.BASE
-ENTRIES = [
-    *(ldif(f"uid={name},{BASE}", "inetOrgPerson", uid=name, cn=name, sn=name) for name in ("Anna", "ben", "carl")),
-    ldif(f"cn=VPN,{BASE}", "groupOfNames", member=[f"uid=anna,{BASE}", f"cn=inner,{BASE}"]),
-    ldif(f"cn=inner,{BASE}", "groupOfNames", member=[f"uid=ben,{BASE}", f"cn=VPN,{BASE}"]),
-    ldif(f"cn=wiki,{BASE}", "groupOfNames", member=f"uid=carl,{BASE}"),
-]
 
 
 async def test_groups_are_followed_and_keep_their_members_while_unreadable(org: Organization, tmp_path: Path) -> None:

@@ -2,26 +2,22 @@
 
 import json
 
-from cluster.services.problems.services import of_state
 from cluster.state.site.records import MACHINES
 from connectors.directory.configuration import load_configuration
 from connectors.directory.rule_groups import follow_groups
-from tests.connectors.directory import openldap
-from tests.radius.in_process import written
-from tests.rules.test_groups import BASE, ENTRIES
-from tests.services.test_site import CSR, reason
-from tests.state.fixtures import reloaded
-from tests.state.site import Site
+from tests.rules.entries import BASE, ENTRIES
+from tests.support.directory import openldap
+from tests.support.radius.in_process import written
+from tests.support.rules.organization import problems
+from tests.support.services.site import CSR, reason
+from tests.support.state.fixtures import reloaded
+from tests.support.state.site import Site
 from tools.failover.revocations import revocations
 from watchword import scopes
 from watchword.v1.administration_pb2 import ROLE_HELPDESK
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.settings_pb2 import Settings
 from watchword.v1.site_pb2 import MachineReport
-
-
-def problems(org):
-    return [each.name for each in of_state(org.node.state, org.node.now_ms)]
 
 
 async def test_the_connector_follows_protected_groups_and_scopes(org, tmp_path):

@@ -9,18 +9,17 @@ import pytest
 import tomli_w
 
 from connectors.ldap import Scope, connected
-from tests.connectors.directory import openldap
-from tests.connectors.directory.servers import ldif
-from tests.ldap_proxy import proxy
-from tests.radius import freeradius
-from tests.radius.asking import ACCEPT, CHALLENGE, REJECT
-from tests.radius.in_process import client, written
-from tests.rules.directory import Connector
-from tests.rules.front_ends import asked, radius
-from tests.rules.organization import Organization
-from tests.rules.test_enforcement import rule
-from tests.rules.test_front_ends import table
-from tests.state.fixtures import reloaded
+from tests.support.directory import openldap
+from tests.support.directory.servers import ldif
+from tests.support.ldap_proxy import proxy
+from tests.support.radius import freeradius
+from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT
+from tests.support.radius.in_process import client, written
+from tests.support.rules.directory import Connector
+from tests.support.rules.examples import rule
+from tests.support.rules.front_ends import asked, radius, table
+from tests.support.rules.organization import Organization
+from tests.support.state.fixtures import reloaded
 from watchword.v1.people_pb2 import PRESENCE_REMOVED, PersonChange
 from watchword.v1.settings_pb2 import Settings
 

@@ -13,9 +13,9 @@ from cluster.state.invariants import violations
 from cluster.state.rules import enforcement
 from cluster.state.rules.records import METHODS
 from cluster.state.rules.requirements import FrontEnd, Outcome, requirement_of
-from tests.rules.directory import Connector
-from tests.rules.organization import DAY_MS, Organization
-from tests.state.fixtures import reloaded
+from tests.support.rules.directory import Connector
+from tests.support.rules.organization import DAY_MS, Organization
+from tests.support.state.fixtures import reloaded
 from watchword.v1.settings_pb2 import Settings
 
 NAMES = ["anna", "ben", "carl", "dora"]

@@ -15,14 +15,14 @@ from connectors.directory import daemon
 from connectors.directory.configuration import Configuration, load_configuration
 from connectors.directory.run import synchronise
 from connectors.directory.run_state import unpacked
-from tests.connectors.directory import samba
-from tests.connectors.directory.servers import ldif, modification
-from tests.connectors.voice.calling import until
-from tests.radius import manual
-from tests.radius.freeradius import radclient, state_in
-from tests.radius.in_process import client, written
-from tests.rules.front_ends import radius
-from tests.rules.organization import DAY_MS, Organization
+from tests.rules.recipes import recipe
+from tests.support.directory import samba
+from tests.support.directory.servers import ldif, modification
+from tests.support.radius.freeradius import radclient, state_in
+from tests.support.radius.in_process import client, written
+from tests.support.rules.front_ends import radius
+from tests.support.rules.organization import DAY_MS, Organization
+from tests.support.voice.calling import until
 
 pytestmark = pytest.mark.timeout(280)
 
@@ -38,11 +38,6 @@ password = "file:password"
 base = "{samba.BASE}"
 timeout_s = 30
 """
-
-
-def recipe(name: str) -> str:
-    page = manual.PAGE.with_name("rules.md").read_text()
-    return {each["name"]: each["text"] for each in manual.BLOCK.finditer(page)}[name]
 
 
 @pytest.fixture(scope="module")

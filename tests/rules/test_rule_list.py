@@ -6,9 +6,9 @@ from cluster.services.errors import CallError
 from cluster.services.rules.rule_file import rules_in
 from cluster.state.apply import State
 from cluster.state.invariants import violations
-from tests.rules.organization import Organization
-from tests.rules.test_enforcement import rule
-from tests.services.test_site import reason
+from tests.support.rules.examples import rule
+from tests.support.rules.organization import Organization
+from tests.support.services.site import reason
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1.rules_pb2 import RuleGroup

@@ -12,10 +12,10 @@ from cluster.services.errors import CallError
 from cluster.services.rules import time_zones
 from cluster.services.rules.rule_file import rules_in
 from cluster.state.rules import revisions
-from tests.rules.directory import Connector
-from tests.rules.organization import DAY_MS, Organization
-from tests.rules.test_enforcement import rule
-from tests.state.fixtures import reloaded
+from tests.support.rules.directory import Connector
+from tests.support.rules.examples import rule
+from tests.support.rules.organization import DAY_MS, Organization
+from tests.support.state.fixtures import reloaded
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 
 HOUR_MS = 3_600_000

@@ -13,14 +13,14 @@ from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.sign_in.records import CONTINUATIONS
 from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
 from frontends.web.sign_in_page import SignInPage
-from tests.node.test_codes_used_later import MEMBER
-from tests.oidc import flow
-from tests.oidc.test_pushed import CHECKED
-from tests.rules.organization import Organization
-from tests.rules.test_browsers import WEEK, block, delete_another_device, disable
-from tests.rules.test_enforcement import WIKI, rule
-from tests.web.entra import form_in
-from tests.web.in_process import BASE, OWN, web
+from tests.rules.revocations import block, delete_another_device, disable
+from tests.support.node.new_member import MEMBER
+from tests.support.oidc import flow
+from tests.support.oidc.pushed import CHECKED
+from tests.support.rules.examples import WEEK, WIKI, rule
+from tests.support.rules.organization import Organization
+from tests.support.web.entra import form_in
+from tests.support.web.in_process import BASE, OWN, web
 from watchword.browser_calls import SignIn
 from watchword.v1 import settings_pb2
 

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from cluster.state.mail.records import USER_MAILS
 from cluster.state.tokens.records import TOKENS, AddedBy
-from tests.rules.organization import Organization
-from tests.rules.test_enforcement import rule
+from tests.support.rules.examples import rule
+from tests.support.rules.organization import Organization
 from watchword.access import AccessContext
 from watchword.browser_calls import SignIn
 from watchword.client import Client

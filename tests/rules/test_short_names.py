@@ -7,7 +7,7 @@ import json
 import pytest
 
 from cluster.state.users.records import USERS
-from tests.rules.organization import Organization
+from tests.support.rules.organization import Organization
 from tools.main import run
 from watchword.errors import NoQuorum
 

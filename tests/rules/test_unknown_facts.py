@@ -7,13 +7,13 @@ import httpx
 import pytest
 
 from cluster.state.settings.declarations import unsafe_settings
-from tests.oidc import flow
-from tests.oidc.test_pushed import CHECKED
-from tests.rules.directory import Connector
-from tests.rules.organization import DAY_MS, Organization
-from tests.rules.test_enforcement import rule
-from tests.web.entra import form_in
-from tests.web.in_process import BASE, web
+from tests.support.oidc import flow
+from tests.support.oidc.pushed import CHECKED
+from tests.support.rules.directory import Connector
+from tests.support.rules.examples import rule
+from tests.support.rules.organization import DAY_MS, Organization
+from tests.support.web.entra import form_in
+from tests.support.web.in_process import BASE, web
 from watchword.v1.people_pb2 import HeldLease, PersonChange
 
 GUESTS = rule('networks = ["192.0.2.0/24"]', 'methods = ["passkey"]', name="Guests")

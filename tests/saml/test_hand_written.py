@@ -3,8 +3,8 @@
 import pytest
 
 from frontends.site.reading import SiteError
-from tests.saml.documents import ACS, ENTITY
-from tests.site.test_import import ACCOUNT, LDAP, WEB, effective, imported, managed
+from tests.support.saml.documents import ACS, ENTITY
+from tests.support.site.hand_written import ACCOUNT, LDAP, WEB, effective, imported, managed
 
 FILE = f"""{WEB}[[saml.clients]]
 application_key = "gate"

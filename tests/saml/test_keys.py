@@ -7,10 +7,10 @@ from cluster.state.core.records import Role
 from cluster.state.site import upgrades
 from cluster.state.site.records import NEEDS, Application, Details, saml_key_of
 from frontends.site.reading import parsed
-from tests.console.test_administration import SITE, desk, text_of
-from tests.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS
-from tests.state.accounts import CLIENTS
-from tests.state.test_applications import FILE, INVALID, WIKI, Desk
+from tests.support.console.desk import SITE, desk, text_of
+from tests.support.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS
+from tests.support.state.accounts import CLIENTS
+from tests.support.state.applications import FILE, INVALID, WIKI, Desk
 from tools.site import changes
 from watchword.errors import FailedPrecondition
 from watchword.signing_keys import VALID_DAYS

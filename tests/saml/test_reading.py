@@ -5,7 +5,7 @@ import tracemalloc
 import pytest
 
 from frontends.saml.reading import METADATA_BYTES_MAX, REQUEST_BYTES_MAX, Unreadable, provider_in, request_in
-from tests.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS, context, deflated, encoded, request
+from tests.support.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS, context, deflated, encoded, request
 from tools.site.applications import _saml_options
 from watchword.errors import InvalidArgument
 

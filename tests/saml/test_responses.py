@@ -1,14 +1,10 @@
 """What the identity provider answers. The sign-in between request and response is replaced by its result."""
 
-import base64
 import html
 import re
 import time
-from datetime import UTC, datetime, timedelta
-from functools import cache
 
 import pytest
-from lxml import etree
 from msgspec.structs import replace
 from signxml import SignatureConfiguration, XMLVerifier
 from signxml.exceptions import InvalidSignature
@@ -17,21 +13,17 @@ from starlette.responses import Response
 from frontends.saml import contexts, service
 from frontends.saml.names import ASSERTION, REDIRECT
 from frontends.web.questions import Answered, FirstFactor, FirstProof
-from tests.radius.in_process import written
-from tests.saml.documents import ACS, ENTITY, OTHER_ACS, context, deflated, encoded, request
-from tests.web.in_process import web
+from tests.support.radius.in_process import written
+from tests.support.saml.documents import ACS, ENTITY, OTHER_ACS, context, deflated, encoded, request
+from tests.support.saml.responses import attribute, key_file, response_in, values
+from tests.support.web.in_process import web
 from watchword.methods import ALL, BYPASS, CODE, PASSKEY
-from watchword.signing_keys import VALID_DAYS, new_key_file
+from watchword.signing_keys import VALID_DAYS
 from watchword.v1.identities_pb2 import GetClaimsResponse
 
 RESISTANT, MULTIPLE, REFEDS, PASSWORD, *_ = contexts.CLASSES
 SENT, UNTRUE = "a response was sent", "it claims too much"
 MARKUP = 'R&D <Zürich> ]]><!-- "x" --></saml:AttributeValue>'
-
-
-@cache
-def key_file(days_old):
-    return new_key_file("test", datetime.now(UTC) - timedelta(days=days_old)).decode()
 
 
 class Provider:
@@ -79,20 +71,8 @@ def provider(tmp_path, monkeypatch):
     return Provider(tmp_path, monkeypatch)
 
 
-def response_in(page):
-    return base64.b64decode(re.search(r'name="SAMLResponse" value="([^"]*)"', page.text)[1])
-
-
-def values(page, path):
-    return etree.fromstring(response_in(page)).xpath(path, namespaces={"a": ASSERTION})
-
-
 def status(page):
     return values(page, "//@Value")[-1].rpartition(":")[2]
-
-
-def attribute(page, name):
-    return values(page, f"//a:Attribute[@Name='{name}']/*/text()")
 
 
 def test_the_present_key_signs_the_response_and_the_assertion(provider):

@@ -8,8 +8,8 @@ from typing import Any, Self
 import grpc
 from grpc import aio
 
-from tests.services.certificates import Authority, Leaf
-from tests.services.running_server import RunningServer
+from tests.support.services.certificates import Authority, Leaf
+from tests.support.services.running_server import RunningServer
 from watchword.v1 import authentication_pb2_grpc
 from watchword.v1.authentication_pb2 import VerifyBatch, VerifyRequest, VerifyResult
 

@@ -6,8 +6,8 @@ from typing import Any
 
 from cluster.services.core.streams import StreamLimits
 from cluster.services.sign_in.authentication import AuthenticationService
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import Services
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import Services
 
 IN_FLIGHT = 64
 STREAM_LIMITS = StreamLimits(

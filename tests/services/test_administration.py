@@ -1,13 +1,10 @@
 """The Administration service: users, tokens, fresh reads, retries and wrong input."""
 
-from collections.abc import Awaitable
 from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import grpc
 import pytest
-from google.protobuf.message import Message
-from grpc import aio
 
 from cluster.services.core.ports import Cause, Unavailable
 from cluster.state.core.records import Role
@@ -15,45 +12,19 @@ from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users import reads as user_reads
 from factors.otp import Algorithm, Otp, code_at, step_at
 from factors.secret import parse_base32
-from tests.services.certificates import client_uri
-from tests.services.direct_node import ROLES, START_MS, DirectNode, first_state
-from tests.services.running_server import RunningServer, details_of, field_of, reason_of
+from tests.services.administrator import SECRET, TOTP, Administrator, error_of, hotp_code
+from tests.support.services.certificates import client_uri
+from tests.support.services.direct_node import ROLES, START_MS, DirectNode, first_state
+from tests.support.services.running_server import RunningServer, details_of, field_of, reason_of
 from watchword.v1 import administration_pb2 as messages
-from watchword.v1 import administration_pb2_grpc, authentication_pb2, authentication_pb2_grpc
+from watchword.v1 import authentication_pb2, authentication_pb2_grpc
 
-SECRET = b"12345678901234567890"
-TOTP = messages.TOKEN_TYPE_TOTP
 HOTP = messages.TOKEN_TYPE_HOTP
-
-
-def hotp_code(counter: int) -> str:
-    return code_at(Otp(SECRET, Algorithm.SHA1, 6), counter)
-
-
-class Administrator:
-    """Calls methods by name, each with a new request id if the test gives none."""
-
-    def __init__(self, server: RunningServer, name: str) -> None:
-        self.stub = administration_pb2_grpc.AdministrationStub(server.channel(name))
-        self._calls = 0
-
-    async def __call__(self, method: str, **fields: Any) -> Any:
-        request: type[Message] = getattr(messages, f"{method}Request")
-        if "request_id" in request.DESCRIPTOR.fields_by_name:
-            self._calls += 1
-            fields.setdefault("request_id", f"request-{self._calls}")
-        return await getattr(self.stub, method)(request(**fields), timeout=20)
 
 
 @pytest.fixture
 def operator(server: RunningServer) -> Administrator:
     return Administrator(server, "operator")
-
-
-async def error_of(call: Awaitable[object]) -> aio.AioRpcError:
-    with pytest.raises(aio.AioRpcError) as raised:
-        await call
-    return raised.value
 
 
 async def test_a_user_is_added_changed_and_deleted(operator: Administrator, node: DirectNode) -> None:

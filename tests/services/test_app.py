@@ -14,10 +14,10 @@ from cluster.services import limits
 from cluster.services.tokens.passkeys import approval_challenge
 from cluster.state.core.results import Event, Reason
 from cluster.state.settings.records import Settings
-from tests.app_phone import APPROVE, DECLINE, NOT_ME, Phone
-from tests.services import test_self_service
-from tests.services.direct_node import DirectNode, first_state
-from tests.services.running_server import RunningServer, field_of, reason_of
+from tests.services import self_service
+from tests.support.app_phone import APPROVE, DECLINE, NOT_ME, Phone
+from tests.support.services.direct_node import DirectNode, first_state
+from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
@@ -420,7 +420,7 @@ async def test_an_approval_opens_the_portal_where_users_activate_further_phones(
 
 
 async def test_apps_of_one_enrollment_get_one_notice(people: People, server: RunningServer, node: DirectNode) -> None:
-    own = test_self_service.People(server, node)
+    own = self_service.People(server, node)
     own.requests = 1_000  # so that the two use different request IDs
     await own.add("ida", mail="ida@example.org")
     session = await own.press((await own.mails())[-1].link_secret, bytes(16))

@@ -7,7 +7,7 @@ import pytest
 
 from demo.telephones.passkey import Browser
 from frontends.site import editable, services
-from tests.services.test_self_service import ORIGIN, People, enrolled, node, people, refused
+from tests.services.self_service import ORIGIN, People, enrolled, node, people, refused
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import (
     authentication_pb2,

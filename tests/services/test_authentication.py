@@ -1,12 +1,10 @@
 """Authentication.Verify: decisions, reasons, request ids and wrong input."""
 
 import asyncio
-from collections.abc import Awaitable
 from typing import Any
 
 import grpc
 import pytest
-from grpc import aio
 
 from cluster.services import limits
 from cluster.services.core.ports import Cause, QueueFull, Unavailable
@@ -14,27 +12,16 @@ from cluster.services.core.refusals import refusal
 from cluster.services.sign_in.authentication import verify_response
 from cluster.state.core.results import Code, Decision, Reason, Result
 from factors.otp import Algorithm, Otp, code_at, step_at
-from tests.services.direct_node import START_MS, DirectNode, first_state
-from tests.services.running_server import RunningServer, details_of, field_of, reason_of
+from tests.services.token_user import SECRET, error_of, token_id
+from tests.support.services.direct_node import START_MS, DirectNode, first_state
+from tests.support.services.running_server import RunningServer, details_of, field_of, reason_of
 from watchword.v1 import administration_pb2, administration_pb2_grpc, authentication_pb2, authentication_pb2_grpc
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, DECISION_REJECT, ClientInfo, VerifyRequest, VerifyResponse
 
-SECRET = b"12345678901234567890"
+__all__ = ["token_id"]  # fixtures
+
 CODE = code_at(Otp(SECRET, Algorithm.SHA1, 6), step_at(START_MS, 30))
 WRONG = f"{(int(CODE) + 500_000) % 1_000_000:06d}"
-
-
-@pytest.fixture
-async def token_id(server: RunningServer) -> str:
-    """The id of a token of the user alice."""
-    stub = administration_pb2_grpc.AdministrationStub(server.channel("operator"))
-    await stub.AddUser(administration_pb2.AddUserRequest(request_id="add-user", user_id="alice"))
-    answer = await stub.AddToken(
-        administration_pb2.AddTokenRequest(
-            request_id="add-token", user_id="alice", type=administration_pb2.TOKEN_TYPE_TOTP, secret=SECRET
-        )
-    )
-    return str(answer.token_id)
 
 
 async def verify(server: RunningServer, name: str = "frontend", **fields: Any) -> VerifyResponse:
@@ -42,12 +29,6 @@ async def verify(server: RunningServer, name: str = "frontend", **fields: Any) -
     stub = authentication_pb2_grpc.AuthenticationStub(server.channel(name))
     answer: VerifyResponse = await stub.Verify(request, timeout=20)
     return answer
-
-
-async def error_of(call: Awaitable[object]) -> aio.AioRpcError:
-    with pytest.raises(aio.AioRpcError) as raised:
-        await call
-    return raised.value
 
 
 async def test_a_right_code_is_accepted_once(server: RunningServer, token_id: str) -> None:

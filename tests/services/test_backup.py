@@ -30,10 +30,10 @@ from datastore.files import RealFiles
 from datastore.generations import Generations
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from datastore.sealed import SealedReader
-from tests.node.backups import CREATED_MS, identity_of, new_ring
-from tests.services.certificates import Authority, client_uri
-from tests.services.direct_node import DirectNode, first_state
-from tests.services.running_server import RunningServer, Services, field_of, reason_of, run_server
+from tests.support.node.backups import CREATED_MS, identity_of, new_ring
+from tests.support.services.certificates import Authority, client_uri
+from tests.support.services.direct_node import DirectNode, first_state
+from tests.support.services.running_server import RunningServer, Services, field_of, reason_of, run_server
 from watchword.v1.backup_pb2 import (
     CreateBackupRequest,
     CreateBackupResponse,

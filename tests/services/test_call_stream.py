@@ -17,10 +17,10 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.streams import StreamLimits, Streams
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.records import Role
-from tests.client.fake_cluster import write_profile
-from tests.services.certificates import client_uri
-from tests.services.running_server import Services, field_of, run_server
 from tests.services.stream_node import until
+from tests.support.client.fake_cluster import write_profile
+from tests.support.services.certificates import client_uri
+from tests.support.services.running_server import Services, field_of, run_server
 from watchword import call_stream, errors
 from watchword.client import Client
 from watchword.failover import FailoverPolicy

@@ -9,8 +9,8 @@ import grpc
 import pytest
 
 from cluster.services.challenges import jobs as jobs_module
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer, field_of, reason_of
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges

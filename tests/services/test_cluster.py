@@ -5,8 +5,8 @@ from cluster.services.core.ports import Unavailable
 from cluster.services.members.cluster import shown_to
 from cluster.services.roles import LEASES, READERS
 from cluster.state.core.records import Role
-from tests.services.direct_node import MEMBER_ID, START_MS, DirectNode
-from tests.services.running_server import RunningServer
+from tests.support.services.direct_node import MEMBER_ID, START_MS, DirectNode
+from tests.support.services.running_server import RunningServer
 from watchword.v1 import cluster_pb2, cluster_pb2_grpc, keys_pb2, leases_pb2
 
 

@@ -11,8 +11,8 @@ from grpc import aio
 from cluster.state.core.records import Role
 from cluster.state.settings.declarations import DECLARATIONS, SETTINGS_RANGES, SWITCH, TextForm
 from cluster.state.settings.records import Settings
-from tests.services.direct_node import ROLES, DirectNode, first_state
-from tests.services.running_server import RunningServer, field_of, reason_of
+from tests.support.services.direct_node import ROLES, DirectNode, first_state
+from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,

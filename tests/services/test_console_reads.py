@@ -12,9 +12,9 @@ import pytest
 from cluster.services.audit.event_source import EventRecord
 from cluster.services.core.slices import in_slices
 from cluster.services.staff import console_reads
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer, field_of
-from tests.services.test_self_service import refused
+from tests.services.self_service import refused
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import RunningServer, field_of
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,

@@ -4,8 +4,8 @@ import grpc
 import pytest
 
 from cluster.services import limits
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer, field_of
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import RunningServer, field_of
 from watchword.v1.authentication_pb2 import (
     GetContinuationRequest,
     PutContinuationRequest,

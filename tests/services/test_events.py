@@ -17,10 +17,10 @@ from cluster.services.audit.event_source import EventBatch, EventRecord, GapReco
 from cluster.services.audit.events import EventsService
 from cluster.state.core.records import Role
 from cluster.state.users.commands import AddUser
-from tests.services.certificates import Authority, client_uri
-from tests.services.direct_node import DirectNode, first_state
-from tests.services.running_server import RunningServer, Services, field_of, reason_of, run_server
-from tests.state.fixtures import Driver
+from tests.support.services.certificates import Authority, client_uri
+from tests.support.services.direct_node import DirectNode, first_state
+from tests.support.services.running_server import RunningServer, Services, field_of, reason_of, run_server
+from tests.support.state.fixtures import Driver
 from watchword.v1 import authentication_pb2, events_pb2, events_pb2_grpc
 
 MESSAGE = events_pb2.ReadEventsRequest

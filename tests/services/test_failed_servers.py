@@ -5,8 +5,8 @@ import pytest
 
 from cluster.services.clients import failed_servers
 from cluster.services.clients.failed_servers import StatusWithReports
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import RunningServer
 from watchword.v1.cluster_pb2 import FailedServer, GetStatusRequest, ReportFailedServersRequest
 from watchword.v1.cluster_pb2_grpc import ClusterStub
 

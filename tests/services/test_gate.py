@@ -21,8 +21,8 @@ from cluster.services.core.admission import Admission
 from cluster.services.core.gate import current_caller
 from cluster.services.server import HEALTH_NAMES
 from cluster.state.core.records import Role
-from tests.services.certificates import Authority, client_uri
-from tests.services.running_server import (
+from tests.support.services.certificates import Authority, client_uri
+from tests.support.services.running_server import (
     INCARNATION,
     RunningServer,
     Services,

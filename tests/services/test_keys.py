@@ -10,11 +10,11 @@ from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION, Command
 from cluster.state.members.commands import FinishKeyExchange, ReportMember
 from cluster.state.members.key_rotation import rotation
-from tests.services.certificates import CLUSTER_ID, client_uri
-from tests.services.direct_node import MEMBER_ID, DirectNode
-from tests.services.running_server import RunningServer, field_of, reason_of
-from tests.services.test_clients import node, server
-from tests.services.test_membership import invite, join_request, joiner, operator
+from tests.services.joining import invite, join_request, joiner, operator
+from tests.support.services.certificates import CLUSTER_ID, client_uri
+from tests.support.services.direct_node import MEMBER_ID, DirectNode
+from tests.support.services.issuing import node, server
+from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import keys_pb2 as messages
 from watchword.v1.cluster_pb2_grpc import ClusterStub
 

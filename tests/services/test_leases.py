@@ -5,9 +5,9 @@ import pytest
 from google.protobuf.message import Message
 
 from cluster.services import limits
-from tests.services.certificates import client_uri
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer, field_of, reason_of
+from tests.support.services.certificates import client_uri
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import cluster_pb2
 from watchword.v1 import leases_pb2 as messages
 from watchword.v1.cluster_pb2_grpc import ClusterStub

@@ -21,49 +21,18 @@ from cluster.state.genesis import unfilled
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import SettleMember
 from cluster.state.members.records import INVITATIONS_MAX
-from tests.services.certificates import CLUSTER_ID, Leaf
-from tests.services.direct_node import MEMBER_ID, DirectNode
-from tests.services.running_server import RunningServer, field_of, reason_of, run_server
+from tests.services.joining import KEY, invite, join_request, joiner, operator
 from tests.services.stream_node import until
-from tests.services.test_clients import ClusterAuthority, node, request_of, server
-from watchword.join_token import JoinToken, decode
+from tests.support.services.certificates import CLUSTER_ID, Leaf
+from tests.support.services.direct_node import MEMBER_ID, DirectNode
+from tests.support.services.issuing import ClusterAuthority, node, request_of, server
+from tests.support.services.running_server import RunningServer, field_of, reason_of, run_server
 from watchword.v1 import administration_pb2, administration_pb2_grpc, cluster_pb2, cluster_pb2_grpc
 from watchword.v1 import members_pb2 as messages
 
-__all__ = ["node", "server"]
+__all__ = ["node", "operator", "server"]
 
 NODE_URI = f"watchword://{CLUSTER_ID}/node/{MEMBER_ID}"
-KEY = ec.generate_private_key(ec.SECP256R1())
-
-
-@pytest.fixture
-def operator(server: RunningServer) -> cluster_pb2_grpc.ClusterStub:
-    return cluster_pb2_grpc.ClusterStub(server.channel("operator"))
-
-
-async def invite(operator: cluster_pb2_grpc.ClusterStub, request_id: str = "invite", **fields: Any) -> JoinToken:
-    answer = await operator.Invite(messages.InviteRequest(request_id=request_id, **fields))
-    token = decode(answer.token)
-    assert token.expires_ms == answer.expires_ms
-    return token
-
-
-def joiner(server: RunningServer, token: JoinToken) -> cluster_pb2_grpc.ClusterStub:
-    return cluster_pb2_grpc.ClusterStub(server.channel_of(Leaf(token.key, token.certificate)))
-
-
-def join_request(token: JoinToken, **changed: Any) -> messages.JoinRequest:
-    fields = {
-        "request_id": "join",
-        "secret": token.secret,
-        "name": "node-2",
-        "client_address": "192.0.2.2:7400",
-        "peer_address": "192.0.2.2:7401",
-        "csr": request_of(KEY),
-        "wants_kek": True,
-        "command_version": VERSION,
-    }
-    return messages.JoinRequest(**{**fields, **changed})
 
 
 async def error_of(call: Any) -> aio.AioRpcError:

@@ -10,9 +10,9 @@ from cluster.state.tokens.code_search import HIDDEN_KEPT, codes_around, used_hid
 from cluster.state.tokens.records import TokenType
 from factors.ms_chap import Exchange, authenticator_response, master_key, response_of
 from factors.otp import Algorithm, Otp, code_at, step_at
-from tests.services.direct_node import START_MS, DirectNode
-from tests.services.running_server import RunningServer, field_of, reason_of
-from tests.services.test_authentication import SECRET, error_of, token_id
+from tests.services.token_user import SECRET, error_of, token_id
+from tests.support.services.direct_node import START_MS, DirectNode
+from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import administration_pb2, administration_pb2_grpc, authentication_pb2_grpc, settings_pb2
 from watchword.v1.authentication_pb2 import (
     DECISION_ACCEPT,

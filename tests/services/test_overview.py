@@ -5,10 +5,11 @@ from cluster.services.staff import overview
 from cluster.state.challenges.records import HOUR_MS
 from cluster.state.clients.commands import AddClient, ApproveConnector, PutConnector
 from cluster.state.core.records import Role
-from tests.console.fake import a_memory
-from tests.services.test_user_index import done
-from tests.state.fixtures import Driver
-from tests.state.test_sign_in_problems import CONNECTOR, Directory
+from tests.services.steps import done
+from tests.support.console.fake import a_memory
+from tests.support.state.directory import Directory
+from tests.support.state.fixtures import Driver
+from tests.support.state.phones import CONNECTOR
 from watchword.v1 import cluster_pb2
 from watchword.v1.console_pb2 import OverviewProblem
 from watchword.v1.site_pb2 import ListMachinesResponse

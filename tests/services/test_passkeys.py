@@ -10,8 +10,8 @@ from cluster.state.settings.records import Settings
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.records import TokenType
 from demo.telephones.passkey import Browser
-from tests.services.running_server import RunningServer
-from tests.services.test_self_service import CONFIRMED, ORIGIN, People, enrolled, node, people, refused
+from tests.services.self_service import CONFIRMED, ORIGIN, People, enrolled, node, people, refused
+from tests.support.services.running_server import RunningServer
 from watchword.v1 import (
     authentication_pb2,
     authentication_pb2_grpc,

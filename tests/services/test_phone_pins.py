@@ -4,8 +4,8 @@ import grpc
 import pytest
 
 from cluster.services.challenges.phones import dialled_digits
-from tests.services.running_server import RunningServer, reason_of
-from tests.services.test_pins import PIN, alice, change, code, error_of, hashes, node
+from tests.services.pin_user import PIN, alice, change, code, error_of, hashes, node
+from tests.support.services.running_server import RunningServer, reason_of
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, DECISION_REJECT
 from watchword.v1.people_pb2 import Person, PersonChange, PutPeopleRequest
 from watchword.v1.people_pb2_grpc import PeopleStub

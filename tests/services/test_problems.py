@@ -11,10 +11,10 @@ from cluster.state.site import acknowledgments
 from cluster.state.site.commands import AcknowledgeProblem
 from cluster.state.site.records import NEEDS, Need
 from connectors.directory.run_state import Memory, packed
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer
-from tests.state.fixtures import Driver, new_state
-from tests.state.phones import CONNECTOR
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import RunningServer
+from tests.support.state.fixtures import Driver, new_state
+from tests.support.state.phones import CONNECTOR
 from watchword.errors import NoConnection
 from watchword.problems import critical, id_of, listed, needs_attention, of_cluster, warning
 from watchword.v1 import cluster_pb2 as cluster

@@ -13,8 +13,8 @@ from cluster.services import server as server_module
 from cluster.services.core.gate import Gate
 from cluster.services.core.health import Health
 from cluster.services.server import HEALTH_NAMES, build_server, server_credentials
-from tests.services.certificates import CLUSTER_ID, Authority, client_uri
-from tests.services.direct_node import DirectNode
+from tests.support.services.certificates import CLUSTER_ID, Authority, client_uri
+from tests.support.services.direct_node import DirectNode
 
 
 async def node_server(node: DirectNode, connections_max: int = limits.CONNECTIONS_MAX) -> tuple[aio.Server, Health]:

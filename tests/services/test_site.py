@@ -1,9 +1,8 @@
 """The Site service over TLS, with the certificates that it issues: what agents, their programs and nodes can get."""
 
-from collections.abc import AsyncIterator, Awaitable, Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import AsyncExitStack
 from hashlib import sha256
-from itertools import count
 from pathlib import Path
 from random import Random
 
@@ -13,92 +12,22 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from grpc import aio
 
 from cluster.node.certificates.x509 import issue_node, node_identity
-from cluster.services.roles import ALLOWED, FOR_ANY_CERTIFICATE
-from cluster.state.clients.records import IssuingKey
+from cluster.services.roles import ALLOWED
 from cluster.state.core.codec import pack, pack_group
-from cluster.state.core.results import Event, Result
 from cluster.state.site.commands import RemoveMachine
 from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, PARTS_OF_CONTENT_MAX, TURN
-from tests.services.certificates import CLUSTER_ID, Leaf, client_uri
-from tests.services.direct_node import MEMBER_ID, DirectNode, first_state
-from tests.services.running_server import RunningServer, field_of, reason_of, run_server
-from tests.services.test_clients import EC_KEY, ISSUING, NOW_MS, ROOT, ClusterAuthority, key_pem, request_of
-from tests.state.site import needs_of
+from tests.support.services.certificates import CLUSTER_ID, Leaf, client_uri
+from tests.support.services.direct_node import MEMBER_ID
+from tests.support.services.issuing import ISSUING, NOW_MS, ClusterAuthority, request_of
+from tests.support.services.running_server import field_of, run_server
+from tests.support.services.site import CSR, RecordingNode, Site, leaf_of, reason
+from tests.support.state.site import needs_of
 from watchword import errors
-from watchword.client import Client
-from watchword.profile import Profile
 from watchword.v1 import site_pb2 as messages
 from watchword.v1.site_pb2_grpc import SiteStub
 
-CSR = request_of()
 VALUES = {name: f"the value of {name}".encode() for name in ("vpn", "cookie", "bind")}
 NEEDED = needs_of(radius=["vpn"], portal=["cookie"], directory=["bind"], console=[], syslog=[])
-
-
-class RecordingNode(DirectNode):
-    """Keeps the events of all commands."""
-
-    def __init__(self) -> None:
-        super().__init__(
-            first_state(issuing_key=IssuingKey(ISSUING.key_pem, ISSUING.chain_pem, ROOT.chain_pem), created_ms=NOW_MS)
-        )
-        self.now_ms = NOW_MS
-        self.recorded: list[Event] = []
-
-    async def propose(self, command: bytes, timeout_s: float) -> Result:
-        result = await super().propose(command, timeout_s)
-        self.recorded += result.events
-        return result
-
-
-def leaf_of(issued: messages.MachineCertificate) -> Leaf:
-    return Leaf(key_pem(EC_KEY), issued.certificate_chain)
-
-
-class Site:
-    """A node, and clients of the library for any certificate."""
-
-    def __init__(self, node: RecordingNode, server: RunningServer, folder: Path, stack: AsyncExitStack) -> None:
-        self.node, self.server, self._folder, self._stack = node, server, folder, stack
-        self._numbers = count()
-        self.operator = self.client(server.authority.leaf(client_uri("operator")))
-
-    def client(self, leaf: Leaf) -> Client:
-        number = next(self._numbers)
-        ca, certificate, key = (self._folder / f"{number}.{name}" for name in ("ca", "crt", "key"))
-        for path, data in ((ca, ROOT.chain_pem), (certificate, leaf.certificate_pem), (key, leaf.key_pem)):
-            path.touch(0o600)
-            path.write_bytes(data)
-        client = Client(Profile((self.server.address,), ca, certificate, key))
-        self._stack.push_async_callback(client.close)
-        return client
-
-    def stub(self, leaf: Leaf) -> SiteStub:
-        return SiteStub(self.server.channel_of(leaf))
-
-    async def machine(self, name: str, *services: str) -> Leaf:
-        return leaf_of(await self.operator.add_machine(name, CSR, services))
-
-    async def program(self, agent: Leaf, *services: str) -> Client:
-        return self.client(leaf_of(await self.client(agent).issue_certificate(services, CSR)))
-
-    async def open_to(self, leaf: Leaf) -> set[str]:
-        """The methods that the gate lets this certificate call, apart from those for any certificate."""
-        channel, found = self.server.channel_of(leaf), set()
-        for method in ALLOWED.keys() - FOR_ANY_CERTIFICATE:
-            if await reason(channel.unary_unary(method)(b"", timeout=30)) not in ("NOT_ALLOWED", "CERTIFICATE_REVOKED"):
-                found.add(method.removeprefix("/watchword.v1."))
-        return found
-
-
-async def reason(call: Awaitable[object]) -> str:
-    try:
-        await call
-    except errors.WatchwordError as error:
-        return error.reason
-    except aio.AioRpcError as error:
-        return reason_of(error)
-    return "accepted"
 
 
 @pytest.fixture

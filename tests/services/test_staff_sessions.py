@@ -11,9 +11,9 @@ from cluster.state.sessions.records import SESSIONS
 from cluster.state.settings.records import Settings
 from cluster.state.staff.records import IDLE_MS, USE_NOTED_MS
 from factors.otp import Algorithm, Otp, code_at
-from tests.services.direct_node import DirectNode, first_state
-from tests.services.running_server import RunningServer
-from tests.services.test_self_service import refused
+from tests.services.self_service import refused
+from tests.support.services.direct_node import DirectNode, first_state
+from tests.support.services.running_server import RunningServer
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,

@@ -8,11 +8,11 @@ import pytest
 
 from cluster.services import limits
 from cluster.services.core.streams import StreamLimits
-from tests.services.certificates import Authority
-from tests.services.direct_node import first_state
-from tests.services.running_server import RunningServer, details_of, reason_of, run_server
 from tests.services.stream_client import Stream, requests
 from tests.services.stream_node import IN_FLIGHT, STREAM_LIMITS, NodeWithStreams, settled, until
+from tests.support.services.certificates import Authority
+from tests.support.services.direct_node import first_state
+from tests.support.services.running_server import RunningServer, details_of, reason_of, run_server
 from watchword.v1.authentication_pb2 import VerifyBatch
 
 

@@ -9,11 +9,11 @@ import pytest
 from cluster.services import limits
 from cluster.services.core.ports import Cause, QueueFull, Unavailable
 from factors.otp import Algorithm, Otp, code_at, step_at
-from tests.services.certificates import Authority, client_uri
-from tests.services.direct_node import START_MS
-from tests.services.running_server import RunningServer, field_of, reason_of, run_server
 from tests.services.stream_client import RawHttp2, Stream, requests
 from tests.services.stream_node import NodeWithStreams, until
+from tests.support.services.certificates import Authority, client_uri
+from tests.support.services.direct_node import START_MS
+from tests.support.services.running_server import RunningServer, field_of, reason_of, run_server
 from watchword.v1 import administration_pb2, administration_pb2_grpc, authentication_pb2_grpc
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, DECISION_REJECT, VerifyBatch, VerifyResult
 

@@ -3,8 +3,8 @@
 import grpc
 import pytest
 
-from tests.services.running_server import RunningServer, reason_of
-from tests.services.test_administration import SECRET, TOTP, Administrator, error_of, hotp_code
+from tests.services.administrator import SECRET, TOTP, Administrator, error_of, hotp_code
+from tests.support.services.running_server import RunningServer, reason_of
 from watchword.v1 import administration_pb2 as messages
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, VerifyRequest
 from watchword.v1.authentication_pb2_grpc import AuthenticationStub

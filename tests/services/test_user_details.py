@@ -5,8 +5,8 @@ import pytest
 
 from cluster.services import limits
 from factors.otp import Algorithm, Otp, code_at, step_at
-from tests.services.direct_node import DirectNode
-from tests.services.running_server import RunningServer, reason_of
+from tests.support.services.direct_node import DirectNode
+from tests.support.services.running_server import RunningServer, reason_of
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import codes_pb2, leases_pb2, settings_pb2

@@ -1,10 +1,9 @@
 """Finding people: by any part of what is known of them, by group and by state, and after every change."""
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from random import Random
-from typing import TypeVar
 
 import pytest
 
@@ -35,21 +34,11 @@ from cluster.state.staff.commands import SetUserRole
 from cluster.state.tokens.commands import DisableToken
 from cluster.state.users.commands import BlockUser, DeleteUser, DisableUser, ForgetUser, PutUser, SetGroupMethods
 from cluster.state.users.records import Method
-from tests.state.fixtures import Driver, new_state
-from tests.state.phones import CALLER, ROLES
-from tests.state.test_sign_in_problems import Directory
-from tests.state.user_details import Desk
-
-T = TypeVar("T")
-
-
-def done(work: Generator[None, None, T]) -> T:
-    while True:
-        try:
-            next(work)
-        except StopIteration as ended:
-            result: T = ended.value
-            return result
+from tests.services.steps import done
+from tests.support.state.directory import Directory
+from tests.support.state.fixtures import Driver, new_state
+from tests.support.state.phones import CALLER, ROLES
+from tests.support.state.user_details import Desk
 
 
 class Search:

@@ -9,9 +9,9 @@ from cluster.state.apply import State
 from cluster.state.core.commands import VERSION
 from cluster.state.members.commands import AddMember, ReportMember
 from cluster.state.settings.commands import SetSettings
-from tests.services.direct_node import MEMBER_ID, DirectNode
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state
-from tests.versions import Greet
+from tests.support.services.direct_node import MEMBER_ID, DirectNode
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state
+from tests.support.versions import Greet
 
 FIRST, SECOND = "0a" * 16, "0b" * 16
 

@@ -14,8 +14,8 @@ from grpc import aio
 from cluster.state.settings.records import Settings
 from cluster.state.tokens import code_search
 from factors import pin as pins
-from tests.services.direct_node import DirectNode, first_state
-from tests.services.test_self_service import People, people
+from tests.services.self_service import People, people
+from tests.support.services.direct_node import DirectNode, first_state
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2, challenges_pb2_grpc, people_pb2, settings_pb2

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from cluster.state.mail.records import USER_MAILS
-from tests.rules.organization import organization
+from tests.support.rules.organization import organization
 from tools.install import setup
 from tools.install.draft import Draft
 from watchword.v1 import administration_pb2 as administration

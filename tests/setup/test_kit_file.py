@@ -7,8 +7,8 @@ import pytest
 
 from agent.machine import sealing
 from cluster.services.problems.site import of_kit
-from tests.debian_packages import packages, program
-from tests.end_to_end.running import Process, free_ports, wait_for
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.running import Process, free_ports, wait_for
 from tools.install import kit_file
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.site_pb2 import ListMachinesResponse, RecoveryKit

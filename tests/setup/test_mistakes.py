@@ -2,10 +2,7 @@
 
 import asyncio
 import signal
-import socketserver
 import subprocess
-import threading
-from base64 import b64decode
 from contextlib import closing, redirect_stdout
 
 import pytest
@@ -13,35 +10,17 @@ import pytest
 from agent.machine.host import NODE, Host
 from connectors.mail import configuration
 from connectors.mail.access_tokens import AccessTokens
-from tests.connectors.directory import samba
-from tests.connectors.directory import test_directories as examples
-from tests.connectors.directory.servers import modification
-from tests.connectors.directory.test_hidden import COMPATIBLE
-from tests.setup.hosts import Terminal
-from tests.setup.test_setup_questions import WEB, complaints
+from tests.setup.questions import WEB, complaints
+from tests.support.directory import examples, samba
+from tests.support.directory.hidden import COMPATIBLE
+from tests.support.directory.servers import modification
+from tests.support.mail.relay import relay
+from tests.support.setup.hosts import Terminal
 from tools.install import ask_mail, draft, join, starting
 
+__all__ = ["relay"]  # fixtures
+
 NOTHING_ELSE = ["", "", "", "none", ""]
-
-
-@pytest.fixture
-def relay():
-    """A mail server without TLS. Yields its address and the logins that it has received."""
-    logins = []
-
-    class Handler(socketserver.StreamRequestHandler):
-        def handle(self):
-            self.wfile.write(b"220 here\r\n")
-            for line in self.rfile:
-                if line.startswith(b"AUTH"):
-                    logins.append(b64decode(line.split()[2]))
-                answers = {b"EHLO": b"250-here\r\n250 AUTH XOAUTH2 PLAIN", b"QUIT": b"221 bye", b"AUTH": b"235 yes"}
-                self.wfile.write(answers.get(line[:4], b"502 no") + b"\r\n")
-
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
-        threading.Thread(target=server.serve_forever, args=[0.02], daemon=True).start()
-        yield f"127.0.0.1:{server.server_address[1]}", logins
-        server.shutdown()
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import httpx
 import pytest
 
 from agent.machine.host import AGENT, NODE
-from tests.end_to_end.running import wait_for
+from tests.support.end_to_end.running import wait_for
 from tools.install.ask_services import prepare_folder
 from watchword.errors import InvalidArgument
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.connectors.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
-from tests.services.certificates import Authority
+from tests.setup.questions import WEB, complaints
+from tests.support.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
+from tests.support.services.certificates import Authority
 from tools.install import draft
 from tools.install.dialog import QUESTIONS
 
-WEB = ["mfa.example.org", "Example Ltd", "", "", "", ""]
 ENTRIES = f"""dn: uid=anna,{BASE}
 objectClass: inetOrgPerson
 uid: anna
@@ -55,10 +55,6 @@ def mail_port():
         threading.Thread(target=serve, daemon=True).start()
         yield listener.getsockname()[1]
         listener.shutdown(socket.SHUT_RDWR)
-
-
-def complaints(done):
-    return re.findall(r"That did not work: (.*)", done.stderr)
 
 
 def test_wrong_answers_are_named_and_an_interrupted_setup_keeps_the_right_ones(new_host, tmp_path, closed, mail_port):

@@ -25,12 +25,12 @@ from tests.simulation.cluster import Cluster
 from tests.simulation.faults import MOUNT_LASTS_S, MOUNT_TROUBLE_S, MOUNT_TROUBLED, MOUNT_TROUBLES
 from tests.simulation.incarnations import Incarnation, Incarnations
 from tests.simulation.machine import Machine
-from tests.simulation.memory_files import MemoryFiles
 from tests.simulation.mount import BACKUPS, Mount
 from tests.simulation.node_backups import BackupOptions
 from tests.simulation.process import Process
 from tests.simulation.storage import DIRECTORY
 from tests.simulation.world import Violation, World
+from tests.support.datastore.memory_files import MemoryFiles
 
 VAULT = "/vault"
 LOOK_S = 0.25

@@ -10,11 +10,11 @@ from cluster.state.settings.records import Settings
 from tests.simulation.checks import Applied, Checks
 from tests.simulation.faults import Odds
 from tests.simulation.machine import Machine
-from tests.simulation.memory_files import MemoryFiles
 from tests.simulation.network import Network
 from tests.simulation.storage import Founding
 from tests.simulation.world import World
-from tests.versions import NEXT
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.versions import NEXT
 
 MATCH_S = 0.5  # between two comparisons of all logs
 

@@ -23,12 +23,12 @@ from tests.simulation.checks import Applied
 from tests.simulation.clients import Client
 from tests.simulation.incarnations import Incarnation, Step
 from tests.simulation.machine import Machine
-from tests.simulation.memory_files import MemoryFiles
 from tests.simulation.rebuilding import Rebuilding
 from tests.simulation.requests import SignInRequest
 from tests.simulation.storage import DIRECTORY
 from tests.simulation.workload import Workload
 from tests.simulation.world import Violation
+from tests.support.datastore.memory_files import MemoryFiles
 
 SOURCES = {"archive": 4, "backup": 2, "copy": 2, "node": 4}
 GONE_S = (0.3, 8.0)

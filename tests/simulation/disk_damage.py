@@ -18,12 +18,12 @@ from datastore.recipients import OpeningKeys
 from tests.simulation.cluster import Cluster
 from tests.simulation.faults import COPY_AGE_S, DOWN_S, UNNOTICED_S
 from tests.simulation.machine import Machine
-from tests.simulation.memory_files import SECTOR_BYTES
 from tests.simulation.operators import Operator
 from tests.simulation.process import Process
 from tests.simulation.rebuilding import Rebuilding
 from tests.simulation.storage import DIRECTORY
 from tests.simulation.world import Violation, World
+from tests.support.datastore.memory_files import SECTOR_BYTES
 
 MACHINES_MAX = 14  # in one history, replaced machines included
 LOOK_S = 0.05

@@ -33,7 +33,6 @@ from tests.simulation.incarnations import Incarnations
 from tests.simulation.leaks import check_disks
 from tests.simulation.lease_holders import LeaseHolder
 from tests.simulation.ledger import Ledger
-from tests.simulation.memory_files import MemoryFiles
 from tests.simulation.operators import MEMBERS_MIN, Operator
 from tests.simulation.permissions import Clients
 from tests.simulation.rebuilding import Rebuilding
@@ -41,6 +40,7 @@ from tests.simulation.site_editors import begin_site
 from tests.simulation.telephones import begin_calls
 from tests.simulation.workload import Workload
 from tests.simulation.world import Violation, World
+from tests.support.datastore.memory_files import MemoryFiles
 
 FAULTY_S = (3.0, 20.0)
 SHORT_S = (1.0, 4.0)  # for most histories: many short ones with different conditions find more than a few long ones

@@ -11,9 +11,9 @@ from cluster.state.site.commands import PutPart
 from cluster.state.tokens.commands import AddToken
 from cluster.state.users.commands import AddUser
 from tests.simulation.clients import Call
-from tests.simulation.memory_files import MemoryFiles
 from tests.simulation.requests import PlainRequest
 from tests.simulation.world import Violation
+from tests.support.datastore.memory_files import MemoryFiles
 
 
 def check_disks(disks: Mapping[str, MemoryFiles], calls: Iterable[Call]) -> int:

@@ -27,7 +27,7 @@ from tests.simulation.clients import Answer, Call, answer_of
 from tests.simulation.permissions import Clients, Invitations, Leases
 from tests.simulation.site_model import SITE, SiteModel
 from tests.simulation.world import Violation
-from tests.versions import NEXT
+from tests.support.versions import NEXT
 
 
 class Answered(NamedTuple):

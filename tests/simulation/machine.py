@@ -21,10 +21,10 @@ from datastore.keys import KeyEncryptionKey
 from tests.simulation.checks import Checks
 from tests.simulation.clocks import SimulatedClock
 from tests.simulation.faults import DOWN_S, SLOW_SYNC_S_MAX, Odds
-from tests.simulation.memory_files import MemoryFiles
 from tests.simulation.process import Process
 from tests.simulation.storage import DIRECTORY, Founding
 from tests.simulation.world import Violation, World
+from tests.support.datastore.memory_files import MemoryFiles
 
 if TYPE_CHECKING:
     from tests.simulation.network import Network

@@ -6,8 +6,8 @@ It may be full, unavailable or slow, and its own machine may lose its power.
 import errno
 
 from datastore.errors import NotFound, StorageFailed
-from tests.simulation.memory_files import MemoryFiles
 from tests.simulation.world import World
+from tests.support.datastore.memory_files import MemoryFiles
 
 BACKUPS = "/backups"
 AT_ONCE_S = (0.0005, 0.05)  # how long one piece of work takes without faults

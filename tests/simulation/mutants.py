@@ -39,7 +39,7 @@ from cluster.state.tokens import code_search
 from datastore import sealed, segment
 from datastore.journal import JournalEntry, PendingSync
 from factors.lockout import Lockout, record_failure
-from tests.simulation.memory_files import MemoryFile, MemoryFiles
+from tests.support.datastore.memory_files import MemoryFile, MemoryFiles
 
 
 def acknowledge_before_the_sync(patch: pytest.MonkeyPatch) -> None:

@@ -21,7 +21,7 @@ from tests.simulation.requests import (
     TransferRequest,
 )
 from tests.simulation.world import World
-from tests.versions import NEXT
+from tests.support.versions import NEXT
 
 MACHINES_MAX = 9  # in one history, removed machines included
 MEMBERS_MIN = 3  # with fewer members, one wrong clock leaves no majority of right ones

@@ -37,7 +37,7 @@ from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES, Pin, PinHash
 from factors import recovery
 from factors.passcode import normalise, splits
 from factors.pin import SALT_BYTES
-from tests.versions import Greet
+from tests.support.versions import Greet
 
 HASH_S = (0.005, 0.4)  # how long a servicer takes to hash a PIN, the wait in the queue included
 _encode = msgspec.msgpack.Encoder().encode

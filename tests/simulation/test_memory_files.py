@@ -6,7 +6,7 @@ import pytest
 
 from datastore.errors import StorageFailed
 from datastore.files import Files
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
 
 SEEDS = range(300)
 

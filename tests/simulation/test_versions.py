@@ -3,7 +3,7 @@
 from cluster.state.handlers import CURRENT
 from tests.simulation.history import History
 from tests.simulation.machine import Machine
-from tests.versions import NEXT
+from tests.support.versions import NEXT
 
 
 def version_of(machine: Machine) -> int:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.end_to_end.running import Cluster, Process, wait_for
+from tests.support.end_to_end.running import Cluster, Process, wait_for
 
 
 class OneMachine:

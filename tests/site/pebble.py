@@ -11,10 +11,10 @@ from pathlib import Path
 
 import httpx
 
-from tests.connectors.directory.servers import certified
-from tests.debian_packages import program
-from tests.end_to_end.running import wait_for
-from tests.radius.asking import free_udp_ports
+from tests.support.debian_packages import program
+from tests.support.directory.servers import certified
+from tests.support.end_to_end.running import wait_for
+from tests.support.radius.asking import free_udp_ports
 
 
 @dataclass(frozen=True)

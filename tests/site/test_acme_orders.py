@@ -16,13 +16,13 @@ from agent.plans import plans_of
 from agent.processes import Supervised
 from agent.program_files import OPTIONS_FILE, write_files
 from frontends.site.machine_options import MachineOptions
-from tests.debian_packages import program
-from tests.end_to_end.running import wait_for
-from tests.radius.asking import free_udp_ports
-from tests.site.documents import changed, delivery, refusal
-from tests.site.machines import Site
 from tests.site.pebble import pebble
-from tests.site.test_browsers import ACME, BEHIND, TEMPORARY, until_issued, with_acme
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import wait_for
+from tests.support.radius.asking import free_udp_ports
+from tests.support.site.documents import changed, delivery, refusal
+from tests.support.site.machines import Site
+from tests.support.site.web import ACME, BEHIND, TEMPORARY, until_issued, with_acme
 from tools.agent import CHILD_MODULE
 from tools.install.ask_services import _ask_acme
 from tools.install.dialog import Dialog

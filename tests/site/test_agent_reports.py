@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.state.site.records import TURN
-from tests.rules.conftest import org
-from tests.site.test_console_origin import APART, SHARED
+from tests.site.console_origins import APART, SHARED
+from tests.support.rules.fixtures import org
 from watchword.errors import FailedPrecondition
 from watchword.problems import UNKNOWN, needs_attention, notice
 from watchword.v1.site_pb2 import MachineReport

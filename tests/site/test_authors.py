@@ -5,10 +5,10 @@ import pytest
 from cluster.state.invariants import violations
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import SECRETS
-from tests.rules.conftest import org
-from tests.site.test_console_origin import operator_with_passkey
-from tests.state.fixtures import reloaded
-from tests.state.site import needs_of
+from tests.site.console_origins import operator_with_passkey
+from tests.support.rules.fixtures import org
+from tests.support.state.fixtures import reloaded
+from tests.support.state.site import needs_of
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.site_pb2 import EditableApplication
 

@@ -11,10 +11,10 @@ from agent.backups import NodeBackups, write_table
 from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import ConfigurationError
 from frontends.site.machine_options import MachineOptions
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import Cluster, wait_for
-from tests.node.test_configuration_watch import Stage
 from tests.site.one_machine import OneMachine
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.running import Cluster, wait_for
+from tests.support.node.watched_configuration import Stage
 from tools.cluster.services_view import problems_of, services_of
 from watchword.v1.site_pb2 import Delivery, ListMachinesResponse, Machine, MachineReport
 

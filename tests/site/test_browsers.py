@@ -4,7 +4,6 @@ import json
 import socket
 import ssl
 from datetime import UTC, datetime, timedelta
-from pathlib import PurePath
 
 import httpx
 import msgspec
@@ -20,26 +19,28 @@ from agent.renewal import served_of
 from agent.units import instance_of, unit_of
 from frontends.site import services
 from frontends.site.machine_options import MachineOptions
-from tests.debian_packages import program
-from tests.end_to_end.running import wait_for
-from tests.radius.asking import free_udp_ports
-from tests.services.certificates import Authority
-from tests.site.documents import WHOLE, changed, delivery, needs, options_of, plans, refusal
-from tests.site.machines import Machine, Site
 from tests.site.pebble import pebble
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import wait_for
+from tests.support.radius.asking import free_udp_ports
+from tests.support.services.certificates import Authority
+from tests.support.site.documents import WHOLE, changed, delivery, needs, options_of, plans, refusal
+from tests.support.site.machines import Machine, Site
+from tests.support.site.web import (
+    ACME,
+    APP,
+    BEHIND,
+    HOST,
+    TEMPORARY,
+    behind_haproxy,
+    until_issued,
+    with_acme,
+)
 from tools.agent import CHILD_MODULE
 
 pytestmark = pytest.mark.timeout(600)
 
-HOST, APP = "mfa.example.org", "app.mfa.example.org"
-BEHIND = MachineOptions(haproxy=True)
-TEMPORARY = changed({"web.certificate_file": None, "web.key": None})
-ACME = changed({"web.acme": {"directory": "https://ca.example/dir"}}, TEMPORARY)
 CERTIFICATE = "secrets/watchword.web-certificate.managed"
-
-
-def behind_haproxy(delivered):
-    return {each.name: each for each in plans_of(delivered, BEHIND, PurePath())}
 
 
 def test_behind_haproxy_each_service_has_its_own_process_and_keys():
@@ -148,21 +149,6 @@ def serial_at(machine):
     except OSError:
         return 0
     return x509.load_pem_x509_certificate(pem.encode()).serial_number
-
-
-def certificates(site):
-    return json.loads(site.command("status", "--json").stdout)["certificates"]
-
-
-def with_acme(site, ca, more="", web=""):
-    site.run("secret", "set", "pebble", "--file", ca.ca_file)
-    acme = f'directory = "{ca.directory}"\nca_file = "secret:pebble"\nemail = "it@example.org"\nproxy = "none"\n'
-    done = site.apply(f'[web]\naddress = "https://{HOST}"\n{web}[web.acme]\n{acme}[portal]\n{more}')
-    assert done.returncode == 0, done.stderr
-
-
-def until_issued(site, count=1):
-    wait_for(lambda: [each["temporary"] for each in certificates(site)] == [False] * count, "certificates", 200)
 
 
 @pytest.mark.long

@@ -16,11 +16,11 @@ from agent.probes import probe
 from agent.program_files import OPTIONS_FILE
 from demo.telephones.message_center import MessageCenter
 from frontends.site.machine_options import MachineOptions
-from tests.connectors.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
-from tests.connectors.mail.stand_ins import MailServer
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import Cluster
 from tests.site.one_machine import OneMachine
+from tests.support.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.running import Cluster
+from tests.support.mail.stand_ins import MailServer
 from tools.agent import CHILD_MODULE
 from tools.site.check import rows_of
 from watchword.v1.site_pb2 import ConnectionReport, DeliveredSecret, Delivery, Machine, MachineReport

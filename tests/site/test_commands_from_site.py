@@ -16,15 +16,15 @@ from cluster.state.rules import revisions
 from frontends.entra import checks, graph
 from frontends.entra.service import DISCOVERY
 from frontends.site.machine_options import MachineOptions
-from tests.connectors.directory import openldap
-from tests.connectors.directory.servers import ldif
-from tests.connectors.directory.test_directories import GROUPS, PEOPLE, entry
-from tests.rules.organization import organization
-from tests.services.certificates import Authority
-from tests.setup.hosts import FolderHost
-from tests.setup.test_mistakes import relay  # noqa: F401 - a fixture
-from tests.web.entra import CLIENT, TENANT
-from tests.web.graph import SECRET, Graph
+from tests.support.directory import openldap
+from tests.support.directory.examples import GROUPS, PEOPLE, entry
+from tests.support.directory.servers import ldif
+from tests.support.mail.relay import relay  # noqa: F401 - a fixture
+from tests.support.rules.organization import organization
+from tests.support.services.certificates import Authority
+from tests.support.setup.hosts import FolderHost
+from tests.support.web.entra import CLIENT, TENANT
+from tests.support.web.graph import SECRET, Graph
 from tools.main import run
 from tools.site import changes
 from tools.web import entra_bindings

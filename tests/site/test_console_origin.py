@@ -7,26 +7,15 @@ import pytest
 from agent.renewal import served_of
 from cluster.services.tokens import passkeys
 from cluster.state.settings.declarations import unsafe_settings
-from tests.rules.conftest import org
-from tests.site.documents import WHOLE, changed, delivery, needs, options_of, refusal
-from tests.site.test_browsers import ACME, BEHIND, TEMPORARY, behind_haproxy
+from tests.site.console_origins import ADMIN, APART, SHARED, WEB, operator_with_passkey
+from tests.support.rules.fixtures import org
+from tests.support.site.documents import WHOLE, changed, delivery, needs, options_of, refusal
+from tests.support.site.web import ACME, BEHIND, TEMPORARY, behind_haproxy
 from watchword.errors import FailedPrecondition
-from watchword.v1.administration_pb2 import ROLE_OPERATOR
 from watchword.v1.settings_pb2 import Settings
 
 __all__ = ["org"]  # the fixture
-WEB, ADMIN = "https://mfa.example.org", "https://admin.mfa.example.org"
-SHARED = f'[web]\naddress = "{WEB}"\n'
-APART = f'{SHARED}console_url = "{ADMIN}:443"\n'
 OWN_KEY = {"console.certificate_file": "secret:admin.pem", "console.key": "secret:admin-key.pem"}
-
-
-async def operator_with_passkey(org):
-    await org.add("olga", token=False)
-    browser, token_id = await org.add_passkey(await org.session_by_link("olga"))
-    await org.operator.set_user_role("olga", ROLE_OPERATOR)
-    await org.operator.approve_devices("olga", [token_id])
-    return browser
 
 
 async def accepting(org, browser, asker=""):

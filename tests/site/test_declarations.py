@@ -8,9 +8,8 @@ from cluster.state.site.commands import AddMachine
 from cluster.state.site.declarations import BY_COMMAND, SERVICES, Service
 from cluster.state.site.records import MACHINES
 from frontends.site import schema
-from tests.state.fixtures import new_state
-from tests.state.site import Site
-from tests.state.test_site import NODE
+from tests.support.state.fixtures import new_state
+from tests.support.state.site import NODE, Site
 
 
 def test_each_declaration_names_code_and_options_that_exist():

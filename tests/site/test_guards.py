@@ -12,7 +12,7 @@ from agent.plans import fallback
 from connectors.errors import ConfigurationError
 from frontends.site import folders, schema, services, texts
 from frontends.site.reading import SiteError, parsed
-from tests.site.documents import (
+from tests.support.site.documents import (
     EXAMPLE,
     WHOLE,
     changed,

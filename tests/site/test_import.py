@@ -3,35 +3,32 @@
 import json
 import re
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
-from functools import cache
-from pathlib import Path, PurePath
-from typing import Any
+from pathlib import Path
 
-import msgspec
 import pytest
 
-from agent.plans import plans_of
-from agent.program_files import OPTIONS_FILE
-from cluster.state.site.records import SERVICE_ROLES
-from frontends.radius import dictionary
 from frontends.site import services
-from frontends.site.machine_options import MachineOptions
-from frontends.site.reading import SiteError, parsed
-from frontends.web.signing import new_key_file
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import Cluster, Process, code, enrol
-from tests.radius import manual
-from tests.radius.asking import ACCEPT, Gateway, access_request, free_udp_ports, proven
-from tools.site.conversion import Imported, converted
+from frontends.site.reading import SiteError
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.running import Cluster, Process, code, enrol
+from tests.support.radius import manual
+from tests.support.radius.asking import ACCEPT, Gateway, access_request, free_udp_ports, proven
+from tests.support.site.hand_written import (
+    ACCOUNT,
+    LDAP,
+    WEB,
+    effective,
+    example,
+    imported,
+    managed,
+    signing_key,
+    write,
+)
 from tools.site.hand_written import read_source
-from watchword.v1.site_pb2 import Delivery
 
 __all__ = ["start"]
 PROFILE = 'profile = "client.toml"\n'
 RADIUS = manual.blocks()["least"]
-LDAP = 'servers = ["ldaps://dc1.example.com", "ldaps://dc2.example.com"]\nca_file = "ca-of-the-domain.pem"\n'
-ACCOUNT = 'bind_name = "watchword@example.com"\npassword = "file:password"\nbase = "DC=example,DC=com"\n'
 SEVERAL = """
 [[ldap]]
 servers = ["ldaps://dc-1.corp.example"]
@@ -50,79 +47,12 @@ PUSH = PROFILE + 'contact = "mailto:it@example.org"\n'
 PROXY = 'proxy = "http://proxy.example.org:3128"\n'
 
 
-def example(name: str) -> str:
-    """An example file of the manual, without the comments at its top."""
-    return (manual.EXAMPLES / f"{name}.toml").read_text().partition("\n\n")[2]
-
-
 ENTRA = example("entra").partition("\n\n")[2]
-WEB = example("web")
 SYNC = example("active-directory")
 OIDC = example("web-oidc")
 MAIL = re.sub(r"contact = .*", 'contact = "Helpdesk, extension 1234"', example("mail"))
 NETWORKS = '[console]\nnetworks = ["192.0.2.0/24"]\n'
 APP = WEB.replace("mfa.", "app.").replace('certificate_file = "tls.pem"\nkey = "file:tls.key"\n', "") + "[app]\n"
-
-
-@cache
-def signing_key(age_days: int) -> bytes:
-    return new_key_file("Watchword", datetime.now(UTC) - timedelta(days=age_days))
-
-
-def write(folder: Path, files: dict[str, str]) -> list[Path]:
-    """Write the files, and one with contents of its own for each that they name."""
-    named = r'"(?:file:|credential:)([^"]+)"|(?:_file|certificate|^key) = "([^":]+)"'
-    for found in re.findall(named, "\n".join(files.values()), re.MULTILINE):
-        name = "".join(found)
-        path = folder / name.replace("_", "/", 1)  # as the packaged units load credentials
-        path.parent.mkdir(exist_ok=True)
-        is_key = re.search(r"(entra|oidc|old)\.pem", name)
-        path.write_bytes(signing_key(90 if "old" in name else 9) if is_key else f"the contents of {name}\n".encode())
-    (folder / "dictionary.example").write_text(manual.dictionary())
-    for name, text in files.items():
-        (folder / f"{name}.toml").write_text(text)
-    return [folder / f"{name}.toml" for name in files]
-
-
-def imported(folder: Path, present: str = "", stored: tuple[str, ...] = (), **files: str) -> Imported:
-    return converted(present, stored, [read_source(each, folder) for each in write(folder, files)])
-
-
-def effective(file: Path, command: str) -> Any:
-    """All options of a program, with defaults, and with the contents of the files that they name."""
-
-    def plain(value: Any, key: str = "") -> Any:
-        if isinstance(value, dict):
-            left_out = {"profile", "listen", "checkpoint", "application_key"}  # the site names its applications
-            return {name: plain(each, name) for name, each in value.items() if name not in left_out}
-        if isinstance(value, list | tuple):
-            return [plain(each, key) for each in value]
-        if key == "dictionaries":
-            return [line.text for line in dictionary.lines_of(file.parent / value) if line.text]
-        if isinstance(value, str) and value.startswith("credential:"):
-            return (file.parent / value.partition(":")[2].replace("_", "/", 1)).read_bytes()
-        is_path = isinstance(value, str) and value and (file.parent / value.removeprefix("file:")).is_file()
-        return (file.parent / value.removeprefix("file:")).read_bytes() if is_path and key != "name" else value
-
-    options = json.loads(file.read_bytes()) if file.name == OPTIONS_FILE else parsed(file.read_bytes())
-    for table in (options, options.get("portal", {}), options.get("console", {})):
-        if isinstance(table.get("ldap"), dict):
-            table["ldap"] = [table["ldap"]]
-    return plain(msgspec.to_builtins(msgspec.convert(options, services.OPTIONS[command])))
-
-
-def managed(result: Imported, folder: Path) -> dict[str, Any]:
-    """The effective options of each program that an agent would start."""
-    delivery = Delivery(file=result.text.encode(), services=list(SERVICE_ROLES))
-    for name, values in result.secrets.items():
-        delivery.secrets.add(name=name, value=values[-1].data, previous=values[0].data if values[1:] else b"")
-    found = {}
-    for plan in plans_of(delivery, MachineOptions(app_listen=("127.0.0.1:8443",)), PurePath()):
-        for path, contents in plan.files.items():
-            (folder / "run" / plan.name / path).parent.mkdir(parents=True, exist_ok=True)
-            (folder / "run" / plan.name / path).write_bytes(contents)
-        found[plan.name] = effective(folder / "run" / plan.name / OPTIONS_FILE, plan.command)
-    return found
 
 
 INSTALLATIONS = {

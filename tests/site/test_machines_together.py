@@ -6,40 +6,20 @@ import signal
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
-from itertools import count, cycle
+from itertools import cycle
 
 import psutil
 import pytest
 
-from tests.end_to_end.running import code, enrol, wait_for
-from tests.radius.asking import ACCEPT, Gateway, access_request, proven
-from tests.site.machines import Machine, Site
+from tests.support.end_to_end.running import enrol, wait_for
+from tests.support.site.machines import Machine, Site
+from tests.support.site.user import User
 from tools.site.changes import new_value
 
 pytestmark = pytest.mark.timeout(900)
 
-GATEWAY_TIMEOUT_S = 1.5
 VPN = '[applications.vpn]\nkind = "radius"\naddresses = ["127.0.0.1"]\nsecret = "secret:vpn"\n'
 BROKEN = VPN + 'attributes = { No-Such-Attribute = "1" }\n'
-
-
-class User:
-    def __init__(self, name, secret):
-        self.name, self.secret, self._counters = name, secret, count()
-
-    async def signs_in(self, *ports, timeout_s=GATEWAY_TIMEOUT_S, rounds=2):
-        """As a gateway does it: the same packet to each server in turn. None if none answers."""
-        packet = access_request(self.name, code(next(self._counters)), secret=self.secret)
-        data = packet.RequestPacket()
-        with Gateway() as gateway:
-            for port in ports * rounds:
-                await gateway.send(data, port)
-                try:
-                    async with asyncio.timeout(timeout_s):
-                        return proven(packet, await gateway.receive()).code == ACCEPT
-                except TimeoutError:
-                    continue
-        return None
 
 
 async def with_vpn(site, *names):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from frontends.site.reading import parsed
-from tests.site.documents import EXAMPLE, delivery, loaded, plans
+from tests.support.site.documents import EXAMPLE, delivery, loaded, plans
 from tools.site.applications import _new_options
 
 DOCS = Path(__file__).resolve().parents[2] / "docs"

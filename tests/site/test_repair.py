@@ -11,7 +11,7 @@ from cluster.services.rules.current_file import with_names
 from cluster.services.rules.rule_file import rules_in
 from frontends.console import rule_texts
 from frontends.site import reading, texts
-from tests.node.test_configuration_watch import Stage
+from tests.support.node.watched_configuration import Stage
 
 PASTED_SITE = '# our name\n[web]\norganisation\u00a0= "Example\u00a0Ltd"\n'
 PASTED_RULES = '# temporary staff\n[[rules]]\nname = "No"\ngroups = ["field\u00a0staff"]\naction = "deny"\n'

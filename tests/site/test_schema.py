@@ -9,7 +9,7 @@ import structlog
 from cluster.state.site.records import SERVICE_ROLES
 from frontends.site import schema, services
 from frontends.web_server.running import services_of, site_of
-from tests.site.documents import (
+from tests.support.site.documents import (
     EXAMPLE,
     WHOLE,
     changed,

@@ -6,7 +6,7 @@ import pytest
 
 from frontends.site import services
 from frontends.site.reading import SiteError
-from tests.state.test_applications import FILE
+from tests.support.state.applications import FILE
 
 RADIUS, LDAP = 'kind = "radius"\nsecret = "secret:a{}"', 'kind = "ldap"'
 

@@ -12,20 +12,19 @@ import jwt
 import pytest
 
 from demo.telephones.passkey import Browser
-from tests.connectors.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
-from tests.connectors.directory.servers import certified, ldif
-from tests.connectors.mail.stand_ins import MailServer
-from tests.end_to_end.running import SECRET_BYTES, WAIT_S, code
-from tests.oidc.flow import BACK, VERIFIER, action_of, challenge, hidden
-from tests.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request
-from tests.site.machines import Site
-from tests.web.entra import CLIENT, ISSUER, REDIRECT, TENANT, StandIn, claims_by_certificate, form_in
+from tests.support.directory.openldap import BASE, READER, READER_PASSWORD, Slapd
+from tests.support.directory.servers import certified, ldif
+from tests.support.end_to_end.running import SECRET_BYTES, WAIT_S, code
+from tests.support.mail.stand_ins import MailServer
+from tests.support.oidc.flow import BACK, VERIFIER, action_of, challenge, hidden
+from tests.support.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request
+from tests.support.site.machines import SKIPPED, Site
+from tests.support.web.entra import CLIENT, ISSUER, REDIRECT, TENANT, StandIn, claims_by_certificate, form_in
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.long]
 
 PASSWORD = "Annas-password-1"
-SKIPPED = 20  # codes of a counter-based token, by a restore
 SITE = """
 [organization]
 name = "Example Ltd"

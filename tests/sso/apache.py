@@ -3,8 +3,8 @@
 import sys
 from contextlib import closing, contextmanager
 
-from tests.debian_packages import program
-from tests.end_to_end.running import Process, wait_for
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import Process, wait_for
 
 PAGE = "/private/page.html"
 MODULES = ("mpm_event", "authn_core", "authz_core", "authz_user", "include", "ssl")

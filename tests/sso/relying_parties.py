@@ -5,12 +5,12 @@ import secrets
 import subprocess
 from contextlib import contextmanager
 
-from tests.conda_packages import conda_program
-from tests.debian_packages import packages
-from tests.end_to_end.running import wait_for
-from tests.offsite.servers import free_port, listening
 from tests.sso.apache import apache
-from tests.sso.organization import GROUP, LISTED_GROUPS
+from tests.support.conda_packages import conda_program
+from tests.support.debian_packages import packages
+from tests.support.end_to_end.running import wait_for
+from tests.support.offsite.servers import free_port, listening
+from tests.support.sso.organization import GROUP, LISTED_GROUPS
 
 APACHE = """
 LoadModule auth_openidc_module /usr/lib/apache2/modules/mod_auth_openidc.so

@@ -9,10 +9,10 @@ from contextlib import closing, contextmanager
 import httpx
 import psutil
 
-from tests.debian_packages import packages, program
-from tests.end_to_end.running import WAIT_S, Process, free_ports, wait_for
 from tests.sso.apache import apache
-from tests.sso.organization import LISTED_GROUPS
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.running import WAIT_S, Process, free_ports, wait_for
+from tests.support.sso.organization import LISTED_GROUPS
 
 MELLON = """
 LoadModule auth_mellon_module /usr/lib/apache2/modules/mod_auth_mellon.so

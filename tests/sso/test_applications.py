@@ -3,15 +3,12 @@
 import pytest
 
 from tests.sso import relying_parties, service_providers
-from tests.sso.organization import EMAIL, FULL_NAME, GROUP, USER, running
+from tests.sso.fixtures import organization
+from tests.support.sso.organization import EMAIL, FULL_NAME, GROUP, USER
+
+__all__ = ["organization"]  # fixtures
 
 pytestmark = pytest.mark.timeout(600)
-
-
-@pytest.fixture(scope="module")
-def organization(tmp_path_factory):
-    with running(tmp_path_factory.mktemp("sso")) as organization:
-        yield organization
 
 
 @pytest.mark.parametrize(

@@ -9,12 +9,11 @@ from urllib.parse import urlsplit
 import httpx
 import pytest
 
-from tests.debian_packages import program
-from tests.end_to_end.running import Process, free_ports, wait_for
-from tests.site.machines import Machine
-from tests.site.test_site_restore import SKIPPED
-from tests.sso.organization import EMAIL, FULL_NAME, GROUP, USER, running
 from tests.sso.service_providers import mellon, mellon_at
+from tests.support.debian_packages import program
+from tests.support.end_to_end.running import Process, free_ports, wait_for
+from tests.support.site.machines import SKIPPED, Machine
+from tests.support.sso.organization import EMAIL, FULL_NAME, GROUP, USER, running
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 

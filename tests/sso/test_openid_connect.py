@@ -5,12 +5,12 @@ import json
 import pytest
 
 from frontends.web.sign_in_flow import NOT_ENABLED, WRONG
-from tests.connectors.directory.samba import BASE
 from tests.sso import relying_parties
-from tests.sso.organization import EMAIL, FULL_NAME, GROUP, PASSWORD, USER
-from tests.sso.test_applications import organization
-from tests.web.accessibility import examine
-from tests.web.browsing import press, sees
+from tests.sso.fixtures import organization
+from tests.support.directory.samba import BASE
+from tests.support.sso.organization import EMAIL, FULL_NAME, GROUP, PASSWORD, USER
+from tests.support.web.accessibility import examine
+from tests.support.web.browsing import press, sees
 
 __all__ = ["organization"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]

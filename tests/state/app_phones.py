@@ -16,7 +16,7 @@ from cluster.state.sign_in.commands import PasskeyFacts
 from cluster.state.tokens import passkeys
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import Method
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
 
 RELAY = f"watchword://{CLUSTER_ID}/client/relay"
 CALLER = f"watchword://{CLUSTER_ID}/client/caller"

@@ -11,7 +11,7 @@ from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import InitialPin, Presence, PutUser
 from cluster.state.users.reads import UserView, get_user
 from cluster.state.users.records import UserDetails
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
 
 DIRECTORY = f"watchword://{CLUSTER_ID}/client/directory"
 PHONE, OTHER_PHONE = "+493012345678", "+493087654321x12"

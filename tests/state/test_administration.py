@@ -25,7 +25,7 @@ from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, Enabl
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import USERS
 from factors.otp import Algorithm
-from tests.state.fixtures import OPERATOR, SECRET, Driver, hotp, new_state
+from tests.support.state.fixtures import OPERATOR, SECRET, Driver, hotp, new_state
 
 OTHER = b"abcdefghijklmnopqrst"
 

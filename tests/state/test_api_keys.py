@@ -1,6 +1,6 @@
 """What apply lets an API key do. A service that forgot its own checks could not get past these."""
 
-from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
+from cluster.state.api_keys.commands import RevokeApiKey
 from cluster.state.api_keys.records import API_KEYS, KEYS_MAX
 from cluster.state.clients.commands import RevokeClient
 from cluster.state.core.records import Role
@@ -14,20 +14,8 @@ from cluster.state.tokens.commands import AddToken, DeleteToken, add_token_rando
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, PutUser
 from factors.otp import Algorithm, Otp, code_at
-from tests.state.accounts import CONSOLE, HOUR_MS, Accounts
-from tests.state.fixtures import CLUSTER_ID
-
-KEY = f"watchword://{CLUSTER_ID}/key/script"
-
-
-def adding(name="script", roles=(Role.OPERATOR, Role.FRONTEND), lifetime_ms=HOUR_MS):
-    return AddApiKey(name, bytes(32), roles, (), lifetime_ms)
-
-
-def with_key():
-    cluster = Accounts(console_code_alone=1)
-    cluster.ok(adding())
-    return cluster
+from tests.state.api_keys import KEY, adding, with_key
+from tests.support.state.accounts import CONSOLE, HOUR_MS, Accounts
 
 
 def test_a_key_acts_under_its_own_name_until_it_is_revoked():

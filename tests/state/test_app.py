@@ -26,8 +26,8 @@ from cluster.state.users.commands import DeleteUser, DisableUser, PutUser, Unloc
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from tests.state.app_phones import CALLER, OTHER, PORTAL, PUSH, RELAY, App
-from tests.state.fixtures import FRONTEND, OPERATOR, reloaded
-from tests.state.restored import restore
+from tests.support.state.fixtures import FRONTEND, OPERATOR, reloaded
+from tests.support.state.restored import restore
 
 
 def decision(app: App, question: str) -> Decision:

@@ -21,8 +21,8 @@ from cluster.state.tokens.commands import ResyncToken
 from cluster.state.users.commands import AddUser, DeleteUser, PutUser
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import USERS, User
-from tests.state.fixtures import FRONTEND, OPERATOR, STRANGER, Driver, new_state
-from tests.state.kinds import Kind, sample
+from tests.support.state.fixtures import FRONTEND, OPERATOR, STRANGER, Driver, new_state
+from tests.support.state.kinds import Kind, sample
 
 encode = msgspec.msgpack.encode
 CORRUPT = Result(Code.CORRUPT)

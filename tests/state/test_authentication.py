@@ -13,7 +13,7 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import DisableUser, EnableUser, UnlockUser
 from cluster.state.users.reads import get_user
 from factors.otp import Algorithm, Otp, code_at
-from tests.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state
+from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state
 
 OTHER = b"abcdefghijklmnopqrst"
 MINUTE = 60

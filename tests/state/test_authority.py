@@ -7,9 +7,8 @@ from cluster.state.clients.records import IssuedCertificate, IssuingKey, Step
 from cluster.state.invariants import violations
 from cluster.state.members.records import INVITATIONS, JOIN_CODES, Member
 from cluster.state.restored_state import Options, Successor, reincarnate
-from tests.state.fixtures import FRONTEND, OPERATOR, Driver, reloaded
-from tests.state.test_join_codes import PREFIX, outcome, with_code
-from tests.state.test_membership import NODE, invite, joined
+from tests.state.members import NODE, PREFIX, invite, joined, outcome, with_code
+from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, reloaded
 
 ROOT, ISSUED = b"new root", IssuedCertificate(b"s" * 16, 1, 1 << 60)
 

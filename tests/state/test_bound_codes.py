@@ -12,9 +12,9 @@ from cluster.state.invariants import violations
 from cluster.state.sign_in.bound_codes import CODES_KEPT
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import BOUND_CODES, FAILURES
-from tests.state.accounts import Accounts
-from tests.state.fixtures import FRONTEND, hotp, reloaded
-from tests.state.site import Site, needs_of
+from tests.support.state.accounts import Accounts
+from tests.support.state.fixtures import FRONTEND, hotp, reloaded
+from tests.support.state.site import Site, needs_of
 
 
 class Office(Accounts, Site):

@@ -20,8 +20,8 @@ from cluster.state.staff.commands import (
 from cluster.state.tokens.commands import ReportLost
 from cluster.state.users.commands import BlockUser, DeleteUser, DisableUser
 from factors.passcode import LETTERED
-from tests.state.accounts import CLIENTS, HELPDESK, PORTAL, Accounts
-from tests.state.fixtures import reloaded
+from tests.support.state.accounts import CLIENTS, HELPDESK, PORTAL, Accounts
+from tests.support.state.fixtures import reloaded
 
 
 class Desk(Accounts):

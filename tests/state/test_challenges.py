@@ -17,10 +17,10 @@ from cluster.state.users.commands import BlockUser, DeleteUser, DisableUser, Put
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import PHONE_DELAY_MS, Method
 from factors.challenge import Outcome, State
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
-from tests.state.phones import BACKUP, CALLER, CONNECTOR, ONE, OTHER, PHONE, ROLES, Network, ready, settings
-from tests.state.restored import restore
-from tests.state.user_details import Desk
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
+from tests.support.state.phones import BACKUP, CALLER, CONNECTOR, ONE, OTHER, PHONE, ROLES, Network, ready, settings
+from tests.support.state.restored import restore
+from tests.support.state.user_details import Desk
 
 
 def decision(network: Network, challenge_id: str, client: str = FRONTEND) -> tuple[Decision, Reason]:

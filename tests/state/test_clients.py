@@ -17,7 +17,7 @@ from cluster.state.core.records import Record, Role
 from cluster.state.core.results import ChangeEvent, Code, Result
 from cluster.state.core.store import TABLES
 from cluster.state.users.commands import AddUser
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, STRANGER, Driver, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, STRANGER, Driver, new_state, reloaded
 
 DAY_MS = 24 * 3600 * 1000
 KEY = bytes(range(32))

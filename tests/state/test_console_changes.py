@@ -16,11 +16,9 @@ from connectors.look import LOGO_BYTES_MAX
 from frontends.entra.options import EntraOptions
 from frontends.site import editable, services
 from frontends.site.reading import parsed
-from tests.state.accounts import CLIENTS, person
-from tests.state.test_applications import FILE, INVALID, VPN, WIKI, Desk
+from tests.support.state.accounts import CLIENTS, person
+from tests.support.state.applications import FILE, INVALID, PNG, TENANT, VPN, WIKI, Desk
 
-PNG = b"\x89PNG\r\n\x1a\n"
-TENANT = "72f988bf-0000-4000-8000-2d7cd011db47"
 ENTRA, NAS = Application("entra", (TENANT,)), Application("ldap", ("192.0.2.7",))
 SAML = Application("saml", WIKI.peers, checks_passwords=True)
 BRANDED = FILE.replace(

@@ -14,8 +14,8 @@ from cluster.state.sign_in.records import CONTINUATIONS
 from frontends.oidc import codes as oidc_codes
 from frontends.radius import shared_answers
 from frontends.web import questions
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
-from tests.state.restored import restore
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
+from tests.support.state.restored import restore
 
 OTHER = f"watchword://{CLUSTER_ID}/client/other"
 MINUTE_MS = 60_000

@@ -13,8 +13,10 @@ from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.users.commands import MoveUser, PutUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
-from tests.state import phones, test_portal, test_staff
-from tests.state.fixtures import FRONTEND, OPERATOR, Driver, new_state
+from tests.state import portal as portal_state
+from tests.state import staff
+from tests.support.state import phones
+from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state
 
 ADDRESS = "203.0.113.7"
 
@@ -28,19 +30,19 @@ def changes(result: Result) -> list[tuple[str, ...]]:
 
 
 def test_sessions_in_the_portal_and_the_console_have_the_address() -> None:
-    desk = test_staff.Desk()
-    code = desk.totp(secret=test_staff.SECRETS["user"])
-    opened = desk.run(OpenByCode("user", code, address=ADDRESS), client=test_staff.PORTAL)
+    desk = staff.Desk()
+    code = desk.totp(secret=staff.SECRETS["user"])
+    opened = desk.run(OpenByCode("user", code, address=ADDRESS), client=staff.PORTAL)
     assert addresses(opened) == {"verify": ADDRESS, "session_opened": ADDRESS}
-    code = desk.totp(secret=test_staff.SECRETS["anna"])
-    opened = desk.run(OpenConsoleByCode("anna", code, address=ADDRESS), client=test_staff.CONSOLE)
+    code = desk.totp(secret=staff.SECRETS["anna"])
+    opened = desk.run(OpenConsoleByCode("anna", code, address=ADDRESS), client=staff.CONSOLE)
     assert addresses(opened) == {"verify": ADDRESS, "console_opened": ADDRESS}
 
 
 def test_a_link_has_the_address() -> None:
-    portal = test_portal.Portal()
-    command = OpenByLink(portal.link_of("anna"), test_portal.BROWSER, address=ADDRESS)
-    assert addresses(portal.run(command, client=test_portal.PORTAL)) == {
+    portal = portal_state.Portal()
+    command = OpenByLink(portal.link_of("anna"), portal_state.BROWSER, address=ADDRESS)
+    assert addresses(portal.run(command, client=portal_state.PORTAL)) == {
         "link_used": ADDRESS,
         "session_opened": ADDRESS,
     }

@@ -11,8 +11,8 @@ from cluster.state.sign_in.reads import list_attempts
 from cluster.state.users.commands import DisableUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
-from tests.state.fixtures import FRONTEND, Driver, new_state
-from tests.state.phones import ROLES, Network, ready, settings
+from tests.support.state.fixtures import FRONTEND, Driver, new_state
+from tests.support.state.phones import ROLES, Network, ready, settings
 
 ADDRESS = "192.0.2.7"
 

@@ -8,8 +8,8 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.users.commands import AddUser, DeleteUser, ForgetUser, Presence
 from cluster.state.users.former_users import DAY_MS, is_named
 from cluster.state.users.records import FORMER_USERS, FormerUser
-from tests.state.fixtures import START_MS, Driver, new_state, reloaded
-from tests.state.test_sign_in_problems import Directory
+from tests.support.state.directory import Directory
+from tests.support.state.fixtures import START_MS, Driver, new_state, reloaded
 
 BY_OPERATOR = FormerUser(START_MS, "client/operator")
 

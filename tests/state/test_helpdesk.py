@@ -11,10 +11,10 @@ from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.tokens.commands import ReportLost
 from cluster.state.users.commands import DeleteUser, ReportFraud, ReviewFraudReport
 from cluster.state.users.records import FRAUD_REPORTS, Method
-from tests.state.accounts import HELPDESK, PORTAL, Accounts
 from tests.state.app_phones import App
-from tests.state.fixtures import FRONTEND
-from tests.state.phones import PHONE
+from tests.support.state.accounts import HELPDESK, PORTAL, Accounts
+from tests.support.state.fixtures import FRONTEND
+from tests.support.state.phones import PHONE
 
 
 def verify_caller(cluster, user, method):

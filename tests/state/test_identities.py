@@ -9,7 +9,7 @@ from cluster.state.invariants import violations
 from cluster.state.users.commands import BindAccount, DeleteUser, Presence, PutUser, ReleaseAccount
 from cluster.state.users.identities import SIGNED_IN_WITHIN_MS, permanent_id, user_of
 from cluster.state.users.records import PERMANENT_IDS
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
 
 RADIUS = f"watchword://{CLUSTER_ID}/client/radius"
 DIRECTORY = f"watchword://{CLUSTER_ID}/client/directory"

@@ -4,8 +4,8 @@ from collections import Counter
 
 import pytest
 
-from tests.state.intruder import intrude
-from tests.state.kinds import Kind
+from tests.support.state.intruder import intrude
+from tests.support.state.kinds import Kind
 
 
 def test_an_intruder_gains_nothing_in_a_few_histories():

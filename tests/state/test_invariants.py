@@ -1,55 +1,21 @@
 """A state that commands have made has no violations, and others are described by table."""
 
-import msgspec
 import pytest
 from msgspec.structs import replace
 
 from cluster.state.apply import State
-from cluster.state.clients.commands import AcquireLease
 from cluster.state.clients.records import LEASES, ROLES, Lease, Roles
 from cluster.state.core.records import ClusterIdentity
 from cluster.state.core.store import IDENTITY, SINGLE, Table
 from cluster.state.genesis import unfilled
 from cluster.state.invariants import violations
 from cluster.state.mail.records import UNWELCOMED, USER_MAILS
-from cluster.state.members.commands import Invite
 from cluster.state.members.records import MEMBERS, Member
-from cluster.state.sign_in.commands import PutContinuation
 from cluster.state.sign_in.records import ATTEMPTS, FAILURES, Attempt, Failures
 from cluster.state.tokens.records import TOKENS, Token
-from cluster.state.users.commands import DeleteUser
 from cluster.state.users.records import USERS, User
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
-from tests.state.user_details import Desk
-
-encode = msgspec.msgpack.encode
-
-
-def busy() -> Driver:
-    """A state with a record in every table."""
-    desk = Desk()
-    driver = desk.driver
-    for name in ("alice", "bob", "carol"):
-        driver.add_user(name)
-        driver.add_hotp(name, name.encode() * 4)
-        desk.set_pin(name, "73519")
-    driver.add_totp("bob")
-    desk.verify("alice", "73519" + hotp(0, b"alice" * 4))
-    desk.verify("bob", "73519000000")
-    desk.recovery_codes("carol")
-    desk.bypass("bob")
-    driver.run(DeleteUser("carol"))
-    driver.run(AcquireLease("directory", 30_000))
-    driver.run(Invite(3_600_000), generated=bytes(48))
-    driver.run(PutContinuation("alice", b"sealed", 1_000), client=FRONTEND)
-    return driver
-
-
-def with_record(state: State, table: Table[object], key: bytes, record: object) -> State:
-    """The state after one record was replaced, loaded again."""
-    records = {(name, at): packed for name, at, packed in state.records()}
-    records[table.name, key] = encode(record)
-    return State.load(state.position, [(name, at, packed) for (name, at), packed in sorted(records.items())])
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, new_state, reloaded
+from tests.support.state.populated import busy, with_record
 
 
 def test_a_state_that_commands_have_made_has_no_violations() -> None:

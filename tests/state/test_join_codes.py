@@ -1,13 +1,11 @@
 """A join code admits its number of machines for an hour, under new names, and a node's operator ends with the node."""
 
-from hashlib import sha256
-
 import pytest
 
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.core.records import Role
-from cluster.state.core.results import Code, Result
+from cluster.state.core.results import Code
 from cluster.state.invariants import violations
 from cluster.state.members.commands import AddNodeOperator, CreateJoinCode, RedeemJoinCode, RemoveMember, RevokeJoinCode
 from cluster.state.members.records import (
@@ -21,22 +19,25 @@ from cluster.state.members.records import (
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.site.commands import AddMachine, ReportMachine
 from cluster.state.site.records import MACHINES, MachineReport
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, Driver, reloaded
-from tests.state.test_membership import FIRST, NODE, SECRET, configure, join, join_command, joined, joiner, member_id
+from tests.state.members import (
+    CODE,
+    FIRST,
+    NODE,
+    OTHER_CODE,
+    PREFIX,
+    SECRET,
+    configure,
+    join,
+    join_command,
+    joined,
+    joiner,
+    member_id,
+    outcome,
+    with_code,
+)
+from tests.support.state.fixtures import FRONTEND, Driver, reloaded
 
-PREFIX = f"watchword://{CLUSTER_ID}/"
-CODE, OTHER_CODE = sha256(b"code").digest(), sha256(b"other code").digest()
 CERTIFICATE = (b"k" * 32, 86_400_000, 1 << 60)
-
-
-def outcome(result: Result) -> str:
-    return "accepted" if result.code is Code.OK else result.field or result.code.name
-
-
-def with_code(machines: int, *services: str, with_node: bool = True) -> Driver:
-    driver = Driver()
-    assert outcome(driver.run(CreateJoinCode(CODE, machines, with_node, services))) == "accepted"
-    return driver
 
 
 def redeem(driver: Driver, number: int, code: bytes = CODE, name: str = "") -> str:

@@ -8,8 +8,8 @@ from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import AddMember, FinishKeyExchange, RemoveMember, ReportMember, RotateKeys
 from cluster.state.members.key_rotation import behind, rotation, without_kek
 from cluster.state.members.reads import key_status
-from tests.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, reloaded
-from tests.state.test_versions import FIRST, SECOND, node
+from tests.state.node_names import FIRST, SECOND, node
+from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, reloaded
 
 OLD, NEW, OTHER = "a0" * 8, "b1" * 8, "c2" * 8
 

@@ -8,7 +8,7 @@ from cluster.state.core.commands import Barrier
 from cluster.state.core.records import COMMAND_VERSION_FIRST
 from cluster.state.core.results import RESULT_CORRUPT, RESULT_LATE, RESULT_OK, Code
 from cluster.state.users.commands import AddUser, DeleteUser
-from tests.state.fixtures import Driver
+from tests.support.state.fixtures import Driver
 
 
 @pytest.fixture

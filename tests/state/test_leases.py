@@ -13,7 +13,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import ChangeEvent, Code, Refused, Result
 from cluster.state.settings.records import Rules
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
 
 FIRST = f"watchword://{CLUSTER_ID}/client/directory-1"
 SECOND = f"watchword://{CLUSTER_ID}/client/directory-2"

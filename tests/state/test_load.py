@@ -24,7 +24,7 @@ from cluster.state.settings.declarations import (
     unsafe_settings,
 )
 from cluster.state.settings.records import Settings
-from tests.state.fixtures import OPERATOR, START_MS, Driver, new_state
+from tests.support.state.fixtures import OPERATOR, START_MS, Driver, new_state
 
 Record = tuple[str, bytes, bytes]
 encode = msgspec.msgpack.encode

@@ -6,7 +6,8 @@ from cluster.state.users import claims
 from cluster.state.users.commands import DeleteUser, PutUser, SetMembership
 from cluster.state.users.group_methods import groups_of
 from cluster.state.users.reads import get_details
-from tests.state.test_access import SCOPED, Company, reloaded
+from tests.state.company import SCOPED, Company
+from tests.support.state.fixtures import reloaded
 from tools.failover.revocations import revocations
 
 

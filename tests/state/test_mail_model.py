@@ -16,7 +16,7 @@ from cluster.state.mail.reads import begun_by, list_mails
 from cluster.state.mail.records import Mail
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users.commands import DeleteUser, InitialPin, Presence, PutUser
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state, reloaded
 
 CONNECTOR = f"watchword://{CLUSTER_ID}/client/connector"
 NAMES = ["anna", "berta", "carl"]

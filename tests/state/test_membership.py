@@ -1,7 +1,5 @@
 """Invitations work once and until their end. Members change one at a time, and removed members are remembered."""
 
-from hashlib import sha256
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -21,45 +19,20 @@ from cluster.state.members.records import (
     MEMBERS_MAX,
     Member,
 )
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
-
-FIRST = "0a" * 16
-SECRET = sha256(b"secret").digest()
-HOUR_MS = 3_600_000
-NODE = f"watchword://{CLUSTER_ID}/node/{FIRST}"
-
-
-def member_id(number: int) -> str:
-    return bytes([number] * 16).hex()
-
-
-def joiner(number: int) -> str:
-    return f"watchword://{CLUSTER_ID}/join/{member_id(number)}"
-
-
-def join_command(number: int, key: bytes = b"k" * 32, secret: bytes = SECRET) -> Join:
-    return Join(secret, key, f"machine-{number}", f"10.0.0.{number}:2", f"10.0.0.{number}:1")
-
-
-def invite(driver: Driver, number: int, lifetime_ms: int = HOUR_MS) -> Result:
-    return driver.run(Invite(lifetime_ms), generated=bytes([number] * 16) + SECRET)
-
-
-def join(driver: Driver, number: int, key: bytes = b"k" * 32, secret: bytes = SECRET) -> Result:
-    return driver.run(join_command(number, key, secret), client=joiner(number), generated=bytes([number] * 16))
-
-
-def configure(driver: Driver, voters: list[str], learners: list[str] | None = None) -> None:
-    driver.state.configure(driver.state.position.index + 1, 1, driver.now_ms, voters, learners or [])
-
-
-def joined(driver: Driver, number: int) -> str:
-    """Add a member with a vote."""
-    assert invite(driver, number).code is Code.OK
-    assert join(driver, number).code is Code.OK
-    voters = [*member_reads.configuration(driver.state)[0], member_id(number)]
-    configure(driver, sorted(voters))
-    return member_id(number)
+from tests.state.members import (
+    FIRST,
+    HOUR_MS,
+    NODE,
+    SECRET,
+    configure,
+    invite,
+    join,
+    join_command,
+    joined,
+    joiner,
+    member_id,
+)
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS, TokenType
 from cluster.state.users.commands import DeleteUser
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import USERS
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, SECRET, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, SECRET, Driver, hotp, new_state, reloaded
 
 HELPDESK = f"watchword://{CLUSTER_ID}/client/helena"
 OTHER = b"abcdefghijklmnopqrst"

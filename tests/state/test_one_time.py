@@ -14,8 +14,8 @@ from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser, UnlockUser
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
-from tests.state.user_details import SALT, Desk
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
+from tests.support.state.user_details import SALT, Desk
 
 PIN = "2468"
 encode = msgspec.msgpack.encode

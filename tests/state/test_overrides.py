@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.state.users.commands import AddUser, DisableUser, EnableUser, Presence, PutUser
-from tests.state.fixtures import Driver
 from tests.state.synchronised import OTHER_PHONE, PHONE, directory_driver, person, put, sync, user
+from tests.support.state.fixtures import Driver
 
 
 @pytest.fixture

@@ -16,8 +16,8 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import DeleteUser, PutUser
 from factors.otp import Algorithm, Otp, code_at
-from tests.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state, reloaded
-from tests.state.user_details import Desk
+from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state, reloaded
+from tests.support.state.user_details import Desk
 
 PIN = "2468"
 OTHER_SECRET = b"abcdefghijklmnopqrst"

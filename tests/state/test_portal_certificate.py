@@ -9,9 +9,9 @@ from cluster.state.core.results import Code, Reason
 from cluster.state.handlers import CURRENT
 from cluster.state.sessions.commands import OfSession
 from cluster.state.users.records import Method
-from tests.state.accounts import PORTAL, Accounts
-from tests.state.kinds import Kind
-from tests.state.phones import PHONE
+from tests.support.state.accounts import PORTAL, Accounts
+from tests.support.state.kinds import Kind
+from tests.support.state.phones import PHONE
 
 PLAIN = {str: "x", bytes: bytes(32), int: 1, bool: True, Method: Method.PHONE_CALL}
 OF_SESSIONS = [

@@ -14,8 +14,8 @@ from cluster.state.sign_in.commands import VerifyApart
 from cluster.state.sign_in.records import FAILURE_BUDGETS
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
-from tests.state.accounts import CLIENTS, PORTAL, Accounts
-from tests.state.phones import BACKUP, PHONE
+from tests.support.state.accounts import CLIENTS, PORTAL, Accounts
+from tests.support.state.phones import BACKUP, PHONE
 
 BOTH = pytest.mark.parametrize(("version", "is_weak"), [(6, True), (7, False)])
 FRONTEND = CLIENTS[Role.FRONTEND]

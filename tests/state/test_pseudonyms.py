@@ -4,7 +4,7 @@ import msgspec
 
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.results import ChangeEvent, Event, Reason
-from tests.state.fixtures import new_state, reloaded
+from tests.support.state.fixtures import new_state, reloaded
 
 
 def test_a_pseudonym_depends_on_the_name_and_the_clusters_key_and_shows_neither() -> None:

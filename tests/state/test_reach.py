@@ -14,8 +14,8 @@ from cluster.state.core.results import Code, Reason
 from cluster.state.users.commands import UnlockUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
-from tests.state.fixtures import OPERATOR, reloaded
-from tests.state.phones import PHONE, Network, ready
+from tests.support.state.fixtures import OPERATOR, reloaded
+from tests.support.state.phones import PHONE, Network, ready
 
 HOUR_S = 3600
 

@@ -10,7 +10,7 @@ from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser
 from cluster.state.users.reads import UserFilter, get_user, list_users
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, SECRET, STRANGER, Driver, new_state
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, SECRET, STRANGER, Driver, new_state
 
 NAMES = ["anna", "anton", "ben", "berta", "carl", "Ωmega", "z"]
 

@@ -48,7 +48,7 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from factors.otp import Algorithm, Otp, code_at
 from factors.recovery import RECOVERY_CODES, draw, fingerprint
-from tests.state.fixtures import CLUSTER_ID, START_MS, STRANGER, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, START_MS, STRANGER, new_state, reloaded
 
 CLIENTS = [f"watchword://{CLUSTER_ID}/client/{name}" for name in ("a", "b")]
 USERS = ["anna", "ben", "jürgen"]

@@ -14,7 +14,7 @@ from cluster.state.tokens.commands import AddToken, ConfirmToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DisableUser
 from cluster.state.users.reads import get_user
-from tests.state.fixtures import FRONTEND, OPERATOR, SECRET, START_MS, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, START_MS, Driver, hotp, new_state, reloaded
 
 OTHERS = [f"{FRONTEND}-{number}" for number in range(4)]
 

@@ -19,9 +19,9 @@ from cluster.state.tokens.commands import AddToken, ResyncToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import UnlockUser
 from factors.otp import Algorithm, Otp, code_at
-from tests.state.fixtures import Driver, new_state, reloaded
-from tests.state.restored import restore
-from tests.state.user_details import Desk
+from tests.support.state.fixtures import Driver, new_state, reloaded
+from tests.support.state.restored import restore
+from tests.support.state.user_details import Desk
 
 HOTP_SECRET, TOTP_SECRET = b"12345678901234567890", b"abcdefghijklmnopqrst"
 PERIOD_S = 30

@@ -20,9 +20,9 @@ from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import BYPASSES, FAILURES, RECOVERY_CODES
 from cluster.state.tokens.commands import EnableToken, ResyncToken
 from cluster.state.tokens.records import TOKENS, TokenStatus
-from tests.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, START_MS, Driver, hotp, new_state, reloaded
-from tests.state.restored import INCARNATION_ID, MEMBER, MEMBER_ID, restore, successor
-from tests.state.user_details import Desk
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, START_MS, Driver, hotp, new_state, reloaded
+from tests.support.state.restored import INCARNATION_ID, MEMBER, MEMBER_ID, restore, successor
+from tests.support.state.user_details import Desk
 
 OLD_MEMBER = "0a" * 16
 NODE = f"watchword://{CLUSTER_ID}/node/{OLD_MEMBER}"

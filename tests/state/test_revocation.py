@@ -24,8 +24,8 @@ from cluster.state.users.commands import BlockUser, DisableUser, EnableUser, Put
 from cluster.state.users.records import USERS
 from factors.challenge import Outcome
 from factors.recovery import draw, fingerprint
-from tests.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts
-from tests.state.phones import BACKUP, PHONE
+from tests.support.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts
+from tests.support.state.phones import BACKUP, PHONE
 
 FRONTEND = CLIENTS[Role.FRONTEND]
 BOTH = pytest.mark.parametrize(("version", "is_weak"), [(6, True), (7, False)])

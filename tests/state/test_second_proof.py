@@ -34,8 +34,8 @@ from cluster.state.tokens.commands import AssignToken, PutToken
 from cluster.state.tokens.records import TOKENS, AddedBy, TokenType
 from cluster.state.users.commands import PutUser, UnlockUser
 from factors.recovery import fingerprint
-from tests.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts
-from tests.state.fixtures import OPERATOR
+from tests.support.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts
+from tests.support.state.fixtures import OPERATOR
 
 BOTH = pytest.mark.parametrize(("version", "is_weak"), [(6, True), (7, False)])
 MAIL = "anna@example.org"

@@ -8,7 +8,7 @@ from cluster.state.members.versions import needed_version
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_RANGES
 from cluster.state.settings.records import Settings
-from tests.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, reloaded
+from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, reloaded
 
 
 @pytest.fixture

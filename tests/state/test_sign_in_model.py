@@ -12,8 +12,8 @@ from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import UnlockUser
 from factors.otp import Algorithm, Otp, code_at
-from tests.state.fixtures import Driver, new_state, reloaded
-from tests.state.user_details import Desk
+from tests.support.state.fixtures import Driver, new_state, reloaded
+from tests.support.state.user_details import Desk
 
 USER = "anna"
 PINS = ["2468", "9753", "135790", "97531357"]

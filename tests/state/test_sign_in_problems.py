@@ -5,12 +5,10 @@ from collections.abc import Callable
 import pytest
 
 from cluster.state.challenges.commands import CountryRule, SetCountries
-from cluster.state.clients.commands import AcquireLease, AddClient, RevokeClient
+from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
-from cluster.state.mail.commands import FinishMail, Outcome, TakeMail
-from cluster.state.mail.records import MAILS
-from cluster.state.sessions.links import RANDOM_BYTES
+from cluster.state.mail.commands import Outcome
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass
@@ -31,8 +29,9 @@ from cluster.state.users.commands import (
 from cluster.state.users.records import Method
 from factors.challenge import Outcome as Reached
 from factors.recovery import SALT_BYTES, fingerprint
-from tests.state.fixtures import Driver, hotp, new_state
-from tests.state.phones import CONNECTOR, ONE, PHONE, ROLES, Network, ready
+from tests.support.state.directory import Directory
+from tests.support.state.fixtures import Driver, hotp, new_state
+from tests.support.state.phones import ONE, PHONE, ROLES, Network, ready
 
 VPN = "192.0.2.7"
 
@@ -247,33 +246,6 @@ def test_the_application_lost_its_certificate(driver: Driver) -> None:
     driver.run(RevokeClient("gateway"))
     (ended,) = found(driver).problems
     assert (ended.kind, ended.detail) == (Kind.CLIENT_ENDED, "gateway")
-
-
-class Directory(Driver):
-    """A connector that maintains Anna, and one that sends mail."""
-
-    def __init__(self) -> None:
-        super().__init__(new_state(roles=ROLES))
-        self.epochs = {name: self.acquire(name) for name in ("ldap", "mail")}
-        self.put(mail="anna@example.org")
-
-    def acquire(self, name: str) -> int:
-        return int(self.run(AcquireLease(name, 3_600_000), client=CONNECTOR).token_id)
-
-    def put(self, presence: Presence = Presence.ANY, **values: str) -> None:
-        change = PutUser(
-            "anna", presence, tuple(values.items()), "ldap", self.epochs["ldap"], source_id="1", welcome=True
-        )
-        assert self.run(change, client=CONNECTOR).code is Code.OK
-
-    def take(self) -> bytes:
-        drawn = self.requests.to_bytes(RANDOM_BYTES, "big")
-        self.run(TakeMail("mail", self.epochs["mail"], 50), client=CONNECTOR, generated=drawn)
-        return next(iter(self.state.keys(MAILS)))
-
-    def finish(self, mail_id: bytes, outcome: Outcome) -> None:
-        finished = FinishMail("mail", self.epochs["mail"], mail_id, outcome, error="refused")
-        assert self.run(finished, client=CONNECTOR).code is Code.OK
 
 
 def test_from_the_mail_to_the_link() -> None:

@@ -49,28 +49,14 @@ from cluster.state.site.records import (
     Revision,
     Secret,
 )
-from tests.state.fixtures import FRONTEND, OPERATOR, new_state, reloaded
-from tests.state.site import PREFIX, Site, needs_of
-from tests.state.test_invariants import with_record
-
-NODE = f"{PREFIX}node/{'0a' * 16}"
+from tests.support.state.fixtures import FRONTEND, OPERATOR, new_state, reloaded
+from tests.support.state.populated import with_record
+from tests.support.state.site import NEEDED, NODE, PREFIX, Site, needs_of, new_site
 
 
 @pytest.fixture
 def site() -> Site:
     return new_site()
-
-
-def new_site() -> Site:
-    """A site with RADIUS, a portal and a directory, each with one secret."""
-    site = Site()
-    for name in ("vpn", "cookie", "bind"):
-        assert site.set_secret(name, f"the value of {name}".encode()).code is Code.OK
-    assert site.activate(needs=NEEDED).code is Code.OK
-    return site
-
-
-NEEDED = needs_of(radius=["vpn"], portal=["cookie"], directory=["bind"])
 
 
 def refusal(result: Result) -> str:

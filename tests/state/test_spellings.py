@@ -6,8 +6,8 @@ from cluster.state.staff.commands import SetUserRole
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, PutUser
-from tests.state.fixtures import Driver, new_state
-from tests.state.test_api_keys import KEY, adding, with_key
+from tests.state.api_keys import KEY, adding, with_key
+from tests.support.state.fixtures import Driver, new_state
 
 
 def test_a_key_adds_no_other_spelling_of_a_user():

@@ -15,8 +15,8 @@ from cluster.state.tokens.commands import DeleteToken, DisableToken, EnableToken
 from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser, InitialPin, PutUser
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import USERS
-from tests.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts, person
-from tests.state.phones import BACKUP, PHONE
+from tests.support.state.accounts import CLIENTS, CONSOLE, HELPDESK, PORTAL, Accounts, person
+from tests.support.state.phones import BACKUP, PHONE
 
 BOTH = pytest.mark.parametrize(("version", "is_weak"), [(6, True), (7, False)])
 OTHER_MAIL = (("mail", "thief@example.net"),)

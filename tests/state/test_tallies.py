@@ -11,8 +11,8 @@ from cluster.state.sign_in.tallies import HOURS_KEPT, Tally, hours_kept, of_hour
 from cluster.state.users.commands import AddUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
-from tests.state.fixtures import FRONTEND, START_MS, Driver, new_state, reloaded
-from tests.state.phones import Network
+from tests.support.state.fixtures import FRONTEND, START_MS, Driver, new_state, reloaded
+from tests.support.state.phones import Network
 
 HOUR_MS = 3600 * 1000
 FIRST_MS = START_MS // HOUR_MS * HOUR_MS

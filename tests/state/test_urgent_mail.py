@@ -12,8 +12,8 @@ from cluster.state.mail.records import AWAITED_MAILS, MAILS, NOTICE_MAILS, MailK
 from cluster.state.sessions.commands import MailConfirmation, SendEnrollment
 from cluster.state.sign_in.commands import Verify
 from cluster.state.users.commands import DeleteUser, PutUser, UnlockUser
-from tests.state.accounts import CLIENTS, PORTAL, Accounts
-from tests.state.fixtures import FRONTEND, Driver, new_state
+from tests.support.state.accounts import CLIENTS, PORTAL, Accounts
+from tests.support.state.fixtures import FRONTEND, Driver, new_state
 
 MAIL = "anna@example.org"
 

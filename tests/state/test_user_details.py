@@ -20,7 +20,6 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, MoveUser, Presence, PutUser
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import Method, UserDetails
-from tests.state.fixtures import Driver, reloaded
 from tests.state.synchronised import (
     DIRECTORY,
     OTHER_PHONE,
@@ -33,6 +32,7 @@ from tests.state.synchronised import (
     sync,
     user,
 )
+from tests.support.state.fixtures import Driver, reloaded
 
 
 @pytest.fixture

@@ -11,14 +11,10 @@ from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import AddMember, RaiseVersion, RemoveMember, ReportMember
 from cluster.state.members.records import MemberReport
 from cluster.state.settings.commands import SetSettings
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state, reloaded
+from tests.state.node_names import FIRST, SECOND, node
+from tests.support.state.fixtures import OPERATOR, Driver, new_state, reloaded
 
-FIRST, SECOND = "0a" * 16, "0b" * 16
 NEXT = VERSION + 1
-
-
-def node(member_id: str) -> str:
-    return f"watchword://{CLUSTER_ID}/node/{member_id}"
 
 
 def report(driver: Driver, member_id: str, version: int = VERSION, release: str = "1.0") -> Result:

@@ -22,8 +22,8 @@ from cluster.state.settings.declarations import SETTINGS_SINCE
 from cluster.state.settings.records import Settings
 from cluster.state.users.commands import AddUser
 from cluster.state.users.records import USERS
-from tests.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state
-from tests.versions import NEXT, Greet
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, Driver, new_state
+from tests.support.versions import NEXT, Greet
 
 NODE = f"watchword://{CLUSTER_ID}/node/{'0a' * 16}"
 

@@ -15,7 +15,7 @@ from cluster.state.sign_in.records import PinHash
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import DeleteUser, EnableUser, InitialPin, PutUser
-from tests.state.fixtures import OPERATOR, Driver, new_state, reloaded
+from tests.support.state.fixtures import OPERATOR, Driver, new_state, reloaded
 
 PIN = InitialPin("274915", PinHash(b"salt of 16 bytes", bytes(32), 8, 1, 1))
 PHONE = "+493012345678"

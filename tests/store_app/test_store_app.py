@@ -12,11 +12,11 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.end_to_end.clients import ensure_client
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import Cluster
 from tests.store_app.phone import Phone, Refused
-from tests.web.in_process import BASE, web
+from tests.support.end_to_end.clients import ensure_client
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.running import Cluster
+from tests.support.web.in_process import BASE, web
 from watchword.challenge import Challenge
 from watchword.client import Client
 from watchword.profile import load_profile

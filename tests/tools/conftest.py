@@ -6,8 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.client.conftest import authority, fake_cluster
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode, authority, fake_cluster
 from tools.main import run
 
 __all__ = ["authority", "fake_cluster"]

@@ -9,8 +9,8 @@ import pytest
 from datastore.files import RealFiles
 from datastore.keys import key_text, write_kek_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
-from tests.client.fake_cluster import FakeCluster
-from tests.node.backups import new_ring
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.node.backups import new_ring
 from tools.backup import creation
 from tools.main import run
 from watchword.client import Client

@@ -17,9 +17,9 @@ from datastore.header import Identity
 from datastore.keys import key_text, write_kek_file
 from datastore.retention import KeepNumbers, backup_name
 from datastore.verification_record import VerificationRecord, sha256_of, write_record
-from tests.datastore.sample import OTHER_CLUSTER
-from tests.node.backups import PATH, identity_of, new_files, new_ring, write_backup
-from tests.state.fixtures import new_state
+from tests.support.datastore.sample import OTHER_CLUSTER
+from tests.support.node.backups import PATH, identity_of, new_files, new_ring, write_backup
+from tests.support.state.fixtures import new_state
 from tools import output
 from tools.backup import commands
 from tools.backup.directory import carry_out, list_backups, plan

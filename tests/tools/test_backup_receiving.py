@@ -9,10 +9,10 @@ import pytest
 
 from cluster.node.backup.file_check import check_backup
 from datastore.errors import StorageFailed
-from tests.node.backups import CREATED_MS, PATH, new_files, new_ring, write_backup
-from tests.simulation.memory_files import MemoryFiles
-from tests.state.fixtures import Driver
-from tests.state.test_invariants import busy
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.node.backups import CREATED_MS, PATH, new_files, new_ring, write_backup
+from tests.support.state.fixtures import Driver
+from tests.support.state.populated import busy
 from tools.backup.receiving import Receiving, Target, target_of
 from watchword.errors import AlreadyExists, InvalidArgument, Unexpected, WatchwordError
 from watchword.v1.backup_pb2 import BackupDescription, BackupEnd, BackupProgress, CreateBackupResponse

@@ -11,9 +11,9 @@ import pytest
 from datastore.files import RealFiles
 from datastore.keys import key_text, write_kek_file
 from datastore.verification_record import read_record
-from tests.datastore.sample import with_version
-from tests.node.backups import CREATED_MS, PATH, new_files, new_ring, on_disk, write_backup
-from tests.state.test_invariants import busy
+from tests.support.datastore.sample import with_version
+from tests.support.node.backups import CREATED_MS, PATH, new_files, new_ring, on_disk, write_backup
+from tests.support.state.populated import busy
 from tools.main import run
 
 KEYS = new_ring()

@@ -17,7 +17,7 @@ from agent.machine.client_files import making_files, profile_text, replace_certi
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.x509 import client_identity, days_left, make_issuing, make_root, sign_client
 from cluster.services.errors import CallError, ErrorKind, invalid
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.cluster import renewal
 from tools.main import run
 from watchword.credentials import load_credentials

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind, invalid
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.cluster.settings import for_display
 from tools.main import run
 from watchword.v1 import administration_pb2 as administration

@@ -1,18 +1,16 @@
 """The main commands against fake nodes: output, JSON and exit codes."""
 
-import io
 import json
 import shlex
-from collections.abc import Callable
 from typing import Any
 
 import grpc
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind, invalid
-from tests.client.fake_cluster import HANG, FakeCluster, FakeNode
+from tests.support.client.fake_cluster import HANG, FakeCluster, FakeNode
+from tests.tools.in_process import Run, node, watchword
 from tools.generate_reference.commands import command_contexts
-from tools.main import run
 from tools.users.typed_secret import typed_secret
 from watchword.errors import InvalidArgument
 from watchword.v1 import administration_pb2 as administration
@@ -22,6 +20,8 @@ from watchword.v1 import console_pb2, phones_pb2, settings_pb2
 from watchword.v1.challenges_pb2 import Challenge
 from watchword.v1.leases_pb2 import Lease
 from watchword.v1.people_pb2 import METHOD_APP
+
+__all__ = ["node", "watchword"]  # fixtures
 
 SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
 URI = f"otpauth://totp/Watchword:alice?secret={SECRET}&issuer=Watchword"
@@ -39,28 +39,6 @@ TOKEN = administration.Token(
     drift_steps=-1,
     created_ms=1_000,
 )
-Run = Callable[..., tuple[int, str, str]]
-
-
-@pytest.fixture
-def node(fake_cluster: FakeCluster) -> FakeNode:
-    return fake_cluster.start(1)[0]
-
-
-@pytest.fixture
-def watchword(
-    fake_cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], node: FakeNode
-) -> Run:
-    """Run a command line with the fake cluster's profile; returns exit code, standard output and standard error."""
-    monkeypatch.setenv("WATCHWORD_PROFILE", str(fake_cluster.profile_path()))
-
-    def watchword(*arguments: str, stdin: str = "", encoding: str = "utf-8") -> tuple[int, str, str]:
-        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(stdin.encode(encoding)), "utf-8"))
-        code = run(arguments)
-        output = capsys.readouterr()
-        return code, output.out, output.err
-
-    return watchword
 
 
 def test_verify_accepts(watchword: Run, node: FakeNode) -> None:

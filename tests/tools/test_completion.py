@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import typer
 
-from tests.end_to_end.running import COMMAND
+from tests.support.end_to_end.running import COMMAND
 from tools.generate_reference.commands import command_contexts
 from tools.main import SECTIONS, application
 

@@ -13,17 +13,16 @@ from cluster.node.line_server import LineServer, exchange, tls_context
 from cluster.state.core.commands import VERSION
 from cluster.state.core.names import Address
 from datastore.keys import KeyEncryptionKey
+from tests.tools.container import LAYOUT, PEERS
 from tools.container import layout as files
 from tools.container.admitting import listed_peer, member_to_replace
-from tools.container.layout import PEERS_PORT_OFFSET, Layout, own_peer, peers_in
+from tools.container.layout import PEERS_PORT_OFFSET, own_peer, peers_in
 from tools.container.peers import Answer, Question, Step, ask, next_step, peer_context
 from watchword.errors import FailedPrecondition, InvalidArgument, NoQuorum, Unavailable
 from watchword.v1 import cluster_pb2
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
 
-PEERS = peers_in("a.example, b.example,c.example:7400")
 LISTED = tuple(map(str, PEERS))
-LAYOUT = Layout(PEERS, PEERS[0], Path("data"), Path("runtime"), None)
 
 
 def test_only_the_first_peer_founds_and_only_if_all_are_empty_and_there_are_no_backups() -> None:

@@ -21,8 +21,8 @@ from cluster.node.startup import prepare
 from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek
 from demo.files import open_or_make
-from tests.client.fake_cluster import FakeCluster
-from tests.end_to_end.running import free_ports
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.end_to_end.running import free_ports
 from tools.main import run
 from watchword.v1 import cluster_pb2 as cluster
 

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Self
 
@@ -21,49 +19,16 @@ from datastore.backup_files import BackupFiles
 from datastore.errors import Damaged
 from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, write_kek_file
-from tests.node.stopped import KEK, KEYS, Stopped, flip, stopped_node
-from tools.main import run
+from tests.support.node.stopped import KEK, KEYS, Stopped, flip
+from tests.tools.drills import Run, node, place, reached, watchword
 from tools.restore import drill_canary, drill_node, drill_place, drill_run
 from tools.restore.drill_node import IsolatedNode
 from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
 from watchword.errors import NoQuorum
 
-Run = Callable[..., tuple[int, dict[str, Any]]]
+__all__ = ["node", "place", "watchword"]  # fixtures
+
 NOT_REACHED = (False, None)
-
-
-@pytest.fixture
-def node(tmp_path: Path) -> Stopped:
-    (tmp_path / "old").mkdir()
-    return stopped_node(tmp_path / "old")
-
-
-@pytest.fixture
-def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The directory for temporary files of drills."""
-    (tmp_path / "places").mkdir()
-    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "places"))
-    return tmp_path / "places"
-
-
-@pytest.fixture
-def watchword(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], place: Path) -> Run:
-    """Run a drill, and check that it leaves no files."""
-    write_kek_file(RealFiles(), str(tmp_path / "kek"), key_text(KEK))
-    monkeypatch.setenv("WATCHWORD_PROFILE", str(tmp_path / "no-profile"))
-    monkeypatch.setenv("WATCHWORD_KEK_FILE", str(tmp_path / "kek"))
-
-    def watchword(*arguments: str | Path) -> tuple[int, dict[str, Any]]:
-        code = run(["drill", *map(str, arguments), "--json"])
-        printed = capsys.readouterr()
-        assert not list(place.iterdir())
-        return code, json.loads(printed.out or printed.err)
-
-    return watchword
-
-
-def reached(told: dict[str, Any]) -> dict[str, bool]:
-    return {step["name"]: step["ok"] for step in told["steps"] if step["seconds"] is not None}
 
 
 # Steps

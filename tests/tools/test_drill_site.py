@@ -18,8 +18,8 @@ from cluster.state.site.records import PARTS, SECRETS
 from datastore.journal import JournalEntry
 from frontends.site import services
 from frontends.site.reading import SiteError
-from tests.node.stopped import NOW, Stopped, write_copy
-from tests.tools.test_drill import Run, node, place, reached, watchword
+from tests.support.node.stopped import NOW, Stopped, write_copy
+from tests.tools.drills import Run, node, place, reached, watchword
 from tools.restore.drill_site import check_site
 
 __all__ = ["node", "place", "watchword"]

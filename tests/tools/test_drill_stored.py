@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from cluster.node.backup.sharing import check_folder
-from tests.node.stopped import stopped_node
-from tests.node.test_restore_source import KEYS, recover
+from tests.support.node.recovering import recover
+from tests.support.node.stopped import KEYS, stopped_node
 from tools.restore.drill_steps import RestoreDiffers
 from tools.restore.drill_stored import Stored, recovered_from, stored_in
 from watchword.errors import FailedPrecondition

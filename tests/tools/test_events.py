@@ -8,9 +8,9 @@ import pytest
 from cluster.node.events.lines import lines_of
 from cluster.services.errors import CallError, ErrorKind
 from datastore.files import RealFiles
-from tests.client.fake_cluster import FakeCluster, FakeNode
-from tests.node.trails import NOW_MS, PREFIX, PSEUDONYMS, locked, open_trail, sign_in
-from tests.tools.test_commands import Run, node, watchword
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.node.trails import NOW_MS, PREFIX, PSEUDONYMS, locked, open_trail, sign_in
+from tests.tools.in_process import Run, node, watchword
 from tools import output
 from tools.cluster import events as trail
 from watchword.v1 import authentication_pb2 as authentication

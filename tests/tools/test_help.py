@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.tools.test_process import watchword
+from tests.tools.process import watchword
 from tools.main import run
 from tools.output import indented, wrapped
 from watchword.version import __version__

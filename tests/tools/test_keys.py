@@ -11,7 +11,7 @@ import pytest
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.problems.nodes import rotation_line
 from datastore.keys import load_kek
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.main import run
 from watchword.v1 import keys_pb2 as keys
 

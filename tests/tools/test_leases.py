@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.main import run
 from watchword.v1 import leases_pb2 as leases
 

@@ -12,7 +12,7 @@ from cluster.node.configuration.options import parse_configuration
 from cluster.node.diagnosis import Verdict, check_port
 from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
-from tests.end_to_end.running import free_ports
+from tests.support.end_to_end.running import free_ports
 from tools.main import run
 from tools.nodes.joining import options_of, try_addresses
 

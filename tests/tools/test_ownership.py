@@ -11,7 +11,7 @@ import pytest
 from agent.machine import service
 from datastore.files import RealFiles
 from datastore.keys import CREDENTIALS_DIRECTORY, load_kek_file
-from tests.end_to_end.running import free_ports
+from tests.support.end_to_end.running import free_ports
 from tools.main import run
 
 Run = Callable[..., tuple[int, dict[str, Any]]]

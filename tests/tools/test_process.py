@@ -8,25 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.client.fake_cluster import FakeCluster
-from tests.end_to_end.running import COMMAND
+from tests.support.client.fake_cluster import FakeCluster
+from tests.tools.process import watchword
 from tools.main import application
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 
 INSTALLED = Path(sys.executable).with_name("watchword")
-
-
-def watchword(*arguments: str, stdin: str = "", **environment: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [*COMMAND, *arguments],
-        input=stdin,
-        env={**os.environ, "COLUMNS": "100", **environment},
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=60,
-    )
 
 
 @pytest.mark.parametrize(

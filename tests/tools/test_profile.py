@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.main import run
 from watchword.v1 import administration_pb2 as administration
 

@@ -13,8 +13,8 @@ import pyte
 import pytest
 import zxingcpp
 
-from tests.client.fake_cluster import FakeCluster
-from tests.end_to_end.running import COMMAND
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.end_to_end.running import COMMAND
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import app_pb2, codes_pb2
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
-from tests.client.fake_cluster import FakeCluster
+from tests.support.client.fake_cluster import FakeCluster
 from tools.main import run
 
 

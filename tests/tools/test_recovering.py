@@ -12,8 +12,7 @@ from cluster.node.errors import DataRefusedError
 from datastore.errors import DatastoreError
 from datastore.files import RealFile, RealFiles
 from datastore.keys import key_text, write_kek_file
-from tests.node.test_last_known_good import flip
-from tests.node.test_opening import FILES, KEK, advance, append, close, make_cluster, opened, write
+from tests.support.node.directories import FILES, KEK, advance, append, close, flip, make_cluster, opened, write
 from tools.nodes.recovery import READY, take_places
 
 ASIDE = ".damaged-20261125T022750.000Z"

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
-from tests.client.fake_cluster import FakeNode
-from tests.tools.test_commands import Run, node, watchword
+from tests.support.client.fake_cluster import FakeNode
+from tests.tools.in_process import Run, node, watchword
 from watchword.v1 import console_pb2 as console
 
 __all__ = ["node", "watchword"]  # fixtures

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import typer
 
-from tests.end_to_end.conftest import start
-from tests.end_to_end.running import SECRET, Cluster, code, enrol
+from tests.support.end_to_end.fixtures import start
+from tests.support.end_to_end.running import SECRET, Cluster, code, enrol
 from tools.main import application, run
 
 __all__ = ["start"]  # the fixture

@@ -28,7 +28,7 @@ from datastore.journal import JournalEntry
 from datastore.keys import key_text, load_kek_file, new_kek, write_kek_file
 from datastore.recipients import new_recovery_key, recovery_text
 from demo import files as development_files
-from tests.node.stopped import KEK, NOW, SECOND, Stopped, flip, stopped_node, write_copy
+from tests.support.node.stopped import KEK, NOW, SECOND, Stopped, flip, stopped_node, write_copy
 from tools.main import run
 from tools.restore import restore_run
 from tools.restore.commands import COUNTER_JUMP_MAX

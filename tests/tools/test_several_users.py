@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
-from tests.client.fake_cluster import FakeNode
-from tests.tools.test_commands import Run, node, watchword
+from tests.support.client.fake_cluster import FakeNode
+from tests.tools.in_process import Run, node, watchword
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import codes_pb2
 

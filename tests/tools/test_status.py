@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools import output
 from tools.cluster import status
 from tools.main import run

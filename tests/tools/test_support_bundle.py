@@ -7,8 +7,8 @@ import pytest
 
 from agent.directory import Kept, save_kept
 from agent.machine import host, sealing
-from tests.site.documents import delivery
-from tests.site.machines import Site
+from tests.support.site.documents import delivery
+from tests.support.site.machines import Site
 from tools.main import run
 from tools.support import bundle
 

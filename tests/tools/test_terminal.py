@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from tests.client.fake_cluster import FakeCluster
-from tests.end_to_end.running import COMMAND
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.end_to_end.running import COMMAND
 from watchword.v1 import administration_pb2 as administration
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.client.fake_cluster import FakeCluster, FakeNode
-from tests.connectors.imports.reading_files import saved
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.imports.reading_files import saved
 from tools.users.token_imports import key_in
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1.settings_pb2 import GetSettingsResponse, Settings

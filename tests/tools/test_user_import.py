@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 
 from connectors.imports.plan import Outcome
-from tests.client.fake_cluster import FakeCluster, FakeNode
+from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.users.import_dialog import result_line
 from watchword.v1 import people_pb2 as people
 from watchword.v1.settings_pb2 import GetSettingsResponse, Settings

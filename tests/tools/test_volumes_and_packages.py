@@ -12,7 +12,7 @@ from agent.machine import sealing
 from agent.machine.host import Host
 from datastore.backup_files import BackupFiles
 from frontends.site.machine_options import MachineOptions
-from tests.tools.test_container import LAYOUT
+from tests.tools.container import LAYOUT
 from tools.container import layout
 from tools.main import run
 from watchword.errors import FailedPrecondition

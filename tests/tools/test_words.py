@@ -5,8 +5,8 @@ import json
 import pytest
 
 from cluster.services.errors import invalid
-from tests.client.fake_cluster import FakeNode
-from tests.tools.test_commands import Run, node, watchword
+from tests.support.client.fake_cluster import FakeNode
+from tests.tools.in_process import Run, node, watchword
 from tools.words import in_words
 
 __all__ = ["node", "watchword"]  # fixtures

@@ -22,9 +22,9 @@ from starlette.responses import HTMLResponse
 from frontends.web import languages
 from frontends.web.pages import Pages
 from frontends.web_server.application import STATIC
-from tests.chromium import chromium
-from tests.web.accessibility import LOOKS, keyboard_problems, problems_of
-from tests.web.in_process import BASE
+from tests.support.chromium import chromium
+from tests.support.web.accessibility import LOOKS, keyboard_problems, problems_of
+from tests.support.web.in_process import BASE
 
 # Scripts that leave the page.
 GOING_ON = {"wait.js", "submit.js"}

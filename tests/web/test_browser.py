@@ -8,17 +8,15 @@ import re
 import ssl
 import subprocess
 from collections.abc import Iterator
-from typing import Any
 
 import httpx
 import pytest
-from playwright.sync_api import BrowserContext
 
-from tests.end_to_end.running import code, enrol
-from tests.node_packages import node_modules
-from tests.web.accessibility import look
-from tests.web.browsing import Place, activated, approve, kill, press, run, running, send
-from tests.web.entra import claims_by_certificate
+from tests.support.end_to_end.running import code, enrol
+from tests.support.node_packages import node_modules
+from tests.support.web.accessibility import look
+from tests.support.web.browsing import Place, activated, approve, context, kill, press, run, running, send
+from tests.support.web.entra import claims_by_certificate
 from watchword.v1 import settings_pb2
 
 pytestmark = pytest.mark.timeout(300)
@@ -40,15 +38,6 @@ async def enroll_users(place: Place) -> None:
             await enrol(client, user)
             await client.set_pin(user, PIN, must_change=user == BERT)
         await client.set_settings(settings_pb2.Settings(oath_pin=settings_pb2.OATH_PIN_REQUIRED))
-
-
-def context(place: Place, *, javascript: bool = True, width: int = 390, colours: Any = "light") -> BrowserContext:
-    return place.browser.new_context(
-        ignore_https_errors=True,
-        java_script_enabled=javascript,
-        viewport={"width": width, "height": 800},
-        color_scheme=colours,
-    )
 
 
 def test_a_sign_in_while_a_node_and_a_program_are_killed(place: Place) -> None:

@@ -16,12 +16,12 @@ from cryptography.hazmat.primitives import serialization
 
 from frontends.entra import checks, graph
 from frontends.entra.service import DISCOVERY
-from tests.client.fake_cluster import FakeCluster
-from tests.services.certificates import Authority
-from tests.web.entra import TENANT
-from tests.web.graph import SECRET, Graph
-from tests.web.in_process import BASE
-from tests.web.test_entra import entra
+from tests.support.client.fake_cluster import FakeCluster
+from tests.support.services.certificates import Authority
+from tests.support.web.entra import TENANT
+from tests.support.web.entra_service import entra
+from tests.support.web.graph import SECRET, Graph
+from tests.support.web.in_process import BASE
 from tools.main import run
 from watchword.v1 import administration_pb2 as administration
 

@@ -15,12 +15,11 @@ from frontends.site import haproxy
 from frontends.web_server import connections
 from frontends.web_server.configuration import load_configuration
 from frontends.web_server.running import listen_for_proxy, server_of
-from tests.debian_packages import program
-from tests.site.documents import changed, delivery, options_of
-from tests.site.test_browsers import behind_haproxy
-from tests.web.in_process import web
-from tests.web.test_connections import GET, echo
-from tests.web.test_running import HERE
+from tests.support.debian_packages import program
+from tests.support.site.documents import changed, delivery, options_of
+from tests.support.site.web import behind_haproxy
+from tests.support.web.in_process import web
+from tests.web.listening import GET, HERE, echo
 
 GREEDY, OFFICE, PROXY = "127.0.0.9", "127.0.0.10", "127.0.0.11"
 

@@ -2,35 +2,23 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from starlette.requests import ClientDisconnect, Request
-from starlette.responses import PlainTextResponse
-from starlette.types import Receive, Scope, Send
 
 from frontends.addresses import listen
 from frontends.web_server.configuration import load_configuration
 from frontends.web_server.connections import PIPELINED_MAX
 from frontends.web_server.running import server_of
-from tests.web.in_process import web
-from tests.web.test_running import HERE
+from tests.support.web.in_process import web
+from tests.web.listening import GET, HERE, echo
 
-GET = b"GET / HTTP/1.1\r\nhost: a\r\n"
 POST = b"POST / HTTP/1.1\r\nhost: a\r\n"
 CHUNKED = POST + b"transfer-encoding: chunked\r\n\r\n2\r\nhi\r\n"
 UPGRADE = b"connection: upgrade\r\nupgrade: h2c\r\n"
 LAST = GET + b"connection: close\r\n\r\n"
 TOO_LONG = b"x" * ((16 << 10) + 1)
 WAIT_S = 8.0  # shorter than the timeout for headers
-
-
-async def echo(scope: Scope, receive: Receive, send: Send) -> None:
-    request = Request(scope, receive)
-    with suppress(ClientDisconnect):
-        body = await request.body()
-        await PlainTextResponse(f"<{' '.join(request.headers)}: {len(body)}>")(scope, receive, send)
 
 
 @pytest.fixture

@@ -10,17 +10,18 @@ import pytest
 
 from frontends.portal import phone_sign_in
 from frontends.web.pages import TEMPLATES
-from tests.chromium import chromium
-from tests.console.fake import FakeConsoleCluster
-from tests.oidc.flow import TABLES, Flow
-from tests.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
-from tests.portal.test_portal import Visitor
-from tests.web.accessibility import LOOKS, keyboard_problems, problems_of
+from tests.support.chromium import chromium
+from tests.support.console.fake import FakeConsoleCluster
+from tests.support.oidc.flow import TABLES, Flow
+from tests.support.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
+from tests.support.portal.visitor import Visitor
+from tests.support.web.accessibility import LOOKS, keyboard_problems, problems_of
+from tests.support.web.entra import form_in
+from tests.support.web.entra_service import entra
+from tests.support.web.in_process import FakeCluster, web
+from tests.support.web.phones import RINGS, calling
 from tests.web.every_page import Seen
-from tests.web.in_process import FakeCluster, web
-from tests.web.test_entra import entra, form_in
-from tests.web.test_phones import RINGS, calling
-from tests.web.test_sign_in_page import arrive, cookies_of, flow_with, press
+from tests.web.sign_in_page import LDAP, arrive, cookies_of, flow_with, press
 from watchword.access import ALL_METHODS, Requirement
 from watchword.v1 import people_pb2 as people
 from watchword.v1.self_service_pb2 import SECOND_PROOF_EMAIL, SECOND_PROOF_PASSKEY, SECOND_PROOF_PIN
@@ -28,7 +29,6 @@ from watchword.verification import Verification
 
 SHARED = {"layout", "base", "brand", "form-page", "ways", "icons", "exits"}  # parts of other pages
 PHONES = [people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE]
-LDAP = '[portal.ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
 
 
 def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = true\n") -> None:

@@ -18,7 +18,7 @@ from frontends.web.forms import FIELDS_MAX, form_of
 from frontends.web.limits import ADDRESSES_MAX, RateLimit
 from frontends.web.site import Service, address_of
 from frontends.web_server.guard import BODY_BYTES_MAX, HEADERS, Guard
-from tests.web.in_process import BASE, OTHER_SITE, OWN, Browser, web
+from tests.support.web.in_process import BASE, OTHER_SITE, OWN, Browser, web
 
 FORM = {"a": "1"}
 

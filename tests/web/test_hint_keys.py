@@ -17,9 +17,9 @@ from frontends.entra.hint_keys import PAUSE_AFTER_FAILURE_S, PAUSE_S, MicrosoftK
 from frontends.web.signing import new_key_file
 from frontends.web_server.application import services_of
 from frontends.web_server.configuration import load_configuration
-from tests.peers import faulty_peer
-from tests.web.entra import KEY_ID
-from tests.web.test_entra import MICROSOFT, OPTIONS, entra
+from tests.support.peers import faulty_peer
+from tests.support.web.entra import KEY_ID
+from tests.support.web.entra_service import MICROSOFT, OPTIONS, entra
 
 WITHOUT_STAND_IN = OPTIONS.partition("[entra.stand_in]")[0]
 

@@ -11,9 +11,9 @@ import pytest
 from frontends.errors import ConfigurationError
 from frontends.web import languages
 from frontends.web.languages import LANGUAGES, catalogues, messages_of
-from tests.console.fake import FakeConsoleCluster
-from tests.site import documents
-from tests.web.in_process import web
+from tests.support.console.fake import FakeConsoleCluster
+from tests.support.site import documents
+from tests.support.web.in_process import web
 from tools.generate_reference.languages import template
 from tools.web.languages import missing, missing_pages
 

@@ -14,10 +14,10 @@ from connectors.look import LOGO_BYTES_MAX
 from frontends.errors import ConfigurationError
 from frontends.web.look import style_of
 from frontends.web_server.application import STATIC
-from tests.chromium import chromium
-from tests.site.documents import changed, delivery, loaded, plans, refusal
-from tests.web.browsing import run
-from tests.web.in_process import BASE, web
+from tests.support.chromium import chromium
+from tests.support.site.documents import changed, delivery, loaded, plans, refusal
+from tests.support.web.browsing import run
+from tests.support.web.in_process import BASE, web
 from watchword.colors import WHITE, contrast, readable
 
 SCRIPTED = (

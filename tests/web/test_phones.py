@@ -11,35 +11,15 @@ import httpx
 import pytest
 
 from frontends.web import second_factor
-from tests.web.in_process import OTHER_SITE, OWN, FakeCluster, Web
-from tests.web.test_entra import CODE, OPTIONS, Entra, entra, form_in
+from tests.support.web.entra import form_in
+from tests.support.web.entra_service import CODE, OPTIONS, Entra, entra
+from tests.support.web.in_process import OTHER_SITE, OWN, FakeCluster
+from tests.support.web.phones import ACCEPTED, ASKS, RINGS, calling, wait_for_phone
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.verification import Verification
 
-RINGS = Challenge(
-    accepted=False,
-    decision="PENDING",
-    challenge_id="c1",
-    method="PHONE_CALL",
-    where="…4711",
-    attempt=1,
-    others=("OATH_TOKEN", "TEXT_MESSAGE"),
-)
-ACCEPTED = replace(RINGS, accepted=True, decision="ACCEPT")
-ASKS = replace(RINGS, method="APP", where="Pixel", number="47", others=("PHONE_CALL",))
 ENDED = replace(RINGS, decision="REJECT", advice="TRY_AGAIN")
-
-
-def calling(directory: Path, challenge: Challenge = RINGS) -> Entra:
-    return entra(directory, FakeCluster(codes={CODE}, challenge=challenge))
-
-
-def wait_for_phone(web: Web, page: str, headers: dict[str, str] = OWN) -> httpx.Response:
-    """What the page does by itself."""
-    found = re.search(r'content="0; url=([^"]+)"', page)
-    assert found, page
-    return web.client.get(unescape(found[1]), headers=headers)
 
 
 def wait(site: Entra, page: str, headers: dict[str, str] = OWN) -> httpx.Response:

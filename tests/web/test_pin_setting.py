@@ -8,9 +8,9 @@ import httpx
 from cluster.node.logs import make_logger
 from frontends.web_server import running
 from frontends.web_server.configuration import load_configuration
-from tests.end_to_end.running import free_ports
-from tests.radius.in_process import written
-from tests.rules.organization import organization
+from tests.support.end_to_end.running import free_ports
+from tests.support.radius.in_process import written
+from tests.support.rules.organization import organization
 from watchword.v1.settings_pb2 import OATH_PIN_OFF, OATH_PIN_REQUIRED, Settings
 
 

@@ -7,8 +7,10 @@ import pytest
 from frontends.password.directories import Directories
 from frontends.password.refusals import INVALID_CREDENTIALS, refusal_of
 from frontends.password.results import RefusedPassword
-from tests.web.in_process import OWN
-from tests.web.test_every_page import CODE, LDAP, FakeConsoleCluster, cookies_of, web
+from tests.support.console.fake import FakeConsoleCluster
+from tests.support.portal.fake import CODE
+from tests.support.web.in_process import OWN, web
+from tests.web.sign_in_page import LDAP, cookies_of
 
 
 @pytest.mark.parametrize(("code", "words"), [("52f", "Protected Users"), ("52e", "password is incorrect")])

@@ -5,7 +5,6 @@ import socket
 import ssl
 from contextlib import suppress
 from datetime import UTC, datetime
-from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -14,14 +13,13 @@ import uvloop
 from starlette.responses import PlainTextResponse
 from starlette.types import Receive, Scope, Send
 
-from frontends.addresses import Address, listen
+from frontends.addresses import listen
 from frontends.web.signing import new_key_file
 from frontends.web_server import connections
 from frontends.web_server.configuration import load_configuration
 from frontends.web_server.running import STOPPING_S_MAX, Server, server_of
-from tests.web.in_process import web
-
-HERE = Address(ip_address("127.0.0.1"), 0)
+from tests.support.web.in_process import web
+from tests.web.listening import HERE
 
 
 def test_no_packet_of_an_answer_waits_for_an_acknowledgement() -> None:

@@ -10,31 +10,16 @@ import httpx
 import pytest
 
 from frontends.web.browsers import browser_name
-from tests.oidc.flow import CODE, Flow, answer_in, oidc_files
-from tests.oidc.test_pushed import CHECKED, claims, push
-from tests.web.in_process import OWN, FakeCluster, Web, web
-from tests.web.test_entra import entra, form_in
-from tests.web.test_phones import ASKS
+from tests.support.oidc.flow import CODE, Flow, answer_in, oidc_files
+from tests.support.oidc.pushed import CHECKED, claims
+from tests.support.web.entra import form_in
+from tests.support.web.entra_service import entra
+from tests.support.web.in_process import FakeCluster, web
+from tests.support.web.phones import ASKS
+from tests.web.sign_in_page import arrive, cookies_of, flow_with, press
 from watchword.access import Requirement
 
 WEEK = Requirement(methods=frozenset({"CODE", "RECOVERY_CODE"}), remember_ms=7 * 86_400_000)
-
-
-def flow_with(directory: Path, required: Requirement, options: str = "") -> Flow:
-    flow = Flow.of(directory, f"posts_per_second = 1000\n{options}\n{CHECKED}")
-    flow.web.cluster.requirement, flow.web.cluster.passkey_options = required, "{}"
-    return flow
-
-
-def arrive(flow: Flow, headers: dict[str, str] | None = None, **changes: str) -> httpx.Response:
-    """The browser comes from an application that has checked the password."""
-    query = {"client_id": "wiki", "request_uri": push(flow, **changes).json()["request_uri"]}
-    return flow.web.client.get("/oidc/authorize", params=query, headers=headers)
-
-
-def press(web: Web, page: httpx.Response, button: str = "", headers: dict[str, str] | None = None) -> httpx.Response:
-    action, fields = form_in(page.text)
-    return web.post(action, {"step": fields["step"], "do": button}, OWN | (headers or {}))
 
 
 def heading(page: httpx.Response) -> str:
@@ -43,10 +28,6 @@ def heading(page: httpx.Response) -> str:
 
 def options(page: httpx.Response) -> list[str]:
     return re.findall('class="option" name="way" value="([A-Z_]+)"', page.text)
-
-
-def cookies_of(answer: httpx.Response) -> dict[str, str]:
-    return {"cookie": "; ".join(each.partition(";")[0] for each in answer.headers.get_list("set-cookie"))}
 
 
 @pytest.mark.parametrize(

@@ -9,10 +9,10 @@ import pytest
 from agent.program_files import OPTIONS_FILE
 from connectors.alerts.messages import alert_of, message_of
 from connectors.errors import ConfigurationError
-from tests.connectors.mail.postfix import PASSWORD, USER, Postfix
-from tests.end_to_end.running import wait_for
-from tests.site.documents import changed, delivery, file_of, loaded, plans, refusal
-from tests.site.machines import Site
+from tests.support.end_to_end.running import wait_for
+from tests.support.mail.postfix import PASSWORD, USER, Postfix
+from tests.support.site.documents import changed, delivery, file_of, loaded, plans, refusal
+from tests.support.site.machines import Site
 from tools.main import run
 from watchword.v1.events_pb2 import AuditEvent
 

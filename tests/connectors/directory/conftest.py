@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.end_to_end.running import Cluster
+from tests.support.end_to_end.running import Cluster
 
 
 @pytest.fixture(scope="module")

@@ -14,8 +14,8 @@ from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap import Scope
 from connectors.ldap_entries import canonical_name, domain_of, escaped, standard_filter
 from connectors.outgoing import Failover
-from tests.connectors.scripted_ldap import answering, scripted_server
-from tests.peers import faulty_peer
+from tests.support.directory.scripted_ldap import answering, scripted_server
+from tests.support.peers import faulty_peer
 
 
 def access_to(*servers: str, timeout_s: float = 20) -> Access:

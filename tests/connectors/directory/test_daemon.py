@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from connectors.directory.configuration import load_configuration
-from tests.connectors.directory import openldap
-from tests.connectors.directory.servers import ldif
-from tests.connectors.directory.site import Site
-from tests.connectors.typed import DOCS, commands_of
-from tests.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
-from tests.services.certificates import Authority
+from tests.support.command_lines import DOCS, commands_of
+from tests.support.directory import openldap
+from tests.support.directory.servers import ldif
+from tests.support.directory.site import Site
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
+from tests.support.services.certificates import Authority
 from watchword.people_calls import CHANGES_MAX
 
 pytestmark = pytest.mark.timeout(240)

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import json
 import re
 import ssl
-import time
 import warnings
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -17,80 +14,36 @@ import pytest
 from connectors.directory import preview, reading
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
-from connectors.directory.plan import Action
-from connectors.directory.run import Comparison
 from connectors.directory.users import Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
-from tests.connectors.directory import openldap, samba
-from tests.connectors.directory.servers import ldif, modification
-from tests.connectors.directory.site import Site
-from tests.end_to_end.running import Cluster, wait_for
-from tests.peers import faulty_peer
+from tests.support.directory import openldap, samba
+from tests.support.directory.examples import (
+    DISABLED,
+    GROUPS,
+    INNER,
+    PEOPLE,
+    STAFF,
+    VPN,
+    active_directory,
+    domain,
+    done,
+    entry,
+    grouped,
+    ldap,
+    person,
+    slapd,
+    until_the_next_second,
+)
+from tests.support.directory.servers import ldif, modification
+from tests.support.directory.site import Site
+from tests.support.end_to_end.running import Cluster
+from tests.support.peers import faulty_peer
 from tools.main import run
 from watchword.v1.administration_pb2 import USER_STATE_DISABLED, USER_STATE_ENABLED
 
+__all__ = ["domain", "slapd"]  # fixtures
+
 pytestmark = pytest.mark.timeout(240)
-
-STAFF = f"OU=Staff,{samba.BASE}"
-VPN, INNER = f"CN=VPN,{STAFF}", f"CN=Inner (all),{STAFF}"
-ENABLED, DISABLED = "544", "546"  # without a password
-
-
-def person(name: str, control: str = ENABLED, **values: str) -> str:
-    given = {"userPrincipalName": f"{name}@example.test", **values}
-    return ldif(f"CN={name},{STAFF}", "user", sAMAccountName=name, userAccountControl=control, **given)
-
-
-def domain_entries() -> str:
-    many = [f"user{number}" for number in range(8)]
-    return "".join(
-        [
-            ldif(STAFF, "organizationalUnit"),
-            person("Anna", telephoneNumber="030 901820 x12", mobile="0171 1234567", mail="anna@example.test"),
-            person("Berta", telephoneNumber="ask the desk", preferredLanguage="fr-CH, en;q=0.5"),
-            person("Carl", DISABLED),
-            person("Dora"),
-            *map(person, many),
-            ldif(INNER, "group", sAMAccountName="inner", member=[f"CN={name},{STAFF}" for name in ("Berta", *many)]),
-            ldif(VPN, "group", sAMAccountName="VPN", member=[f"CN=Anna,{STAFF}", f"CN=Carl,{STAFF}", INNER]),
-        ]
-    )
-
-
-@pytest.fixture(scope="module")
-def domain(tmp_path_factory: pytest.TempPathFactory) -> Iterator[samba.Domain]:
-    domain = samba.Domain(tmp_path_factory.mktemp("samba") / "dc", domain_entries())
-    yield domain
-    domain.close()
-
-
-def active_directory(domain: samba.Domain, server: str = "", further: str = "") -> str:
-    return f"""
-[directory]
-kind = "active-directory"
-servers = [{f'"{server}", ' if server else ""}"{domain.url}"]
-bind_name = "{samba.READER}"
-password = "file:password"
-ca_file = "{domain.ca_file}"
-timeout_s = 10
-{further}
-
-[[items]]
-name = "VPN"
-groups = ["{VPN}"]
-country = "DE"
-group = "vpn"
-language = "de"
-"""
-
-
-def done(compared: Comparison) -> dict[str, list[str]]:
-    """The names of changed users, without the domain, by action."""
-    return {
-        action.value: names
-        for action in Action
-        if (names := [change.user_id.partition("@")[0] for change in compared.changes if change.action is action])
-    }
 
 
 async def test_active_directory_from_first_run_to_removal(
@@ -214,11 +167,6 @@ async def test_primary_groups_count_and_a_deleted_group_is_noticed(
     assert "disable" not in found
 
 
-def grouped(text: str, *groups: str) -> str:
-    """The configuration with these groups."""
-    return re.sub("groups = .*", lambda _: f"groups = {json.dumps(groups)}", text)
-
-
 async def test_groups_of_a_domain_can_have_short_names(cluster: Cluster, domain: samba.Domain, tmp_path: Path) -> None:
     """By either of a group's two names, if it is the only one with that name. `base` may have people only."""
     domain.change("".join(map(person, ("Rita", "Ruth"))))
@@ -245,50 +193,6 @@ async def test_groups_of_a_domain_can_have_short_names(cluster: Cluster, domain:
 
 
 # LDAP
-
-PEOPLE, GROUPS = f"ou=people,{openldap.BASE}", f"ou=groups,{openldap.BASE}"
-
-
-def entry(name: str, **values: str) -> str:
-    return ldif(f"uid={name},{PEOPLE}", "inetOrgPerson", uid=name, cn=name, sn=name, **values)
-
-
-@pytest.fixture(scope="module")
-def slapd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[openldap.Slapd]:
-    entries = [
-        ldif(PEOPLE, "organizationalUnit"),
-        ldif(GROUPS, "organizationalUnit"),
-        entry("anna", mobile="0171 1234567", mail="anna@example.org", preferredLanguage="de"),
-        *map(entry, ("berta", "carl", "dora", "2021_17")),
-        # A name that some LDAP libraries refuse.
-        ldif(f"cn=Room #2,{PEOPLE}", "inetOrgPerson", uid="room", sn="room"),
-        # Groups that contain each other, with names that are spelled differently from those of the entries.
-        ldif(f"cn=staff,{GROUPS}", "groupOfNames", member=[f"uid=anna,{PEOPLE}", f"cn=sales,{GROUPS}"]),
-        ldif(f"cn=sales,{GROUPS}", "groupOfNames", member=[f"UID=Berta, {PEOPLE}", f"cn=staff,{GROUPS}"]),
-        ldif(f"cn=unix,{GROUPS}", "posixGroup", gidNumber="100", memberUid=["carl", "2021_17"]),
-    ]
-    slapd = openldap.Slapd(tmp_path_factory.mktemp("slapd"), "".join(entries))
-    yield slapd
-    slapd.close()
-
-
-def ldap(slapd: openldap.Slapd, further: str = "") -> str:
-    return f"""
-[directory]
-kind = "ldap"
-servers = ["{slapd.url}"]
-bind_name = "{openldap.READER}"
-password = "file:password"
-{further or f'ca_file = "{slapd.ca_file}"'}
-
-[[items]]
-name = "staff"
-groups = ["cn=staff,{GROUPS}", "cn=unix,{GROUPS}"]
-base = "{PEOPLE}"
-country = "DE"
-method = "call"
-pin_mode = true
-"""
 
 
 async def test_ldap_with_nested_groups(cluster: Cluster, slapd: openldap.Slapd, tmp_path: Path) -> None:
@@ -344,12 +248,6 @@ async def test_a_moved_directory(cluster: Cluster, slapd: openldap.Slapd, tmp_pa
     for name, user in (await site.users()).items():
         assert (user.created_ms, user.source.id != before[name].source.id) == (before[name].created_ms, True)
     assert done(await site.sync(configuration, full=True)) == {}
-
-
-def until_the_next_second() -> None:
-    """Wait for the next second. OpenLDAP's times are whole seconds, so later changes then have a later time."""
-    second = int(time.time())
-    wait_for(lambda: int(time.time()) > second, "the next second")
 
 
 async def test_only_changes_are_read_from_ldap_unless_a_group_changed(

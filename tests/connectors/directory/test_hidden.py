@@ -1,19 +1,15 @@
 """A directory that hides attributes from the account enables no user and empties no group, and `status` says so."""
 
 import asyncio
-import base64
 from contextlib import closing
 
 import pytest
 
-from cluster.services.problems.services import of_state
 from cluster.state.rules.sourced_groups import SourcedGroup
 from connectors.directory.active_directory import entry_of
-from connectors.directory.configuration import load_configuration
 from connectors.directory.hidden_members import certain_users
 from connectors.directory.options import AttributeOptions, ItemOptions
 from connectors.directory.plan import KnownUser, plan
-from connectors.directory.run import synchronise
 from connectors.directory.users import Entry, UserDetails
 from connectors.errors import DirectoryRefused
 from connectors.ldap_entries import LdapEntry
@@ -21,48 +17,17 @@ from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.options import LdapOptions
 from frontends.password.results import RefusedPassword
-from tests.connectors.directory import openldap, samba
-from tests.connectors.directory import test_directories as examples
-from tests.connectors.directory.servers import ldif, modification
-from tests.connectors.directory.test_directories import DISABLED, GROUPS, INNER, PEOPLE, STAFF, VPN, done
-from tests.radius.in_process import written
-from tests.rules.organization import organization
-from tests.rules.test_enforcement import rule
-from watchword.v1.administration_pb2 import USER_STATE_ENABLED
+from tests.support.directory import examples, openldap, samba
+from tests.support.directory.examples import DISABLED, GROUPS, INNER, PEOPLE, STAFF, VPN, done
+from tests.support.directory.hidden import COMPATIBLE, Connector, binary, domain
+from tests.support.directory.servers import ldif, modification
+from tests.support.rules.examples import rule
+from tests.support.rules.organization import organization
+
+__all__ = ["domain"]  # fixtures
 
 pytestmark = pytest.mark.timeout(300)
-COMPATIBLE = f"CN=Pre-Windows 2000 Compatible Access,CN=Builtin,{samba.BASE}"
 NO_ACCESS = bytes.fromhex("01000490 00000000 00000000 00000000 14000000 0400080000000000")  # an empty, protected DACL
-
-
-def binary(name, attribute, value):
-    return f"dn: {name}\nchangetype: modify\nreplace: {attribute}\n{attribute}:: {base64.b64encode(value).decode()}\n"
-
-
-class Connector:
-    def __init__(self, org, folder, password, text):
-        self.org, self.file, self.text = org, folder / "directory.toml", text
-        written(folder / "password", password)
-
-    async def sync(self, *, full=True):
-        self.file.write_text(f'profile = "unused"\ndepartures_max = 100\n{self.text}')
-        return await synchronise(self.org.role("connector"), load_configuration(self.file), lambda *_: None, full=full)
-
-    async def enabled(self):
-        users = (await self.org.operator.list_users(state=USER_STATE_ENABLED)).users
-        return {each.user_id.partition("@")[0] for each in users}
-
-    async def members(self):
-        return {name.partition("@")[0] for name in await self.org.role("connector").list_memberships("directory")}
-
-    def status(self):
-        return " ".join(each.text for each in of_state(self.org.node.state, self.org.node.now_ms))
-
-
-@pytest.fixture
-def domain(tmp_path):
-    with closing(samba.Domain(tmp_path / "dc", examples.domain_entries())) as domain:
-        yield domain
 
 
 async def test_a_hardened_domain_enables_no_user_and_empties_no_group(domain, tmp_path):

@@ -9,12 +9,12 @@ import pytest
 
 from connectors.directory.users import Trouble
 from connectors.errors import ConfigurationError, DirectoryRefused
-from tests.connectors.directory import openldap, samba
-from tests.connectors.directory import test_directories as directories
-from tests.connectors.directory.servers import ldif, modification
-from tests.connectors.directory.site import Site
-from tests.connectors.directory.test_directories import GROUPS, PEOPLE, STAFF, VPN, done, entry, grouped, ldap
-from tests.end_to_end.running import Cluster
+from tests.support.directory import examples as directories
+from tests.support.directory import openldap, samba
+from tests.support.directory.examples import GROUPS, PEOPLE, STAFF, VPN, done, entry, grouped, ldap
+from tests.support.directory.servers import ldif, modification
+from tests.support.directory.site import Site
+from tests.support.end_to_end.running import Cluster
 
 pytestmark = pytest.mark.timeout(240)
 domain, slapd = directories.domain, directories.slapd

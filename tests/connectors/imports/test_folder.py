@@ -17,8 +17,8 @@ from connectors.imports.drop_folder.folder import Arrivals, DropFolder, State, s
 from connectors.imports.drop_folder.watching import import_from
 from connectors.imports.errors import FolderUnavailable
 from connectors.imports.users.checkpoint import Checkpoint
-from tests.client.streaming import until
-from tests.connectors.imports.test_user_import import Cluster
+from tests.connectors.imports.fake_users import Cluster
+from tests.support.client.streaming import until
 from watchword.v1.people_pb2 import HeldLease
 
 FIRST, SECOND = (1, 10, 100), (1, 20, 200)

@@ -11,9 +11,9 @@ from connectors.errors import ConfigurationError
 from connectors.imports.drop_folder.configuration import load_configuration
 from connectors.imports.drop_folder.import_file import import_file, in_configuration
 from connectors.imports.users.fields import advice_on_words
-from tests.connectors.imports.reading_files import only
-from tests.connectors.imports.test_tokens import BASE32, SECRET, Cluster, container
-from tests.connectors.imports.test_user_import import Cluster as UserCluster
+from tests.connectors.imports.fake_tokens import BASE32, SECRET, Cluster, container
+from tests.connectors.imports.fake_users import Cluster as UserCluster
+from tests.support.imports.reading_files import only
 from watchword.v1.people_pb2 import HeldLease, Person
 from watchword.v1.settings_pb2 import Settings
 

@@ -6,7 +6,7 @@ from connectors.imports.users import export
 from connectors.imports.users.decisions import Decisions
 from connectors.imports.users.mapping import UserMapping
 from connectors.imports.users.rows import UserRow
-from tests.connectors.imports.reading_files import only, read
+from tests.support.imports.reading_files import only, read
 from watchword.v1 import people_pb2 as people
 from watchword.v1.administration_pb2 import User
 

@@ -11,7 +11,7 @@ from connectors.imports.tables.table import Layout
 from connectors.imports.tokens.assignments import Assignments, assignments_in, layout_of_users
 from connectors.imports.tokens.model import TokenFile, TokenMapping
 from connectors.imports.tokens.reading import read_tokens
-from tests.connectors.imports.reading_files import saved, user_of
+from tests.support.imports.reading_files import saved, user_of
 
 HEADER = "serial;secret;interval;user"
 ROWS = [f"700{number};{f'c{number}' * 20};60;user{number}" for number in range(1, 5)]

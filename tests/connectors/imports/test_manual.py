@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.connectors.imports.test_tokens import container
-from tests.connectors.typed import Typed, block_of, commands_of
-from tests.end_to_end.running import Cluster, Process, wait_for
+from tests.connectors.imports.fake_tokens import container
+from tests.support.command_lines import Typed, block_of, commands_of
+from tests.support.end_to_end.running import Cluster, Process, wait_for
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1 import people_pb2

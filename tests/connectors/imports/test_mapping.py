@@ -14,7 +14,7 @@ from connectors.imports.tokens.model import TokenDefaults, TokenFile, TokenMappi
 from connectors.imports.tokens.reading import read_tokens
 from connectors.imports.users.mapping import UserMapping, read_users
 from connectors.imports.users.rows import UserRows
-from tests.connectors.imports.reading_files import accepting, mapped, only, read, saved, user_of
+from tests.support.imports.reading_files import accepting, mapped, only, read, saved, user_of
 from watchword.v1.people_pb2 import Person
 
 PHONE, OTHER = "+447400121274", "+447400120448"

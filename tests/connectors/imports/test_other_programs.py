@@ -10,7 +10,7 @@ from connectors.imports.tables.source import SourceFile
 from connectors.imports.users import export
 from connectors.imports.users.mapping import UserMapping, read_users
 from connectors.imports.users.rows import UserRow
-from tests.connectors.imports.reading_files import only, read
+from tests.support.imports.reading_files import only, read
 from watchword.v1 import people_pb2 as people
 
 

@@ -19,8 +19,8 @@ from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, Token
 from connectors.imports.tokens.reading import read_folder, read_tokens
 from factors.otp import Algorithm, Otp, code_at
 from factors.pin import Cost, hash_pin
-from tests.connectors.typed import Typed
-from tests.end_to_end.running import Cluster
+from tests.support.command_lines import Typed
+from tests.support.end_to_end.running import Cluster
 
 KEY = Fernet.generate_key()
 WITH_KEY = TokenMapping(key=urlsafe_b64decode(KEY))

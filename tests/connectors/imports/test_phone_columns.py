@@ -7,7 +7,7 @@ import pytest
 from connectors.imports.errors import Problem
 from connectors.imports.users.mapping import UserMapping
 from connectors.imports.users.rows import UserRow
-from tests.connectors.imports.reading_files import only, read
+from tests.support.imports.reading_files import only, read
 
 
 @pytest.mark.parametrize(

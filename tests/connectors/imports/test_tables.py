@@ -14,23 +14,12 @@ from hypothesis import strategies as st
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables.encodings import encoding_of
 from connectors.imports.tables.headings import Headings
-from connectors.imports.tables.rows import Row
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import Layout, read_table
-from connectors.imports.users.mapping import UserMapping, read_users
+from tests.connectors.imports.table_rows import read
 
 PLAIN = "user,phone,group\nanna,+49 30 12345678,Süd\nberta,,staff\n"
-FOUND = Layout()
 EXPECTED = [("anna", "+49 30 12345678", "Süd"), ("berta", "", "staff")]
-
-
-def read(path: Path, data: bytes, layout: Layout = FOUND, *, encoding: str = "") -> list[tuple[str, ...] | str]:
-    path.write_bytes(data)
-    with SourceFile(path, encoding) as source:
-        table = read_users(source, UserMapping(layout=layout)).table
-        found = list(table.rows())
-        assert found == list(table.rows()), "the second reading"
-    return [tuple(row.cells.values()) if isinstance(row, Row) else row.what for row in found]
 
 
 @pytest.mark.parametrize(

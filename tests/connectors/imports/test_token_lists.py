@@ -18,7 +18,7 @@ from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.assignments import Assignments, assignments_in
 from connectors.imports.tokens.model import FoundToken, TokenDefaults, TokenFile, TokenMapping
 from connectors.imports.tokens.reading import holds_tokens, read_tokens
-from tests.connectors.imports.reading_files import checked, tokens_accepting, user_of
+from tests.support.imports.reading_files import checked, tokens_accepting, user_of
 from watchword.v1.administration_pb2 import ALGORITHM_SHA1, ALGORITHM_SHA256, TOKEN_TYPE_HOTP
 
 SECRETS = [b"Lab-seed-number-0101", b"Lab-seed-number-0102"]

@@ -22,7 +22,7 @@ from connectors.imports.users.fields import FIELDS as COLUMNS
 from connectors.imports.users.fields import is_username
 from connectors.imports.users.mapping import UserMapping
 from connectors.imports.users.rows import UserRow
-from tests.connectors.imports.reading_files import PLAIN, only, read
+from tests.support.imports.reading_files import PLAIN, only, read
 from watchword.names import is_visible
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import people_pb2 as people

@@ -16,7 +16,7 @@ from openpyxl.worksheet.worksheet import Worksheet
 
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables import workbooks
-from tests.connectors.imports.test_tables import read
+from tests.connectors.imports.table_rows import read
 
 
 def saved(fill: Callable[[Worksheet], None], *others: str) -> bytes:

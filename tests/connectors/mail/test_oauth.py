@@ -21,7 +21,7 @@ from connectors.mail.delivery import Delivery, Fate
 from connectors.mail.delivery import MailServer as Connection
 from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import compose
-from tests.connectors.mail.stand_ins import MailServer, TokenServer
+from tests.support.mail.stand_ins import MailServer, TokenServer
 
 USER = "watchword@example.org"
 MICROSOFT = 'provider = "microsoft"\ntenant = "7a3c"\nclient_id = "app "\nclient_secret = "file:secret"'

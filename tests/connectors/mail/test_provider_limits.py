@@ -9,7 +9,7 @@ from connectors.mail.configuration import load_configuration
 from connectors.mail.delivery import Delivery, Fate, greeting
 from connectors.mail.outbox import LIMIT_RETRY_S, Outbox
 from connectors.mail.refusals import judged
-from tests.connectors.mail.test_outbox import LEASE, Cluster, Server
+from tests.support.mail.outbox import LEASE, Cluster, Server
 from watchword.v1.people_pb2 import MAIL_KIND_LOCKED_OUT, Mail
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 import signal
 import socket
 import ssl
@@ -13,7 +12,6 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from email.headerregistry import Address
-from email.message import EmailMessage
 from pathlib import Path
 from typing import Self
 
@@ -25,9 +23,10 @@ from connectors.mail.delivery import Delivery, Fate, MailServer, _connection_adv
 from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import Letterhead, compose
 from connectors.mail.templates import Text
-from tests.connectors.mail.postfix import PASSWORD, USER, Postfix
-from tests.connectors.typed import DOCS, Typed, commands_of
-from tests.end_to_end.running import WAIT_S, Cluster, Process, wait_for
+from tests.support.command_lines import DOCS, Typed, commands_of
+from tests.support.end_to_end.running import WAIT_S, Cluster, Process, wait_for
+from tests.support.mail.messages import pin_in, text_of
+from tests.support.mail.postfix import PASSWORD, USER, Postfix
 from tools.main import run
 from watchword.v1 import people_pb2 as people
 
@@ -117,18 +116,6 @@ def connector() -> Iterator[Callable[[Path], Process]]:
     for process in started:
         process.end()  # releases the lease
         process.close()
-
-
-def text_of(message: EmailMessage, kind: str = "plain") -> str:
-    text = message.get_body((kind,))
-    assert text is not None
-    return str(text.get_content())
-
-
-def pin_in(message: EmailMessage) -> str:
-    (pin,) = re.findall(r"PIN: ([0-9]{4,16})$", text_of(message), re.MULTILINE)
-    assert isinstance(pin, str)
-    return pin
 
 
 def add(cluster: Cluster, name: str, *, welcome: bool = True, **values: object) -> None:

@@ -22,8 +22,8 @@ from connectors.push.keys import PushKey
 from connectors.push.messages import Fate, Messages
 from connectors.push.options import Options
 from frontends.app.installed import WORKER
-from tests.connectors.push.push_service import CONTACT, push_service, serving
-from tests.debian_packages import program
+from tests.support.debian_packages import program
+from tests.support.push.push_service import CONTACT, push_service, serving
 from watchword.v1.errands_pb2 import PushAddress
 
 DELIVERED = 100  # Mozilla's code: decrypted, and given to the page's service worker

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import AsyncIterator, Collection
 from pathlib import Path
 from typing import Any
 
-import http_ece
 import pytest
 import structlog
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from connectors.errors import ConfigurationError
 from connectors.outgoing import HttpAccess
@@ -23,8 +19,8 @@ from connectors.push.keys import PushKey
 from connectors.push.messages import Fate, Messages
 from connectors.push.options import Options
 from connectors.push.running import Waker
-from tests.connectors.push.push_service import CONTACT, PushService, push_service
-from tests.peers import faulty_peer
+from tests.support.peers import faulty_peer
+from tests.support.push.push_service import CONTACT, Phone, PushService, push_service
 from watchword.v1.errands_pb2 import Errand, PushAddress
 from watchword.v1.people_pb2 import Connector, HeldLease
 from watchword.v1.phones_pb2 import Routes
@@ -47,21 +43,6 @@ class Cluster:
 
     async def report_gone(self, _lease: HeldLease, _job: Errand, gone: Collection[str]) -> None:
         self.gone.extend(gone)
-
-
-class Phone:
-    """A phone's keys for messages."""
-
-    def __init__(self) -> None:
-        self.key = ec.generate_private_key(ec.SECP256R1())
-        self.auth = os.urandom(16)
-
-    def address(self, text: str) -> PushAddress:
-        point = self.key.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
-        return PushAddress(address=text, p256dh=point, auth=self.auth)
-
-    def read(self, body: bytes) -> bytes:
-        return http_ece.decrypt(body, private_key=self.key, auth_secret=self.auth)
 
 
 class Pushing:

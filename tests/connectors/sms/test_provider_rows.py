@@ -20,9 +20,9 @@ from connectors.sms import provider as provider_module
 from connectors.sms.accounts import Account
 from connectors.sms.configuration import load_configuration
 from connectors.sms.provider import Fate, Sending, Text
-from tests.connectors.sms.provider_stand_in import StandIn, provider
-from tests.connectors.sms.scripted_center import configuration_file, until
-from tests.debian_packages import packages, program
+from tests.support.debian_packages import packages, program
+from tests.support.sms.provider_stand_in import StandIn, provider
+from tests.support.sms.scripted_center import configuration_file, until
 
 ROOT = Path(__file__).resolve().parents[3]
 TO, GERMAN, POLISH = "+493023125001", "482913 ist Ihr Code für VPN.", "482913 to Twój kod do usługi VPN."

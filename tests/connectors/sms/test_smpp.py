@@ -20,10 +20,10 @@ from connectors.sms.options import SmppOptions
 from connectors.sms.provider import Fate, Sending, Text
 from connectors.sms.sending import Texts
 from connectors.sms.smpp import sender_address
-from tests.connectors.sms import scripted_center as smpp
-from tests.connectors.sms.scripted_center import DELIVER, PHONE, RESPONSE, Center, delivery, parameter, until
-from tests.peers import faulty_peer
-from tests.services.certificates import Authority
+from tests.support.peers import faulty_peer
+from tests.support.services.certificates import Authority
+from tests.support.sms import scripted_center as smpp
+from tests.support.sms.scripted_center import DELIVER, PHONE, RESPONSE, Center, delivery, parameter, until
 from watchword.v1.challenges_pb2 import OUTCOME_NO_LINE, OUTCOME_REPLIED, OUTCOME_UNDELIVERABLE
 from watchword.v1.errands_pb2 import NEXT_VERIFIED, Errand, Next
 

@@ -19,10 +19,10 @@ from connectors.sms.configuration import load_configuration
 from connectors.sms.provider import Fate, Provider, Sending, Text
 from connectors.sms.sending import Texts
 from connectors.sms.wording import text_of, texts_of
-from tests.connectors.sms.provider_stand_in import StandIn, provider
-from tests.connectors.sms.scripted_center import configuration_file
-from tests.node_packages import node_modules
-from tests.peers import faulty_peer
+from tests.support.node_packages import node_modules
+from tests.support.peers import faulty_peer
+from tests.support.sms.provider_stand_in import StandIn, provider
+from tests.support.sms.scripted_center import configuration_file
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import OUTCOME_REPLIED
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.connectors.sms import scripted_center as smpp
-from tests.end_to_end.conftest import start  # noqa: F401 - a fixture
-from tests.end_to_end.running import WAIT_S, Cluster, Process
-from tests.peers import faulty_peer
+from tests.support.end_to_end.fixtures import start  # noqa: F401 - a fixture
+from tests.support.end_to_end.running import WAIT_S, Cluster, Process
+from tests.support.peers import faulty_peer
+from tests.support.sms import scripted_center as smpp
 from watchword.v1.settings_pb2 import Settings
 
 

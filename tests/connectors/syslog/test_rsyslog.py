@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from tests.debian_packages import packages, program
-from tests.end_to_end.conftest import start  # noqa: F401 - a fixture
-from tests.end_to_end.running import COMMAND, Cluster, Process, code, enrol, free_ports, wait_for
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.fixtures import start  # noqa: F401 - a fixture
+from tests.support.end_to_end.running import COMMAND, Cluster, Process, code, enrol, free_ports, wait_for
 
 LINE = re.compile(r"<(\d+)>1 \S+Z siem-test watchword - (\w+) - ({.*})")
 

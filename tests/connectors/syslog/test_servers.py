@@ -13,11 +13,11 @@ import psutil
 import pytest
 
 from connectors.syslog import running
-from tests.connectors.syslog.forwarding import START, forwarding_to, problem_of
-from tests.debian_packages import packages, program
-from tests.end_to_end.running import WAIT_S, free_ports, wait_for
 from tests.outside.adapter import reported
-from tests.services.certificates import Authority
+from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.running import WAIT_S, free_ports, wait_for
+from tests.support.services.certificates import Authority
+from tests.support.syslog.forwarding import START, forwarding_to, problem_of
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs" / "siem.md"
 TRUSTING = 'ca_file = "ca.pem"\n'

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.debian_packages import packages, program
-from tests.services.certificates import Authority
+from tests.support.debian_packages import packages, program
+from tests.support.services.certificates import Authority
 
 HOST: Final = "127.0.0.1"
 USER, PASSWORD = "extension", "not-a-secret"

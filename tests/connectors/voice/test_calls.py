@@ -17,16 +17,7 @@ from connectors.voice.trunks import trunks_for
 from demo.telephones.behavior import BEHAVIORS, Behavior
 from demo.telephones.sound import HEAD_BYTES, PACKET_SAMPLES, RATE_HZ, Sound, ulaw
 from demo.telephones.telephone import Telephones
-from tests.connectors.voice.calling import (
-    LOUD,
-    Cluster,
-    caller_of,
-    job_to,
-    short_prompts,
-    sip_process,
-    trunk_to,
-    until,
-)
+from tests.support.voice.calling import LOUD, Cluster, caller_of, job_to, short_prompts, sip_process, trunk_to, until
 from watchword.v1 import errands_pb2 as errands
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

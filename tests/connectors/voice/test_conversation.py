@@ -10,7 +10,7 @@ import pytest
 from connectors.voice import messages
 from connectors.voice.conversation import Conversation
 from connectors.voice.prompts import seconds_of
-from tests.connectors.voice.calling import Cluster, job_to, short_prompts
+from tests.support.voice.calling import Cluster, job_to, short_prompts
 
 PATIENCE_S = 10.0
 

@@ -17,9 +17,9 @@ from connectors.voice.options import TrunkOptions
 from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import Trunk, trunks_for
 from demo.telephones.telephone import Telephones
-from tests.connectors.voice.calling import Cluster, caller_of, job_to, registered, short_prompts, sip_process, until
 from tests.connectors.voice.sip_server import LOGIN, OWN_LOGIN_USER, PASSWORD, USER, SipServer, sip_server
-from tests.services.certificates import Authority
+from tests.support.services.certificates import Authority
+from tests.support.voice.calling import Cluster, caller_of, job_to, registered, short_prompts, sip_process, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 CALLER_ID = "+493012345"

@@ -22,17 +22,8 @@ from demo.telephones.behavior import Behavior
 from demo.telephones.sound import HEAD_BYTES, Sound, offered
 from demo.telephones.telephone import Request, Telephones
 from factors.challenge import Effect, Outcome, State, event_of, step
-from tests.connectors.voice.calling import (
-    LOG,
-    Cluster,
-    caller_of,
-    job_to,
-    short_prompts,
-    sip_process,
-    trunk_to,
-    until,
-)
-from tests.peers import faulty_peer
+from tests.support.peers import faulty_peer
+from tests.support.voice.calling import LOG, Cluster, caller_of, job_to, short_prompts, sip_process, trunk_to, until
 from watchword.v1 import errands_pb2 as errands
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -18,7 +18,7 @@ from cluster.state.handlers import CURRENT
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, Verify, VerifyPin
 from cluster.state.users.commands import AddUser
-from tests.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, new_state
+from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, new_state
 
 NODE = f"watchword://{'c0' * 16}/node/{'0a' * 16}"
 JOINER = f"watchword://{'c0' * 16}/join/{'5e' * 16}"

@@ -16,7 +16,7 @@ from datastore.datafile import verify_data_file
 from datastore.errors import DatastoreError
 from datastore.sealed import SealedWriter
 from tests.fuzz.targets.sealing import IDENTITY, KEYS, PATH, disk, fixed_random, one_line
-from tests.state.fixtures import Driver, new_state
+from tests.support.state.fixtures import Driver, new_state
 
 RAW, RECORDS = range(2)
 INDEX, TERM, STAMP_MS = 7, 3, 1_700_000_000_000

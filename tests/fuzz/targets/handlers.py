@@ -29,11 +29,11 @@ from cluster.state.clients.records import IssuingKey
 from cluster.state.settings.records import Settings
 from datastore.generations import Generations
 from datastore.recipients import new_recovery_key, recipient_text
-from tests.node.backups import CREATED_MS, identity_of, new_ring
-from tests.services.certificates import CLUSTER_ID, client_uri
-from tests.services.direct_node import CLIENT_ROLES, START_MS, DirectNode, first_state
-from tests.services.running_server import NoEvents
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.node.backups import CREATED_MS, identity_of, new_ring
+from tests.support.services.certificates import CLUSTER_ID, client_uri
+from tests.support.services.direct_node import CLIENT_ROLES, START_MS, DirectNode, first_state
+from tests.support.services.running_server import NoEvents
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,

@@ -10,7 +10,7 @@ from connectors.imports.tokens.model import TokenMapping
 from connectors.imports.tokens.reading import holds_tokens
 from connectors.imports.users.mapping import UserMapping, read_users
 from connectors.imports.users.rows import UserRows
-from tests.connectors.imports.reading_files import accepting, checked, tokens_accepting
+from tests.support.imports.reading_files import accepting, checked, tokens_accepting
 
 PEOPLE, TOKENS, ASSIGNED = range(3)
 OPENING = TokenMapping(password="qwerty")

@@ -8,7 +8,7 @@ from sansldap import asn1
 from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.frames import Malformed, Operation
 from frontends.ldap_proxy.requests import Action, Bind, Refusal
-from tests.ldap_proxy import messages
+from tests.support.ldap_proxy import messages
 
 FRAME_BYTES_MAX = 1024
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 from frontends.saml import contexts, writing
 from frontends.saml.names import urls_of
 from frontends.saml.reading import Unreadable, provider_in, request_in
-from tests.saml.documents import ACS, GATEWAY, context, deflated, encoded, request
+from tests.support.saml.documents import ACS, GATEWAY, context, deflated, encoded, request
 
 
 def fuzz_one(data: bytes) -> None:

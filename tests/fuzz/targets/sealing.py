@@ -5,7 +5,7 @@ import random
 from datastore.header import Identity
 from datastore.keys import KeyRing
 from datastore.wrapping import KEY_BYTES, DataKey, KeyEncryptionKey
-from tests.simulation.memory_files import MemoryFiles
+from tests.support.datastore.memory_files import MemoryFiles
 
 IDENTITY = Identity("c0" * 16, 1, "1c" * 16)
 MEMBER = "3e" * 16

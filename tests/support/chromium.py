@@ -1,0 +1,30 @@
+"""Debian's Chromium, driven by Playwright."""
+
+import shlex
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from playwright.sync_api import Browser, sync_playwright
+
+from tests.support.debian_packages import packages, program
+
+
+def chromium_program() -> str:
+    """The path of Chromium. Afterward, Playwright can start as well."""
+    path = program("chromium-headless-shell", "chromium-headless-shell")
+    packages("libatomic1")  # for Playwright's own copy of Node.js
+    return path
+
+
+@contextmanager
+def chromium(*arguments: str) -> Iterator[Browser]:
+    command = [sys.executable, "-IS", str(Path(__file__).with_name("steady_network.py")), chromium_program()]
+    with TemporaryDirectory() as folder, sync_playwright() as playwright:
+        path = Path(folder, "chromium")
+        path.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+        path.chmod(0o700)
+        with playwright.chromium.launch(executable_path=path, args=arguments) as browser:
+            yield browser

@@ -1,0 +1,46 @@
+"""A wrong clock for one process, by libfaketime."""
+
+from __future__ import annotations
+
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.warm_start import ADDRESS, LIKE, likeness
+
+ROOT = Path(__file__).resolve().parents[3]
+
+
+def faketime(offset: str) -> dict[str, str]:
+    """The environment in which a process has another wall clock; its monotonic clock stays right."""
+    import libfaketime
+
+    library = next(Path(libfaketime.__file__).parent.rglob("libfaketime.so*"), None)
+    if library is None:
+        pytest.skip("machine: the package libfaketime has no library for it")
+    return {"LD_PRELOAD": str(library), "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+
+
+@contextmanager
+def warm(environment: dict[str, str]) -> Iterator[dict[str, str]]:
+    """Like this environment, but commands start in it as copies of a process that has the same clock."""
+    everything = {**os.environ, **environment}
+    if ADDRESS not in everything:
+        yield environment
+        return
+    with tempfile.TemporaryDirectory() as directory, socket.socket(socket.AF_UNIX) as listener:
+        address = f"{directory}/warm"
+        listener.bind(address)
+        listener.listen(64)
+        with subprocess.Popen(
+            [sys.executable, "-m", "tests.run"], stdin=listener, env=everything, cwd=ROOT
+        ) as original:
+            yield {**environment, ADDRESS: address, LIKE: likeness(everything)}
+            original.terminate()

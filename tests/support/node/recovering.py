@@ -1,0 +1,20 @@
+"""Recovers a state from backups or from a stopped node."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from cluster.node.restore.source import recover_source
+from cluster.node.restore.state_copy import Recovered
+from cluster.node.storage.replay import Until
+from cluster.state.apply import State
+from datastore.backup_files import BackupFiles
+from tests.support.node.stopped import KEYS
+
+
+def recover(source: Path, until: Until | None = None) -> Recovered:
+    return recover_source(BackupFiles(), source, KEYS, until or Until())
+
+
+def same(state: State, other: State) -> bool:
+    return state.position == other.position and list(state.records()) == list(other.records())
