@@ -19,7 +19,7 @@ from watchword.grpc_errors import is_nodes_own, local_error, rpc_error_of
 from watchword.incarnation import Metadata
 from watchword.v1.calls_pb2 import CallBatch, CallResult, CallResults, StreamedCall
 from watchword.v1.calls_pb2_grpc import CallsStub
-from watchword.verify_stream import BATCH_BYTES_MAX, END_S_MAX
+from watchword.verify_stream import BATCH_BYTES_MAX, END_S_MAX, WRITE_ERRORS
 
 # The beginnings of the paths that a stream carries. Other methods may have large responses, which would delay sign-ins.
 CARRIED: Final = tuple(
@@ -163,7 +163,7 @@ class _Stream:
             self.reader.cancel()
 
     async def _write(self) -> None:
-        with suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):  # the reader reports the error
+        with suppress(*WRITE_ERRORS):  # the reader reports the error
             while self._waiting or self._canceled or not self.is_retired:
                 if self._unsent or self._canceled:
                     await self._call.write(self._next_batch())
@@ -199,6 +199,10 @@ class _Stream:
             self._ended(error)
         else:
             self._ended(local_error(grpc.StatusCode.UNAVAILABLE, "the node ended the stream"))
+        if self._writer is not None:
+            # gRPC may confirm the last write after the stream's end, and needs a running event loop for that.
+            self._changed.set()
+            await asyncio.wait({self._writer})
 
     def _ended(self, error: grpc.aio.AioRpcError) -> None:
         self.is_retired = True

@@ -18,6 +18,7 @@ from watchword.verification import Verification
 BATCH_REQUESTS_MAX = 512
 BATCH_BYTES_MAX = 60 * 1024  # a node accepts messages of up to 64 KiB
 END_S_MAX = 2.0
+WRITE_ERRORS = (grpc.aio.AioRpcError, grpc.aio.InternalError, asyncio.InvalidStateError)  # the stream has ended
 
 Call: TypeAlias = "grpc.aio.StreamStreamCall[VerifyBatch, VerifyResults]"
 
@@ -96,7 +97,9 @@ class VerifyStream:
         """Send no further requests, and wait a short time for the stream to end."""
         self._finishing = True
         self._more.set()
-        await asyncio.wait({self._reader}, timeout=END_S_MAX)
+        # gRPC may confirm the last write after the stream's end, and needs a running event loop for that.
+        await asyncio.wait({self._reader, self._writer}, timeout=END_S_MAX)
+        self._writer.cancel()
         self.abandon()
         await asyncio.wait({self._reader})
 
@@ -115,10 +118,10 @@ class VerifyStream:
                     break
                 try:
                     await self._call.write(batch)
-                except (grpc.aio.AioRpcError, asyncio.InvalidStateError):
+                except WRITE_ERRORS:
                     return  # the reader reports the error
             if self._finishing:
-                with contextlib.suppress(grpc.aio.AioRpcError, asyncio.InvalidStateError):
+                with contextlib.suppress(*WRITE_ERRORS):
                     await self._call.done_writing()
                 return
 
@@ -163,7 +166,8 @@ class VerifyStream:
                 raise  # the event loop is shutting down, and the callers with it
             error = self._error_of(ended)
         finally:
-            self._writer.cancel()
+            if not self._finishing:
+                self._writer.cancel()
             if self._watch is not None:
                 self._watch.cancel()
         self._on_end(self, error)

@@ -19,14 +19,15 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.records import Role
 from tests.services.stream_node import until
 from tests.support.client.fake_cluster import write_profile
+from tests.support.client.streaming import decided
 from tests.support.services.certificates import client_uri
 from tests.support.services.running_server import Services, field_of, run_server
-from watchword import call_stream, errors
+from watchword import call_stream, errors, verify_stream
 from watchword.client import Client
 from watchword.failover import FailoverPolicy
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2_grpc import AdministrationServicer
-from watchword.v1.authentication_pb2 import VerifyRequest, VerifyResponse
+from watchword.v1.authentication_pb2 import VerifyRequest, VerifyResponse, VerifyResults
 from watchword.v1.authentication_pb2_grpc import AuthenticationServicer
 from watchword.v1.calls_pb2 import CallBatch, StreamedCall
 from watchword.v1.calls_pb2_grpc import CallsStub
@@ -56,6 +57,10 @@ class Node(AuthenticationServicer):
         if request.user_id == "slow":
             await self.go_on.wait()
         return VerifyResponse(group=request.user_id, token_id=current_caller().identity)
+
+    async def VerifyStream(self, batches, context):  # noqa: N802 - named as in the contract
+        async for batch in batches:
+            await context.write(VerifyResults(results=map(decided, batch.requests)))
 
     def services(self, gate, _log):
         gate._on_call = lambda method, status, _seconds: self.ended.update([(method, status)])
@@ -278,3 +283,22 @@ async def test_a_program_can_run_each_sign_in_on_a_new_event_loop(node, authorit
     done = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=True)
     assert (len(node.seen), node.singles) == (20, 0)
     assert "Traceback" not in done.stderr
+
+
+@pytest.mark.parametrize("coalescing", [False, True])
+async def test_closing_waits_until_grpc_has_confirmed_the_last_write(node, client_of, monkeypatch, coalescing):
+    """Under load, that confirmation can arrive after the stream's status, and must not find the event loop closed."""
+    real, confirmed = grpc.aio._call.StreamStreamCall.done_writing, []
+
+    async def confirmed_late(call):
+        await real(call)
+        await call.code()
+        await asyncio.sleep(0.1)
+        confirmed.append(call)
+
+    monkeypatch.setattr(grpc.aio._call.StreamStreamCall, "done_writing", confirmed_late)
+    for module in (call_stream, verify_stream):
+        monkeypatch.setattr(module, "END_S_MAX", 30)
+    async with client_of(node) as client, client.stream() as verifier:
+        await (verifier if coalescing else client).verify("anna", "1")
+    assert confirmed
