@@ -11,6 +11,10 @@ FAULTS_SECONDS ?= 600
 FUZZ_SECONDS ?= 180
 # Tests of real processes spend much of their time waiting: five at a time keep two cores busy.
 COPIES ?= 5
+# For `make flakes`. BASE is the last release.
+BASE ?= 973fde15
+ROUNDS ?= 10
+BUSY ?= 2
 TESTS ?=
 ARGS ?=
 
@@ -18,7 +22,7 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up quick quick-tests test test-long test-install docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install up quick quick-tests test test-long flakes test-install docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
@@ -27,6 +31,8 @@ help:
 	@echo "make test [TESTS=PATH]       run all checks and tests, or only the tests at PATH"
 	@echo "make test-long [TESTS=PATH]  run the scenarios that are too slow for make test"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
+	@echo "make flakes [TESTS=PATH]     repeat the tests that changed since BASE=$(BASE), for ROUNDS=$(ROUNDS), beside BUSY=$(BUSY) processes;"
+	@echo "                             ARGS=--only-concurrent repeats only those that start processes or threads"
 	@echo "make docs                    build the documentation site: build/manual/index.html"
 	@echo "make deb                     build the packages for Debian and Ubuntu in dist/, or for this system with ARGS=--here (as root)"
 	@echo "make image                   build the container image in dist/ (as root)"
@@ -70,6 +76,10 @@ quick: install
 
 quick-tests:
 	.venv/bin/python -m tests.run --copies $(COPIES) -p tests.quick --quick tests
+
+flakes: install
+	.venv/bin/python -m tests.run --copies $(COPIES) -o console_output_style=classic -p tests.flakes \
+		--base $(BASE) --rounds $(ROUNDS) --busy $(BUSY) $(ARGS) $(or $(strip $(TESTS)),tests)
 
 test-long: install
 	.venv/bin/python -m tests.run --copies 2 -m long $(or $(strip $(TESTS)),tests)

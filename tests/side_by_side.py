@@ -120,12 +120,17 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> bool | None:
-    count_of_tests = len(session.items)
-    count = min(session.config.getoption("copies"), count_of_tests)
+    count = min(session.config.getoption("copies"), len(session.items))
     if count < 2 or session.testsfailed or session.config.getoption("collectonly"):
         return None
+    run_in_copies(session, count)
+    return True
+
+
+def run_in_copies(session: pytest.Session, count: int) -> None:
+    """Run each of the session's tests once, in this many new copies."""
     os.environ[COPIES] = str(count)
-    files = [list(tests) for _, tests in groupby(range(count_of_tests), lambda index: session.items[index].path)]
+    files = [list(tests) for _, tests in groupby(range(len(session.items)), lambda index: session.items[index].path)]
     shares = Shares(sorted(files, key=lambda tests: longest(session.items[index] for index in tests), reverse=True))
     directory = tempfile.mkdtemp()
     gc.collect()
@@ -149,7 +154,6 @@ def pytest_runtestloop(session: pytest.Session) -> bool | None:
             copy.end()
         if not session.testsfailed:
             rmtree(directory, ignore_errors=True)
-    return True
 
 
 def longest(items: Iterable[pytest.Item]) -> float:
