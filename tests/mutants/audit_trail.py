@@ -70,7 +70,7 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     _row(
         "add_details_to_events_of_released_logs",
         replacing(features, "EVENT_DETAILS", 6),
-        "state/test_released_logs.py::test_the_log_of_a_release_gives_the_digest_that_it_gave_there",
+        "state/test_released_logs.py::test_the_log_of_a_release_gives_the_digest_and_records_that_it_gave_there",
         r"AssertionError: log \d+",
     ),
     _row(

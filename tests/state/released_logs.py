@@ -1,4 +1,4 @@
-r"""Logs with the digests that a release gave them. Every later program must give the same.
+r"""Logs with the digests and the records that a release gave them. Every later program must give the same.
 
 This is also a plugin for pytest that records them. Run it once for each release, from the commit that is released:
 
@@ -8,9 +8,15 @@ This is also a plugin for pytest that records them. Run it once for each release
 
 Of the logs that the tests apply, it keeps one for each outcome of each kind of command, also by the kind of the command
 before it. The logs of 0.2.0 named `weak/…` were recorded with that release, too, and do what version 7 refuses.
+
+The running digest covers commands and results, but not what they store. So each log also has a hash of its final
+records. `by_archived_program` computes both with a program in `tests/released`.
 """
 
 import lzma
+import subprocess
+import sys
+import tempfile
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -21,6 +27,8 @@ import pytest
 from cluster.state.apply import DamagedState, NewerCommand, Position, State
 from cluster.state.core.codec import split_head, unpack, unpack_group
 from cluster.state.handlers import CURRENT
+from datastore.datafile import state_digest
+from tests.released import releases
 from watchword.version import __version__
 
 DIRECTORY: Final = Path(__file__).with_name("logs")
@@ -29,16 +37,22 @@ BYTES_MAX: Final = 64 * 1024
 
 
 class Log(NamedTuple):
-    """`steps` are calls of `State.apply` and `State.configure`, which lead to `digest`. `name`: their test."""
+    """`steps` are calls of `State.apply` and `State.configure`, which lead to `digest` and `records_hash`."""
 
     position: tuple[int, int, int, bytes]
     records: list[tuple[str, bytes, bytes]]
     steps: list[tuple[str, tuple[Any, ...]]]
     digest: bytes
-    name: str = ""
+    name: str = ""  # of the test that applied it
+    records_hash: bytes = b""
 
-    def replay(self) -> tuple[bytes, set[str]]:
-        """The digest that this program gives, and the outcomes of all commands."""
+    @classmethod
+    def beginning_with(cls, state: State) -> "Log":
+        at = state.position
+        return cls((at.index, at.term, at.stamp_ms, at.running_digest), list(state.records()), [], b"")
+
+    def replay(self) -> tuple[bytes, bytes, set[str]]:
+        """The digest and the hash of the records that this program gives, and the outcomes of all commands."""
         state, outcomes = State.load(Position(*self.position), self.records), set[str]()
         before = None
         for name, arguments in self.steps:
@@ -51,11 +65,24 @@ class Log(NamedTuple):
                     kind = envelope.kind if envelope else None
                     outcomes.add(f"{kind} {outcome} after {before}")
                     before = kind
-        return state.running_digest, outcomes
+        return state.running_digest, state_digest(state.records()), outcomes
 
 
 def read(release: str) -> list[Log]:
     return msgspec.msgpack.decode(lzma.decompress((DIRECTORY / f"{release}.xz").read_bytes()), type=list[Log])
+
+
+def write(release: str, logs: list[Log]) -> None:
+    (DIRECTORY / f"{release}.xz").write_bytes(lzma.compress(msgspec.msgpack.encode(logs)))
+
+
+def by_archived_program(release: str, logs: list[Log]) -> list[Log]:
+    """The logs with the digests and hashes that the release's own program gives them; empty if it can't load one."""
+    with tempfile.TemporaryDirectory() as directory:
+        releases.extract(releases.HERE / release / "program.tar.xz", Path(directory))
+        command = [sys.executable, "-P", str(Path(__file__).with_name("archived_replay.py")), directory]
+        ends = msgspec.msgpack.decode(subprocess.check_output(command, input=msgspec.msgpack.encode(logs)))
+    return [log._replace(digest=end[0], records_hash=end[1]) for log, end in zip(logs, ends, strict=True)]
 
 
 # The plugin
@@ -82,26 +109,23 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
         ):
             continue
         try:
-            digest, outcomes = log.replay()
+            digest, records_hash, outcomes = log.replay()
         except (AssertionError, DamagedState, NewerCommand):
             continue
         if digest == state.running_digest and not outcomes <= _outcomes:  # else the test did more than apply entries
-            _kept.append(log._replace(digest=digest, name=item.name))
+            _kept.append(log._replace(digest=digest, name=item.name, records_hash=records_hash))
             _outcomes.update(outcomes)
     _applied.clear()
 
 
 def pytest_sessionfinish() -> None:
-    DIRECTORY.mkdir(exist_ok=True)
-    (DIRECTORY / f"{__version__}.xz").write_bytes(lzma.compress(msgspec.msgpack.encode(_kept)))
+    write(__version__, _kept)
 
 
 def _recorded(call: Callable[..., Any]) -> Callable[..., Any]:
     def recorded(state: State, *arguments: Any) -> Any:
         if id(state) not in _applied:
-            at = state.position
-            position = (at.index, at.term, at.stamp_ms, at.running_digest)
-            _applied[id(state)] = state, Log(position, list(state.records()), [], b"")
+            _applied[id(state)] = state, Log.beginning_with(state)
         result = call(state, *arguments)
         _applied[id(state)][1].steps.append((call.__name__, arguments))
         return result

@@ -1,0 +1,144 @@
+"""Logs for the version checks that no released log reaches. `version_checks.py` records them."""
+
+import msgspec
+
+from cluster.state.apply import State
+from cluster.state.clients.commands import AcquireLease
+from cluster.state.clients.leases import ALERTS
+from cluster.state.core.codec import pack
+from cluster.state.core.records import AccessContext, Role
+from cluster.state.core.results import Reason
+from cluster.state.rules.commands import Assess, PutMemberships, ReplaceRules
+from cluster.state.rules.records import Action, Rule, Unenrolled
+from cluster.state.sessions.records import Proof
+from cluster.state.sign_in import continuations, tallies
+from cluster.state.sign_in.commands import PutContinuation
+from cluster.state.site.commands import AddMachine, ChangeApplication, SetMachine
+from cluster.state.site.records import APPLICATION_INDEX, METHOD_LINE, REVISIONS_KEPT, TURN, Application
+from cluster.state.users.commands import DeleteUser
+from cluster.state.users.fields import POSSIBLY
+from frontends.site import editable, services
+from tests.state.released_logs import Log
+from tests.support.state.accounts import CLIENTS, Accounts, person
+from tests.support.state.fixtures import FRONTEND
+from tests.support.state.site import Site, needs_of
+
+SITE_FILE = b"""[directory]
+servers = ["ldaps://dc1.corp.example"]
+base = "DC=corp"
+bind_name = "watchword"
+password = "secret:directory"
+
+[applications.vpn]
+kind = "radius"
+addresses = ["192.0.2.1"]
+secret = "secret:vpn"
+%s
+"""
+
+
+class Recorder(Site, Accounts):
+    """Keeps the entries that it applies in `log`. Setting that to None begins a new log."""
+
+    log = None
+
+    def raw(self, *payloads):
+        self.log = self.log or Log.beginning_with(self.state)
+        self.log.steps.append(("apply", (self.state.position.index + 1, 1, self.now_ms, payloads)))
+        return super().raw(*payloads)
+
+    def set_rule(self, rule):
+        fields = msgspec.structs.astuple(rule)[: Rule.__struct_fields__.index("schedule")]
+        self.ok(ReplaceRules(0, self.upload(b"# rules"), self.upload(msgspec.msgpack.encode([fields]))))
+
+
+def a_machine_without_services_takes_the_turn(site):
+    agent = site.add_machine("one")
+    site.ok(SetMachine("one", ()))
+    site.run(AcquireLease(TURN, 30_000), client=agent)
+
+
+def a_site_has_later_services_and_needs(site):
+    site.run(AddMachine("one", ("saml",)))
+    site.activate(needs=needs_of(saml=[]))
+    site.activate(needs=msgspec.json.encode({**msgspec.json.decode(needs_of()), "directories": []}))
+
+
+def a_connector_takes_the_lease_of_the_alerts(site):
+    site.run(AcquireLease(ALERTS, 30_000), client=CLIENTS[Role.CONNECTOR])
+
+
+def a_membership_is_uncertain(site):
+    accounts = (("anna", (f"{POSSIBLY}staff",)),)
+    site.run(PutMemberships("directory", site.network.epochs["directory"], accounts), client=CLIENTS[Role.CONNECTOR])
+
+
+def a_client_has_too_many_continuations(site):
+    for number in range(continuations.EARLIER_LIMITS[1] + 1):
+        site.ok(PutContinuation(f"user{number}", b"x", 60_000), client=FRONTEND)
+
+
+def there_are_too_many_tallies(site):
+    site.user("anna")
+    keys = (tallies.key_of(site.now_ms, Reason.ACCEPTED, Proof.NONE, str(n)) for n in range(tallies.RECENT_TALLIES_MAX))
+    counts = [(tallies.TALLIES.name, key, tallies.TALLIES.encode(1)) for key in keys]
+    site.state, site.log = State.load(site.state.position, sorted([*site.state.records(), *counts])), None
+    site.verify("anna", site.code("anna"))
+
+
+def a_rule_lets_a_browser_skip_the_second_factor(site):
+    site.user("anna")
+    site.set_rule(Rule("all", action=Action.SKIP))
+    access = AccessContext("wiki", "192.0.2.7", password=True)
+    site.entry([pack(Assess("anna", "wiki"), request_id="skip", client=FRONTEND, access=access)])
+
+
+def similar_names_are_forwarded(site):
+    site.add_user("anna@corp.example")
+    site.user("ben@corp.example")
+    site.ok(DeleteUser("ben@corp.example"))
+    site.set_rule(Rule("all", unenrolled=Unenrolled.FORWARD))
+    site.ok(Assess("ben", "vpn", can_forward=True, in_directory=True), client=FRONTEND)
+    site.ok(
+        Assess("anna", "vpn", other_names=("anna@corp.example",), can_forward=True, in_directory=True), client=FRONTEND
+    )
+
+
+def the_console_changes_an_application_many_times(site):
+    site.user("olga", Role.OPERATOR)
+    site.set_pin("olga")
+    site.confirm_by_pin(session := site.by_code("olga"), "olga")
+    assert site.in_console(site.add_passkey(session).token_id)
+    file = SITE_FILE % METHOD_LINE
+    tables = services.validated(file)
+    needs = services.needs_of(tables)
+    for name in needs["uses"]:
+        site.set_secret(name, b"the value of a secret")
+    index = msgspec.msgpack.decode(APPLICATION_INDEX.encode(editable.index_of(file, tables, extended=False)))
+    site.activate(file, msgspec.json.encode({**needs, "applications": index}))
+    for revision in range(1, REVISIONS_KEPT + 2):
+        change = ChangeApplication(revision, "vpn", Application("radius", (f"203.0.113.{revision}",)))
+        site.ok(change, client=person("olga"), generated=msgspec.msgpack.encode({}))
+
+
+SCENARIOS = {  # by the version of the cluster in which they run
+    7: (
+        a_machine_without_services_takes_the_turn,
+        a_site_has_later_services_and_needs,
+        a_connector_takes_the_lease_of_the_alerts,
+        a_membership_is_uncertain,
+        a_client_has_too_many_continuations,
+        there_are_too_many_tallies,
+        a_rule_lets_a_browser_skip_the_second_factor,
+        similar_names_are_forwarded,
+        the_console_changes_an_application_many_times,
+    ),
+}
+
+
+def logs(version: int) -> list[Log]:
+    found = []
+    for scenario in SCENARIOS.get(version, ()):
+        scenario(site := Recorder(version, self_code_alone=1, console_code_alone=1, failure_budget_hour=100))
+        found.append(site.log._replace(name=f"scenario: {scenario.__name__}"))
+    return found
