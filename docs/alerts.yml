@@ -53,7 +53,7 @@ groups:
         expr: watchword_digest_disputed == 1 or increase(watchword_digest_mismatches_total[1h]) > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} found that a peer's state differs from its own."
+          summary: "{{ $labels.instance }} found that a peer's results differ from its own."
           action: A defect. Keep the directories of all nodes and report it. The minority leaves service by itself.
       - alert: WatchwordInternalErrors
         expr: sum by (instance, method) (increase(watchword_calls_total{status="INTERNAL"}[10m])) > 0

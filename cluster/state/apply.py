@@ -49,6 +49,7 @@ from cluster.state.core.vocabulary import Vocabulary
 from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
 from cluster.state.members import membership
+from cluster.state.members.records import COMPARED, COMPARISON
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.deciding import NO_RULES
 from cluster.state.rules.records import ACTIVE, DIRECTORY_REPORTS, RULE_LISTS, RuleList
@@ -67,8 +68,8 @@ Record = tuple[str, bytes, bytes]  # table, key, packed value
 R = TypeVar("R")
 
 _encode: Final = msgspec.msgpack.Encoder().encode
-# Connectors rewrite these tables all the time, and do so again after a restore.
-_ROUTINE: Final = frozenset(each.name for each in (LEASES, CONNECTORS, DIRECTORY_REPORTS))
+# Connectors and nodes rewrite these tables all the time, and do so again after a restore.
+_ROUTINE: Final = frozenset(each.name for each in (LEASES, CONNECTORS, DIRECTORY_REPORTS, COMPARISON, COMPARED))
 
 
 class At(Protocol):

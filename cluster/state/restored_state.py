@@ -29,6 +29,8 @@ from cluster.state.first_factor.records import TRIES
 from cluster.state.mail.records import LOCKOUT_NOTICES
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.records import (
+    COMPARED,
+    COMPARISON,
     FAILOVER,
     FORMER_MEMBERS,
     FORMER_MEMBERS_KEPT,
@@ -181,6 +183,8 @@ class _Work:
             # The only member is a new one. It starts with a new data key, under the key that the restore was given.
             MEMBER_REPORTS.name: _gone,
             KEY_ROTATIONS.name: _gone,
+            COMPARISON.name: _gone,
+            COMPARED.name: _gone,
             TRANSFERS.name: _gone,
             FAILOVER.name: _gone,  # a drill or a trial restore must not fence the cluster that it was made from
             JOIN_CODES.name: _gone,  # they may have been used

@@ -230,6 +230,9 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         Plain(said("%(subject)s has a problem with its certificate.")),
     ),
     **dict.fromkeys(("clock_jumped", "log_ahead_of_clock"), Plain(said("%(subject)s has a problem with the time."))),
+    "records_differ": Plain(said("The data on %(subject)s differs from that on the other servers.")),
+    "records_disputed": Plain(said("The servers have different data.")),
+    "records_not_compared": Plain(said("The data on %(subject)s has not been checked for over a day.")),
     "disk_nearly_full": Plain(said("The disk of %(subject)s is nearly full.")),
     **dict.fromkeys(("files_damaged", "files_mended"), Plain(said("%(subject)s has found damaged files."))),
 }

@@ -11,6 +11,7 @@ from tests.mutants import (
     browsers,
     call_stream,
     claims,
+    comparisons,
     console,
     credentials,
     directory,
@@ -79,5 +80,6 @@ MUTANTS: tuple[Mutant, ...] = (
     *alerts.MUTANTS,
     *directory.MUTANTS,
     *groups.MUTANTS,
+    *comparisons.MUTANTS,
 )
 BY_NAME = {mutant.name: mutant for mutant in MUTANTS}

@@ -73,7 +73,8 @@ async def status(
 
     LAG is the number of log entries that a node is behind the leader. DATA FILE is the age of its last snapshot. CLOCK
     is its offset from the median clock of a majority of nodes. --wide adds DIGEST: nodes with the same digest at the
-    same entry have identical data. RECOVERY POINT is how much data would be lost if all nodes were lost now.
+    same entry have applied the same commands with the same results. Nodes compare their data separately, twice a day,
+    and a difference is listed as a problem. RECOVERY POINT is how much data would be lost if all nodes were lost now.
 
     Exit codes: 3 if the cluster has no quorum. With --check, 2 means that users cannot sign in, and 1 that something
     should be fixed before the next failure.

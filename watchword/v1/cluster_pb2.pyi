@@ -123,7 +123,7 @@ class NodeStatus(_message.Message):
     lag: _builtins.int
     """The number of entries that this node has not applied, although the responding node knows that they are committed."""
     digest: _builtins.bytes
-    """The digest of the state after the entry digest_index: 32 bytes. All nodes have the same digest at the same index."""
+    """The digest of all commands and results up to digest_index: 32 bytes. It is the same on all nodes at one index."""
     digest_index: _builtins.int
     data_file_age_ms: _builtins.int
     data_file_index: _builtins.int

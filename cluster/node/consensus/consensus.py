@@ -25,6 +25,7 @@ from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.clock import NodeClock
 from cluster.node.configuration.options import NodeConfiguration
 from cluster.node.consensus.compaction import forget
+from cluster.node.consensus.comparisons import Comparisons
 from cluster.node.consensus.file_keys import FileKeys
 from cluster.node.consensus.journal_syncs import JournalSyncing
 from cluster.node.consensus.members import Members
@@ -89,6 +90,7 @@ class Consensus:
         self.failed = self._turn_due = self._more_to_forget = False
         self._timer: asyncio.TimerHandle | None = None
         self._sync_worker, self._file_worker = WorkerThread("sync"), WorkerThread("files")
+        self._hash_worker = WorkerThread("records")
         self.proposer: Proposer[Result] = Proposer(
             limits=ProposerLimits(),
             pack=self._pack,
@@ -103,7 +105,7 @@ class Consensus:
             opened.state,
             on_results=self.proposer.applied,
             on_newer_command=self._newer_command,
-            on_applied=lambda index, stamp_ms, results: observation.applied(index, stamp_ms, results, self.state),
+            on_applied=self._applied,
         )
         self.syncing = JournalSyncing(
             self.journal, self._sync_worker, self._synced, self.fail, observation.measures.sync_seconds.observe
@@ -126,6 +128,7 @@ class Consensus:
         self.own_proposals = NodeCommands(self.opened.member_id, self.proposer, lambda: self.state, clock.monotonic)
         self.file_keys = self._make_file_keys(random)
         self.versions = self._make_versions()
+        self._comparisons = self._make_comparisons()
         own = self.opened.member_id, self.engine, self.links, self.own_proposals
         after = self.journal.between(opened.state.position.index, self.journal.last_index)
         unapplied = addresses_in(after, opened.state.vocabulary)
@@ -221,6 +224,18 @@ class Consensus:
             log=self._log,
         )
 
+    def _make_comparisons(self) -> Comparisons:
+        return Comparisons(
+            self.opened.member_id,
+            self.own_proposals,
+            state=lambda: self.state,
+            status=self.engine.status,
+            worker=self._hash_worker,
+            wall_ms=self.clock.wall_ms,
+            monotonic=self.clock.monotonic,
+            log=self._log,
+        )
+
     @property
     def state(self) -> State:
         state = self.replica.state
@@ -260,6 +275,7 @@ class Consensus:
         self.failed = True
         self._sync_worker.close(wait=True)
         self._file_worker.close(wait=True)
+        self._hash_worker.close(wait=False)
         self.data_files.close()
         self.journal.close()
 
@@ -295,7 +311,7 @@ class Consensus:
         self._timer = self._loop.call_later(between_ms / 1000, self._tick)
         self._guarded(self.proposer.tick)
         if not self.replica.out_of_service:  # the state is current
-            for part in (self.members, self.file_keys, self.versions):
+            for part in (self.members, self.file_keys, self.versions, self._comparisons):
                 self._guarded(part.tick)
         elif self.engine.leads:  # another node must lead, since a leader needs the current state
             self._guarded(lambda: self.members.driver.hand_on(None))
@@ -333,6 +349,10 @@ class Consensus:
         self.turn_soon()
         return taken
 
+    def _applied(self, index: int, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
+        self.observation.applied(index, stamp_ms, results, self.state)
+        self._comparisons.applied()
+
     def _synced(self) -> None:
         self._guarded(self.engine.synced)
         self._guarded(lambda: self.data_files.journal_synced(self.journal.synced))
@@ -363,6 +383,7 @@ class Consensus:
         self.observation.events.pseudonym = state.pseudonyms.of
         self.observation.measures.snapshots_installed += 1
         self.replica.replace(state)
+        self._comparisons.state_replaced()
         self._loop.call_soon(self._guarded, self.proposer.snapshot_installed)
         self._loop.call_soon(self.observation.waiting_room.wake_all)
 

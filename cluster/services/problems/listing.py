@@ -6,7 +6,7 @@ node's `Problems`, or yielded in `agent/problems.py`.
 
 from collections.abc import Generator, Iterable
 
-from cluster.services.problems import nodes, services, site
+from cluster.services.problems import comparisons, nodes, services, site
 from cluster.services.site import saml_certificates
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
@@ -32,6 +32,7 @@ def all_problems(
     created_ms = state.identity.created_ms
     found = [
         *nodes.of_status(status, created_ms, now_ms),
+        *comparisons.of_records(state, now_ms),
         *site.of_site(machines),
         *of_file,
         *site.of_kit(machines, status.keys.kek_id, now_ms),

@@ -1,4 +1,7 @@
-"""The running digest: a SHA-256 chain over all entries and their results. Nodes compare it at the same index."""
+"""The running digest: a SHA-256 chain over all entries and their results. Nodes compare it at the same index.
+
+It does not cover what the commands store. `members.comparisons` compares that.
+"""
 
 from collections.abc import Sequence
 from hashlib import sha256

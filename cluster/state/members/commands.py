@@ -192,3 +192,21 @@ class AddNodeOperator(Command, frozen=True):
     key_digest: bytes
     lifetime_ms: int
     issuer_until_ms: int
+
+
+class BeginComparison(Command, frozen=True):
+    """Asks every node for a hash of its records after this log entry."""
+
+    KIND = 910
+    SINCE = 9
+    ACCESS = allow(proposer="node/")
+
+
+class ReportRecords(Command, frozen=True):
+    """A node reports the hash of its records for the comparison that began at `begun_ms`."""
+
+    KIND = 911
+    SINCE = 9
+    ACCESS = allow(proposer="node/")
+    begun_ms: int
+    records_hash: bytes

@@ -29,6 +29,7 @@ from cluster.state.members.commands import (
     TransferLeadership,
 )
 from cluster.state.members.records import (
+    COMPARED,
     FORMER_MEMBERS,
     FORMER_MEMBERS_KEPT,
     MEMBER_ADDRESS_BYTES_MAX,
@@ -158,6 +159,7 @@ def _forget(transaction: Transaction, member_id: str, member: Member, now_ms: in
     """Delete a member's record, and remember its id, so that the node is told if it comes back."""
     transaction.delete(MEMBERS, member_id.encode())
     transaction.delete(MEMBER_REPORTS, member_id.encode())
+    transaction.delete(COMPARED, member_id.encode())
     certificates.revoke_node_operator(transaction, member_id, member.name, now_ms)
     transaction.write(FORMER_MEMBERS, member_id.encode(), FormerMember(member.name, now_ms))
     kept = transaction.keys(FORMER_MEMBERS)

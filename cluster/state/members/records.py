@@ -140,6 +140,15 @@ class LastBackup(Record, frozen=True):
     digest: bytes  # the running digest of the state
 
 
+class Compared(Record, frozen=True):
+    """What is known of a member's records (see `comparisons`)."""
+
+    records_hash: bytes = b""  # its answer to the latest comparison, if it has given one
+    differs_ms: int = 0  # since when the hashes differ, and no majority has this member's
+    is_outvoted: bool = False  # whether a majority had another hash
+    missed_ms: int = 0  # for how long it has left comparisons unanswered
+
+
 MEMBERS: Final = Table("members", Member)  # by member id
 MEMBER_REPORTS: Final = Table("member_reports", MemberReport)  # by member id
 LOCATIONS: Final = Table("locations", Location)
@@ -150,3 +159,5 @@ FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
 TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE
 KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation)  # at most one, under SINGLE
+COMPARISON: Final = Table("comparison", int)  # when the latest one began, under SINGLE
+COMPARED: Final = Table("compared", Compared)  # by member id

@@ -1,0 +1,97 @@
+"""This node's part in comparing the members' records; `cluster.state.members.comparisons` has the rules.
+
+The event loop only takes a snapshot. A thread hashes it with pauses, as for a backup.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from structlog.typing import FilteringBoundLogger
+
+from cluster.node.consensus.node_commands import ANSWER_S, NodeCommands
+from cluster.node.offload import Offload, SingleTaskWorker
+from cluster.node.storage.state_file import PAUSE_S
+from cluster.raft.status import EngineStatus
+from cluster.state.apply import Snapshot, State
+from cluster.state.members import comparisons
+from cluster.state.members.commands import BeginComparison, ReportRecords
+from datastore.datafile import paced, state_digest
+
+INTERVAL_S: Final = 1.0
+ASK_AGAIN_S: Final = 60.0  # a node whose clock is ahead asks too early, and each time costs a log entry
+
+
+def hash_of(snapshot: Snapshot) -> bytes:
+    """The state digest that a data file of this snapshot would have."""
+    pause = partial(time.sleep, PAUSE_S)
+    return state_digest(paced(snapshot.records(pause), pause))
+
+
+class Comparisons:
+    """Begins the comparisons that are due, and answers them. Event loop only."""
+
+    def __init__(
+        self,
+        member_id: str,
+        node_commands: NodeCommands,
+        *,
+        state: Callable[[], State],
+        status: Callable[[], EngineStatus],
+        worker: Offload,
+        wall_ms: Callable[[], int],
+        monotonic: Callable[[], float],
+        log: FilteringBoundLogger,
+    ) -> None:
+        self._member_id, self._node_commands = member_id, node_commands
+        self._state, self._status = state, status
+        self._wall_ms, self._monotonic = wall_ms, monotonic
+        self._worker = SingleTaskWorker(worker, monotonic)
+        self._log = log
+        self._next_at = -math.inf
+        self.state_replaced()
+
+    def state_replaced(self) -> None:
+        """Skip the comparison in a loaded state, whose records may be those of a later index."""
+        self._begun_ms = comparisons.begun_ms(self._state())
+        self._snapshot: Snapshot | None = None
+        self._report: ReportRecords | None = None
+
+    def applied(self) -> None:
+        """Call this after each entry, so that all nodes take their snapshots at the same index."""
+        state = self._state()
+        if (begun_ms := comparisons.begun_ms(state)) != self._begun_ms:
+            self._begun_ms, self._snapshot, self._next_at = begun_ms, state.snapshot(), -math.inf
+
+    def tick(self) -> None:
+        """Take the next step. Called every few milliseconds."""
+        now = self._monotonic()
+        if now < self._next_at or self._worker.busy:
+            return
+        self._next_at = now + INTERVAL_S
+        state, status = self._state(), self._status()
+        if not status.quorum or not status.caught_up or state.identity.command_version < BeginComparison.SINCE:
+            return
+        own = comparisons.findings(state).get(self._member_id)
+        is_awaited = own is not None and not own.records_hash
+        snapshot, self._snapshot = self._snapshot, None
+        if is_awaited and snapshot is not None:
+            hashed = partial(self._hashed, self._begun_ms, snapshot.position.index)
+            self._worker.begin(partial(hash_of, snapshot), hashed, self._failed)
+        elif is_awaited and self._report is not None and self._report.begun_ms == self._begun_ms:
+            self._next_at = now + ANSWER_S
+            self._node_commands.submit(self._report, "records", lambda _outcome: None)
+        elif comparisons.is_due(state, self._member_id, self._wall_ms()):
+            self._next_at = now + ASK_AGAIN_S
+            self._node_commands.submit(BeginComparison(), "compare", lambda _outcome: None)
+
+    def _hashed(self, begun_ms: int, index: int, records_hash: bytes) -> None:
+        self._report, self._next_at = ReportRecords(begun_ms, records_hash), -math.inf
+        self._log.info("records_hashed", index=index)
+
+    def _failed(self, error: Exception) -> None:
+        self._log.error("records_not_hashed", reason=type(error).__name__)

@@ -1,0 +1,36 @@
+"""The problems that the comparison of the nodes' records has found. It is pure."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from cluster.state.core.context import Reads
+from cluster.state.members.comparisons import findings
+from cluster.state.members.membership import members_of
+from watchword.problems import critical, warning
+from watchword.v1.problems_pb2 import SiteProblem
+
+CASE: Final = "docs/disaster-recovery.md#the-nodes-have-different-data"
+DECIDED_WITHIN_MS: Final = 5 * 60_000  # until then, a slower node may still show which of two hashes is right
+MISSED_MS_MAX: Final = 86_400_000
+
+
+def of_records(reads: Reads, now_ms: int) -> Iterator[SiteProblem]:
+    members = members_of(reads)
+    found = {members[member_id].name: each for member_id, each in findings(reads).items()}
+    for name, each in found.items():
+        if each.is_outvoted:
+            text = (
+                f"{name}: its data differs from that of a majority of the nodes; stop it, run `watchword node recover"
+                f" --although-good --dir NODE_DIR` on its machine, and start it again ({CASE})"
+            )
+            yield critical("records_differ", text, machine=name, since_ms=each.differs_ms)
+        if each.missed_ms >= MISSED_MS_MAX:
+            text = f"{name}: its data has not been compared for over a day; check that it is running, and check its log"
+            yield warning("records_not_compared", text, machine=name)
+    disputed = {name: each.differs_ms for name, each in found.items() if each.differs_ms and not each.is_outvoted}
+    if disputed and now_ms >= (since_ms := min(disputed.values())) + DECIDED_WITHIN_MS:
+        text = (
+            f"the nodes have different data, and no majority confirms that of {', '.join(sorted(disputed))}: start the"
+            f" nodes that are offline, or if all are running, restore the cluster ({CASE})"
+        )
+        yield critical("records_disputed", text, since_ms=since_ms)
