@@ -15,6 +15,7 @@ _MISSED = "a_node_that_misses_a_comparison_makes_up_for_it", "a false alarm"
 _OFF = "a_cluster_that_was_switched_off_during_a_comparison_has_no_problem", "a false alarm"
 _LATE = "late_malformed_and_foreign_reports_change_nothing", "a false alarm"
 _OLDER = "a_single_node_and_a_cluster_with_older_nodes_propose_nothing", "a command was proposed"
+_PACKED = "a_record_as_the_first_release_packed_it_is_equal_and_an_unreadable_one_is_not", "the wrong problems"
 _PACED = "hashing_pauses_for_the_event_loop", "too few pauses"
 
 _ROWS = (
@@ -26,6 +27,7 @@ _ROWS = (
     ("records_of_earlier_comparison", report_records, "command.begun_ms ==", "", _LATE),
     ("records_of_later_index", Comparisons.state_replaced, "comparisons.begun_ms(self._state())", "0", _MISSED),
     ("records_compared_in_upgrade", Comparisons.tick, "BeginComparison.SINCE", "0", _OLDER),
+    ("records_compared_as_packed", hash_of, "comparisons.comparable", "iter", _PACKED),
     ("records_hashed_without_pauses", hash_of, "paced(snapshot.records(pause), pause)", "snapshot.records()", _PACED),
 )
 MUTANTS = (

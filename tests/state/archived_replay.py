@@ -1,6 +1,6 @@
 """Replays logs with an unpacked release: `python -P archived_replay.py DIRECTORY`.
 
-It reads a list of `released_logs.Log` as msgpack, and writes the running digest and the hash of the records after each.
+It reads a list of `released_logs.Log` as msgpack, and writes the running digest and the records after each.
 """
 
 import sys
@@ -11,7 +11,6 @@ import msgspec
 def main() -> None:
     sys.path.insert(0, sys.argv[1])
     from cluster.state import apply
-    from datastore.datafile import state_digest
 
     assert apply.__file__.startswith(sys.argv[1]), "this is not the archived program"
     ends = []
@@ -19,11 +18,11 @@ def main() -> None:
         try:
             state = apply.State.load(apply.Position(*position), map(tuple, records))
         except (apply.DamagedState, apply.NewerState):
-            ends.append((b"", b""))
+            ends.append((b"", []))
             continue
         for name, arguments in steps:
             getattr(state, name)(*arguments)
-        ends.append((state.running_digest, state_digest(state.records())))
+        ends.append((state.running_digest, list(state.records())))
     sys.stdout.buffer.write(msgspec.msgpack.encode(ends))
 
 

@@ -17,7 +17,7 @@ import lzma
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -26,7 +26,10 @@ import pytest
 
 from cluster.state.apply import DamagedState, NewerCommand, Position, State
 from cluster.state.core.codec import split_head, unpack, unpack_group
+from cluster.state.core.records import COMMAND_VERSION_FIRST
+from cluster.state.core.store import IDENTITY
 from cluster.state.handlers import CURRENT
+from cluster.state.members.comparisons import comparable
 from datastore.datafile import state_digest
 from tests.released import releases
 from watchword.version import __version__
@@ -51,6 +54,11 @@ class Log(NamedTuple):
         at = state.position
         return cls((at.index, at.term, at.stamp_ms, at.running_digest), list(state.records()), [], b"")
 
+    def hash_of(self, records: Iterable[tuple[str, bytes, bytes]]) -> bytes:
+        """Records must have the same bytes, except for what `comparable` allows the first release."""
+        [version] = (IDENTITY.decode(each).command_version for name, _, each in self.records if name == IDENTITY.name)
+        return state_digest(comparable(records) if version == COMMAND_VERSION_FIRST else records)
+
     def replay(self) -> tuple[bytes, bytes, set[str]]:
         """The digest and the hash of the records that this program gives, and the outcomes of all commands."""
         state, outcomes = State.load(Position(*self.position), self.records), set[str]()
@@ -65,7 +73,7 @@ class Log(NamedTuple):
                     kind = envelope.kind if envelope else None
                     outcomes.add(f"{kind} {outcome} after {before}")
                     before = kind
-        return state.running_digest, state_digest(state.records()), outcomes
+        return state.running_digest, self.hash_of(state.records()), outcomes
 
 
 def read(release: str) -> list[Log]:
@@ -77,12 +85,12 @@ def write(release: str, logs: list[Log]) -> None:
 
 
 def by_archived_program(release: str, logs: list[Log]) -> list[Log]:
-    """The logs with the digests and hashes that the release's own program gives them; empty if it can't load one."""
+    """The logs with the digests and hashes that the release's own program gives them; no digest if it fails to load."""
     with tempfile.TemporaryDirectory() as directory:
         releases.extract(releases.HERE / release / "program.tar.xz", Path(directory))
         command = [sys.executable, "-P", str(Path(__file__).with_name("archived_replay.py")), directory]
         ends = msgspec.msgpack.decode(subprocess.check_output(command, input=msgspec.msgpack.encode(logs)))
-    return [log._replace(digest=end[0], records_hash=end[1]) for log, end in zip(logs, ends, strict=True)]
+    return [log._replace(digest=end[0], records_hash=log.hash_of(end[1])) for log, end in zip(logs, ends, strict=True)]
 
 
 # The plugin

@@ -27,9 +27,9 @@ ASK_AGAIN_S: Final = 60.0  # a node whose clock is ahead asks too early, and eac
 
 
 def hash_of(snapshot: Snapshot) -> bytes:
-    """The state digest that a data file of this snapshot would have."""
+    """The hash of all records. It sleeps often, so call it in a worker thread."""
     pause = partial(time.sleep, PAUSE_S)
-    return state_digest(paced(snapshot.records(pause), pause))
+    return state_digest(comparisons.comparable(paced(snapshot.records(pause), pause)))
 
 
 class Comparisons:

@@ -6,21 +6,41 @@ with a majority, or is removed.
 """
 
 from collections import Counter
-from typing import Final
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
 
+import msgspec
 from msgspec.structs import replace
 
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.digest import DIGEST_BYTES
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
-from cluster.state.core.store import IDENTITY, SINGLE, Transaction
+from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import BeginComparison, ReportRecords
 from cluster.state.members.membership import own_member
 from cluster.state.members.records import COMPARED, COMPARISON, MEMBERS, Compared
+from cluster.state.settings.records import SETTINGS
+from cluster.state.sign_in.records import ATTEMPTS
 
 INTERVAL_MS: Final = 12 * 3_600_000
 REPEAT_MS: Final = 10 * 60_000  # for a member that has missed the comparison, or differs
+# Release 0.1.0 packed these with other trailing defaults than later releases. So after a rolling upgrade from it, nodes
+# may keep equal values as different bytes.
+_REPACKED: Final[dict[str, Table[Any]]] = {each.name: each for each in (ATTEMPTS, SETTINGS)}
+
+
+def comparable(records: Iterable[tuple[str, bytes, bytes]]) -> Iterator[tuple[str, bytes, bytes]]:
+    """The records in a form that does not depend on the release that wrote them."""
+    for name, key, packed in records:
+        yield name, key, _repacked(_REPACKED[name], packed) if name in _REPACKED else packed
+
+
+def _repacked(table: Table[Any], packed: bytes) -> bytes:
+    try:
+        return table.encode(table.decode(packed))
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return packed  # damage must show as a difference
 
 
 def begun_ms(reads: Reads) -> int:
