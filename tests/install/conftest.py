@@ -5,6 +5,9 @@ import pytest
 
 from tests.install.machines import Lab
 
+# `make test-site` runs these, by naming their folder.
+collect_ignore = ["site"]
+
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:

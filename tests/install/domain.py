@@ -11,7 +11,6 @@ sink is at dc1.corp.example:25, offers STARTTLS, and needs no password.
 import email
 import email.policy
 import shutil
-from email.message import EmailMessage
 
 from tests.install import bases
 from tests.install.machines import DOMAIN, NETWORK, Lab, Machine, wait_for
@@ -119,8 +118,8 @@ def member(lab: Lab, name: str, number: int, on: bases.Base | None = None) -> Ma
     return machine
 
 
-def emails(dc: Machine, user: str) -> list[EmailMessage]:
-    """The emails that a user has received, oldest first."""
+def emails(dc: Machine, user: str) -> list[str]:
+    """The text of the emails that a user has received, oldest first."""
     files = sorted(dc.path("/var/mail/sink/new").glob("*"), key=lambda file: file.stat().st_mtime)
     messages = [email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in files]
-    return [each for each in messages if f"{user}@{DOMAIN}" in each["X-RcptTo"]]
+    return [each.get_body(("plain",)).get_content() for each in messages if f"{user}@{DOMAIN}" in each["X-RcptTo"]]

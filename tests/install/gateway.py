@@ -51,16 +51,19 @@ class Gateway:
                 return answer[1], answer[2]
         return UNANSWERED, ""
 
+    def in_turn(self) -> Iterator[list[str]]:
+        """The servers again and again, each time with another one first."""
+        return itertools.cycle([*self.servers[first:], *self.servers[:first]] for first in range(len(self.servers)))
+
     @contextmanager
     def signing_in(self, user: str, token: Token) -> Iterator[list[str]]:
         """Signs in all the time, at each server in turn. The list gets the answers."""
         answers: list[str] = []
-        ended = threading.Event()
+        ended, orders = threading.Event(), self.in_turn()
 
         def work() -> None:
             while not ended.wait(0.3):
-                first = len(answers) % len(self.servers)
-                answers.append(self.sign_in(user, token.code, [*self.servers[first:], *self.servers[:first]]))
+                answers.append(self.sign_in(user, token.code, next(orders)))
 
         with ThreadPoolExecutor(1) as threads:
             working = threads.submit(work)

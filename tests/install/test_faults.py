@@ -5,19 +5,17 @@ To save time, alerts are collected for 5 s instead of a minute, and the director
 
 import re
 import time
-import tomllib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
-import tomli_w
 
 from tests.install import domain
 from tests.install.bases import call
+from tests.install.installation import Site, new_site
 from tests.install.machines import DOMAIN, Lab, Machine, wait_for
 from tests.install.terminal import typed
-from tests.install.test_life_of_a_site import Site, new_site
 
 COLLECT_S = 5
 WITHIN_S = 300 - (60 - COLLECT_S)
@@ -30,11 +28,7 @@ def site(lab: Lab) -> Iterator[Site]:
     call("mount", "-t", "tmpfs", "-o", "size=32m,mode=755", "share", share)
     try:
         site = new_site(lab, {"mail.alerts": f"it@{DOMAIN}"})
-        tables = tomllib.loads(site.machines[0].run("watchword site show"))
-        tables["alerts"] |= {"collect_s": COLLECT_S, "per_hour": 120}
-        tables["directory"]["interval_s"] = 60
-        site.machines[0].write("site.toml", tomli_w.dumps(tables))
-        site.machines[0].run("watchword site apply site.toml")
+        site.add_options(alerts={"collect_s": COLLECT_S, "per_hour": 120}, directory={"interval_s": 60})
         until_checks_say(site.machines, 0)
         yield site
     finally:
@@ -53,7 +47,7 @@ def until_checks_say(machines: list[Machine], code: int, words: str = "") -> Non
 
 
 def alerts(site: Site) -> list[str]:
-    return [each.get_body(("plain",)).get_content() for each in domain.emails(site.dc, "it")]
+    return domain.emails(site.dc, "it")
 
 
 @contextmanager

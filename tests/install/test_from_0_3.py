@@ -9,9 +9,9 @@ import pytest
 
 from tests.install import bases, domain, packages
 from tests.install.gateway import ACCEPTED, REJECTED, Gateway, Token
+from tests.install.installation import ANSWERS, KIT, Site
 from tests.install.machines import Lab, wait_for
 from tests.install.terminal import typed
-from tests.install.test_life_of_a_site import ANSWERS, KIT, Site
 from watchword.version import __version__
 
 RELEASE = "41912b96"

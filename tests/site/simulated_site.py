@@ -37,10 +37,10 @@ from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
 from datastore.segment import JournalEntry
 from tests.node.archive_stage import IDENTITY, KEYS, PATH, Worker
-from tests.services.direct_node import MEMBER_ID, DirectNode
-from tests.simulation.memory_files import MemoryFiles
-from tests.state.fixtures import OPERATOR, START_MS
-from tests.state.site import PREFIX, Site, needs_of
+from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.services.direct_node import MEMBER_ID, DirectNode
+from tests.support.state.fixtures import OPERATOR, START_MS
+from tests.support.state.site import PREFIX, Site, needs_of
 from tools.times import MILLISECONDS
 from watchword.client import Client
 from watchword.v1 import site_pb2

@@ -15,7 +15,7 @@ from cluster.services.limits import CLIENT_LIFETIME_MS
 from cluster.services.problems import services
 from factors.otp import Algorithm, Otp, code_at
 from tests.site.simulated_site import DAY_S, SimulatedSite
-from tests.state.fixtures import FRONTEND, START_MS
+from tests.support.state.fixtures import FRONTEND, START_MS
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
 HOUR_S = 3600

@@ -2,7 +2,7 @@
 
 import shlex
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -20,11 +20,12 @@ def chromium_program() -> str:
 
 
 @contextmanager
-def chromium(*arguments: str) -> Iterator[Browser]:
+def chromium(*arguments: str, within: Sequence[str] = ()) -> Iterator[Browser]:
+    """`within` is a command that runs the browser, such as `nsenter` with its options."""
     command = [sys.executable, "-IS", str(Path(__file__).with_name("steady_network.py")), chromium_program()]
     with TemporaryDirectory() as folder, sync_playwright() as playwright:
         path = Path(folder, "chromium")
-        path.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
+        path.write_text(f'#!/bin/sh\nexec {shlex.join([*within, *command])} "$@"\n')
         path.chmod(0o700)
         with playwright.chromium.launch(executable_path=path, args=arguments) as browser:
             yield browser

@@ -1,0 +1,76 @@
+"""An employee's browser and authenticator app."""
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import pyotp
+from playwright import sync_api
+
+from tests.install import domain
+from tests.install.machines import Machine, wait_for
+from tests.support.chromium import chromium
+from tests.support.web.browsing import press
+
+
+class App:
+    """An authenticator app, whose user waits for a code that is not used yet."""
+
+    def __init__(self, secret: str) -> None:
+        self._codes, self._used = pyotp.TOTP(secret), 0
+
+    def code(self) -> str:
+        wait_for(lambda: time.time() // 30 >= self._used, "the next code")
+        self._used = max(self._used + 1, int(time.time() // 30))
+        return self._codes.at(self._used * 30)
+
+
+class Browser:
+    """Each visit begins without cookies or open connections. Nothing is tried twice."""
+
+    def __init__(self, browser: sync_api.Browser) -> None:
+        self._browser = browser
+
+    @contextmanager
+    def visit(self, url: str) -> Iterator[sync_api.Page]:
+        # It lacks the company's CA; `Site.has_pages_everywhere` checks the certificate.
+        with self._browser.new_context(ignore_https_errors=True) as context:
+            page = context.new_page()
+            page.goto(url)
+            try:
+                yield page
+            except sync_api.Error as error:
+                error.add_note(f"{page.url} shows:\n{page.inner_text('body')}")
+                raise
+
+    def enroll(self, link: str) -> App:
+        with self.visit(link) as page:
+            press(page, "Get started")
+            page.get_by_label("password").fill(domain.PASSWORD)
+            page.keyboard.press("Enter")
+            press(page, "Set up authenticator app")
+            app = App(page.locator(".secret").text_content().replace(" ", ""))
+            page.get_by_label("Enter the code shown").fill(app.code())
+            press(page, "Continue")
+            press(page, "Create recovery codes")
+        return app
+
+    def sign_in(self, url: str, user: str, app: App, ends_at: str) -> str:
+        """Signs in with the password and a code, and returns the text of the application's page."""
+        code = app.code()
+        with self.visit(url) as page:
+            page.locator("input[name=user]").fill(user)
+            for field, text in (("password", domain.PASSWORD), ("code", code)):
+                page.locator(f"input[name={field}]:visible").fill(text)
+                page.keyboard.press("Enter")
+            page.wait_for_url(ends_at)
+            return page.inner_text("body")
+
+
+@contextmanager
+def browser_at(machine: Machine) -> Iterator[Browser]:
+    """The host's Chromium, with the network and the name server of a machine."""
+    resolver = str(machine.home / "changes/etc/resolv.conf")
+    within = ("nsenter", f"--net=/run/netns/{machine.namespace}", "unshare", "--mount")
+    with chromium(within=(*within, "sh", "-ec", 'mount --bind "$0" /etc/resolv.conf; exec "$@"', resolver)) as browser:
+        yield Browser(browser)

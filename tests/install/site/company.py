@@ -1,0 +1,137 @@
+"""A company that runs Watchword with default settings, and what its users and its administrator see.
+
+Scenarios change no timer and no limit. They judge only by the gateway, the browser, the administrator's mailbox, the
+heartbeat and `watchword status --check`.
+"""
+
+import json
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from itertools import cycle, pairwise
+from pathlib import Path
+
+from playwright.sync_api import Error
+from signxml import XMLVerifier
+
+from tests.install import domain
+from tests.install.browser import Browser, browser_at
+from tests.install.gateway import ACCEPTED
+from tests.install.installation import new_site
+from tests.install.machines import DOMAIN, Lab, Machine, wait_for
+from tests.install.site import outside
+
+ADMINISTRATOR = "it"
+OUTSIDE = f"https://dc1.{DOMAIN}"
+WIKI = f"{OUTSIDE}/wiki"
+# The pauses between two attempts. An authenticator app has a new code every 30 seconds.
+GATEWAY_S, BROWSER_S, CHECK_S = 3, 30, 10
+
+
+@dataclass
+class Attempts:
+    """How often something was tried, and each failure with its time."""
+
+    count: int = 0
+    failures: list[str] = field(default_factory=list)
+
+    def repeat(self, attempt: Callable[[], str], pause_s: float, ended: threading.Event) -> None:
+        """`attempt` returns what went wrong, or an empty text."""
+        while not ended.is_set():
+            self.count += 1
+            if failure := attempt():
+                self.failures.append(f"{time.strftime('%X')} {failure}")
+            ended.wait(pause_s)
+
+
+@dataclass
+class Seen:
+    """What was seen during `Company.working`. The last two fields are set at its end."""
+
+    gateway: Attempts = field(default_factory=Attempts)
+    browser: Attempts = field(default_factory=Attempts)
+    checks: Attempts = field(default_factory=Attempts)
+    alerts: list[str] = field(init=False)
+    heartbeat_gap_s: float = field(init=False)  # the longest
+
+
+class Company:
+    """The user anna connects to the VPN with a token, and bob opens the wiki with an authenticator app."""
+
+    def __init__(self, lab: Lab) -> None:
+        (lab.share / "backups").mkdir()
+        self.site = site = new_site(lab, {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}"})
+        first = site.machines[0]
+        site.dc.write("/root/outside.py", Path(outside.__file__).read_text())
+        site.dc.run(f"touch {outside.HEARTBEATS}; systemd-run --unit outside python3 /root/outside.py")
+        self.wiki = json.loads(first.run(f"watchword application add wiki --saml {WIKI} --acs-url {WIKI} --json"))
+        site.bob = site.enroll(site.link_for("bob"))
+        assert site.signs_in_everywhere()
+        first.run("watchword secret set heartbeat", f"{OUTSIDE}/heartbeat\n")
+        site.add_options(alerts={"heartbeat": "secret:heartbeat"})
+        first.run("watchword alerts test")
+        assert any("Test alert" in each for each in self.alerts()), "alerts reach the mailbox"
+        self.until_healthy()
+
+    def alerts(self) -> list[str]:
+        return domain.emails(self.site.dc, ADMINISTRATOR)
+
+    def heartbeats(self, since_s: float) -> list[float]:
+        return [
+            each for each in map(float, self.site.dc.path(outside.HEARTBEATS).read_text().split()) if each > since_s
+        ]
+
+    def until_healthy(self) -> None:
+        """Waits for two heartbeats. They are a minute apart, so the alerts about earlier changes have arrived."""
+        began_s = time.time()
+        try:
+            wait_for(lambda: len(self.heartbeats(began_s)) >= 2, "two heartbeats", seconds=600, pause_s=1)
+        except AssertionError as error:
+            error.add_note(self.site.status())
+            raise
+
+    @contextmanager
+    def working(self) -> Iterator[Seen]:
+        """Users sign in during the block, and monitoring checks each machine in turn."""
+        seen, ended, began_s, earlier = Seen(), threading.Event(), time.time(), len(self.alerts())
+        orders, machines = self.site.gateway.in_turn(), cycle(self.site.machines)
+
+        def browse() -> None:
+            with browser_at(self.site.dc) as browser:
+                seen.browser.repeat(lambda: self._open_wiki(browser), BROWSER_S, ended)
+
+        with ThreadPoolExecutor(3) as threads:
+            running = [
+                threads.submit(seen.gateway.repeat, lambda: self._connect(next(orders)), GATEWAY_S, ended),
+                threads.submit(seen.checks.repeat, lambda: self._check(next(machines)), CHECK_S, ended),
+                threads.submit(browse),
+            ]
+            try:
+                yield seen
+            finally:
+                ended.set()
+        for each in running:
+            each.result()
+        seen.alerts = self.alerts()[earlier:]
+        times = (began_s, *self.heartbeats(began_s), time.time())
+        seen.heartbeat_gap_s = max(after - before for before, after in pairwise(times))
+
+    def _connect(self, servers: list[str]) -> str:
+        answer = self.site.gateway.sign_in("anna", self.site.anna.code, servers)
+        return "" if answer == ACCEPTED else answer
+
+    def _open_wiki(self, browser: Browser) -> str:
+        try:
+            response = browser.sign_in(self.wiki["start_url"], "bob", self.site.bob, WIKI)
+        except Error as error:
+            return "\n".join((error.message, *getattr(error, "__notes__", ())))
+        signed = XMLVerifier().verify(response.encode(), x509_cert=self.wiki["certificate"]).signed_xml
+        return "" if signed.findtext(".//{*}NameID") == f"bob@{DOMAIN}" else response
+
+    @staticmethod
+    def _check(machine: Machine) -> str:
+        done = machine.attempt("watchword status --check")
+        return f"{machine.name}: {done.stdout}{done.stderr}" if done.returncode else ""
