@@ -6,8 +6,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from cluster.services.site.new_options import new_options
-from cluster.state.site.upgrades import takes_new_options
+from cluster.state.core.commands import VERSION
+from cluster.state.site.upgrades import EARLIER_RELEASES, takes_options_of_0_4
 from frontends.site import reading, services
+from tests.released.releases import COMMAND_VERSIONS
 from tests.support.first_factor.wiki import LET_IN
 from tools.site import changes
 from watchword.errors import FailedPrecondition
@@ -51,7 +53,7 @@ async def test_new_options_wait_for_every_machine(org, capsys):
     await changes.activate(org.operator, WEB, 0)
     agent = org.client(await org.machine("dmz"))
     await agent.report_machine(MachineReport(release="0.3.0"))
-    assert not takes_new_options(org.node.state), LET_IN
+    assert not takes_options_of_0_4(org.node.state), LET_IN
     (refusal,) = await asyncio.gather(changes.activate(org.operator, COMPLETE, 1), return_exceptions=True)
     assert "applications.wiki.first_factor" in str(refusal), LET_IN
     for text in (COMPLETE, "applications = 1", "directories.a = 1"):  # without the checks of the commands
@@ -61,10 +63,28 @@ async def test_new_options_wait_for_every_machine(org, capsys):
     assert "dmz" in capsys.readouterr().err
     assert "wiki" not in str(await org.operator.list_secrets())
     await agent.report_machine(MachineReport(release=__version__))
-    assert takes_new_options(org.node.state)
+    assert takes_options_of_0_4(org.node.state)
     await changes.activate(org.operator, COMPLETE, 1)
     await agent.report_machine(MachineReport(release="0.3.0"))
     await changes.activate(org.operator, f"{COMPLETE}[portal]", 2)  # other changes remain possible
+
+
+async def test_a_machine_holds_back_only_the_options_that_its_release_does_not_know(org):
+    agent = org.client(await org.machine("dmz"))
+    await agent.report_machine(MachineReport(release="0.4.0"))
+    await changes.activate(org.operator, COMPLETE, 0)
+    later = 'plugins.prompts.pin = "PIN:"'
+    with pytest.raises(FailedPrecondition, match=r"plugins\.prompts\.pin is new, and an earlier release runs on dmz"):
+        await changes.check_new_options(org.operator, later)
+    with pytest.raises(FailedPrecondition, match="previous release"):
+        await org.manage(later)
+    await agent.report_machine(MachineReport(release=__version__))
+    await org.manage(later)
+
+
+def test_every_earlier_release_with_agents_is_listed():
+    earlier = {name.rpartition(".")[0]: known + 1 for name, known in COMMAND_VERSIONS.items() if 7 <= known < VERSION}
+    assert earlier == EARLIER_RELEASES
 
 
 async def test_new_options_wait_for_the_command_version(org, monkeypatch):
@@ -91,7 +111,7 @@ async def test_new_options_wait_for_the_command_version(org, monkeypatch):
     ],
 )
 def test_what_the_previous_release_does_not_know_is_found(text, found):
-    assert list(new_options(reading.parsed(text.encode()))) == found
+    assert list(new_options(reading.parsed(text.encode()), "0.3")) == found
 
 
 @pytest.mark.parametrize("text", [f"{WIKI}passwordless = true", f"{COMPLETE}password_checked = true"])

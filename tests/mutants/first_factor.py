@@ -63,7 +63,7 @@ MUTANTS = (
     _row("repeated_portal_form_is_free", Passwords.refusal, "uuid4().hex", "user", _OWN),
     _row("portal_binds_to_others", Passwords.refusal, "_is_name(user, account.name)", "True", _OWN),
     _row("portal_takes_namesake", portal_sign_ins._is_other_account, "return is_compared", "return False", _NAMESAKE),
-    _row("node_takes_new_options", site._packed_facts, "upgrades.takes_new_options(state)", "True", _WAIT),
+    _row("node_takes_new_options", site._packed_facts, "upgrades.oldest_in_use(state)", "None", _WAIT),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
     _row("passes_with_the_name", Flow._finished, "if not stands", "if False", _NAME),
     _row("enrolls_the_next_user", SignInPage._set_up, "await self.first_factor_stands(step.question)", "True", _NAME),
@@ -100,7 +100,7 @@ MUTANTS = (
     _row("tries_per_spelling", allowance.holder_of, "names = owners", "names = [user_id]", _PORTAL),
     _row("skip_not_familiar", requirements.assess, "failure_budget.note_browser", "", _FAMILIAR, "kept out"),
     _row("cookie_not_familiar", remembering.use_browser, "failure_budget.note_browser", "", _FAMILIAR, "kept out"),
-    _row("old_agent_ignored", upgrades.outdated, "release.startswith(PREVIOUS_RELEASE)", "False", _WAIT),
+    _row("old_agent_ignored", upgrades.outdated, "if release.startswith", "if False and release.startswith", _WAIT),
     _row("options_not_checked", changes.activate, "await check_new_options(client, text)", "pass", _WAIT),
 )
 # fmt: on

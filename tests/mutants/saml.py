@@ -59,7 +59,7 @@ _ROWS = {
         ("drop_first_factor", applications._needs_details, "command.name in index.extended.details", "None"),
     ],
     ("keys", "the_console_writes_nothing_that_an_agent_would_refuse", "agents would refuse"): [
-        ("ignore_old_machines", change, "upgrades.takes_new_options(transaction)", "True"),
+        ("ignore_old_machines", change, "upgrades.takes_options_of_0_4(transaction)", "True"),
         ("any_entity_id", change, "wrong_details(wanted.kind, details)", "()"),
     ],
 }

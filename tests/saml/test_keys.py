@@ -114,7 +114,7 @@ def test_the_console_writes_nothing_that_an_agent_would_refuse(monkeypatch):
     ):
         site.change("vpn", application, details=web)
         assert site.file == FILE, INVALID
-    monkeypatch.setattr(upgrades, "outdated", lambda _: ["vpn-2"])
+    monkeypatch.setattr(upgrades, "outdated", lambda *_: ["vpn-2"])
     assert site.change("vpn", VPN, details=WEB) == "machine_outdated", INVALID
     assert site.change("vpn", Application("radius", ("::1",))) == "ok"
     assert b"method_in_password" not in site.file, INVALID

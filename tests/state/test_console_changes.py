@@ -72,7 +72,7 @@ def test_branding_takes_only_text_colors_and_raster_images(monkeypatch):
     assert {brand(desk, name=each) for each in ("a\nb", "a" * 101, ".a" * 40, "file:a\\b")} == {"name"}, "it was stored"
     desk.set_secret(LOGO, b"a password")
     assert brand(desk, PNG) == "branding_fixed", "it was stored"
-    monkeypatch.setattr(upgrades, "outdated", lambda _: ["vpn-2"])
+    monkeypatch.setattr(upgrades, "outdated", lambda *_: ["vpn-2"])
     assert brand(desk, logo_has_name=True) == "machine_outdated", "it was stored"
     assert brand(Desk(b'organization.name = "A"\n').sign_in()) == "branding_fixed", "it was stored"
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from agent.machine.host import DRILL_TIMER, Host
 from cluster.node.configuration.options import load_configuration
+from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from frontends.site import reading, services, texts
 from tools.cluster.services_view import services_of
 from tools.cluster.settings import settings_document
@@ -92,7 +93,7 @@ async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool
     present, found = await client.get_site(), await client.list_machines()
     text = present.file.decode()
     if not (is_first and present.revision):
-        if GATEWAY in draft.used_secrets() and await changes.unfinished_upgrade(client):
+        if GATEWAY in draft.used_secrets() and (await changes.unfinished_upgrade(client))[0] == FIRST_WITH_AGENTS:
             draft.tables["applications"][GATEWAY].pop("method_in_password", None)  # the dialog's own default
         text = texts.with_tables(text, _with_recipient(draft.tables, found.kit.recipient))
         await changes.check_new_options(client, text)

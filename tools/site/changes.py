@@ -55,21 +55,25 @@ async def check_secrets(client: Client, tables: Tables, *, coming: Collection[st
     return missing
 
 
-async def unfinished_upgrade(client: Client) -> str:
-    """Why the site can't have new options yet, or an empty string if it can."""
-    machines = (await client.list_machines()).machines
-    if old := upgrades.outdated({each.name: each.report.release for each in machines}):
-        return f"an earlier release runs on {', '.join(old)}"
+async def unfinished_upgrade(client: Client) -> tuple[str | None, str]:
+    """The oldest earlier release that may still run, if there is one, and what shows that."""
+    releases = {each.name: each.report.release for each in (await client.list_machines()).machines}
     version = (await client.get_status()).command_version
-    return f"the cluster has command version {version}" if version < features.NEW_SITE_OPTIONS else ""
+    oldest = upgrades.oldest_among(releases, version)
+    if oldest and (old := upgrades.outdated(releases, oldest)):
+        return oldest, f"an earlier release runs on {', '.join(old)}"
+    return oldest, f"the cluster has command version {version}"
 
 
 async def check_new_options(client: Client, text: str) -> None:
     """Raises FailedPrecondition if a valid site file adds an option that a node or a machine doesn't support yet."""
-    used = set(new_options(parsed(text.encode())))
-    if not used or not (why := await unfinished_upgrade(client)):
+    written = parsed(text.encode())
+    if not any(new_options(written, upgrades.FIRST_WITH_AGENTS)):
         return
-    if added := used - set(new_options(parsed((await client.get_site()).file))):
+    oldest, why = await unfinished_upgrade(client)
+    if oldest is None:
+        return
+    if added := set(new_options(written, oldest)) - set(new_options(parsed((await client.get_site()).file), oldest)):
         advice = "finish the upgrade of all machines first"
         raise FailedPrecondition(f"{min(added)} is new, and {why}", reason="CLUSTER_VERSION", advice=advice)
 

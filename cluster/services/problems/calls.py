@@ -43,7 +43,7 @@ class SiteWithProblems(SiteService):
         """Parse each revision once, in a thread. Agents' reports keep this current for the console and the metrics."""
         state = self._gateway.state
         present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
-        parts = present.parts if present and upgrades.takes_new_options(state) else ()  # until then, there is no fix
+        parts = present.parts if present and upgrades.takes_options_of_0_4(state) else ()  # until then, there is no fix
         if parts != self._file:
             self._file, self._of_file = parts, await asyncio.to_thread(without_password, content_of(state, parts))
 

@@ -31,9 +31,9 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
     return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))
 
 
-def adds_new_options(before: bytes, after: bytes) -> bool:
-    """Whether `after` adds something that the previous release doesn't know."""
-    return not set(new_options(_tables(after))) <= set(new_options(_tables(before)))
+def adds_new_options(before: bytes, after: bytes, release: str) -> bool:
+    """Whether `after` adds something that this earlier release doesn't know."""
+    return not set(new_options(_tables(after), release)) <= set(new_options(_tables(before), release))
 
 
 def portal_url_in(file: bytes) -> str:

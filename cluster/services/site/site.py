@@ -315,8 +315,9 @@ async def _packed_facts(state: State, command: ActivateSite) -> bytes:
             await asyncio.to_thread(check_repaired, after)
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
-    if not upgrades.takes_new_options(state) and await asyncio.to_thread(adds_new_options, before, after):
-        refuse_newer(state, features.NEW_SITE_OPTIONS)
+    oldest = upgrades.oldest_in_use(state)
+    if oldest is not None and await asyncio.to_thread(adds_new_options, before, after, oldest):
+        refuse_newer(state, upgrades.EARLIER_RELEASES[oldest])
         problem = "the site file adds an option that a machine with the previous release can't read"
         raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="finish the upgrade of all machines first")
     facts = await asyncio.to_thread(facts_of, before, after)

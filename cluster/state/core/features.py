@@ -67,3 +67,6 @@ RETIRED_DIRECTORIES: Final = 8  # removing a directory from the site file retire
 SITE_PROBLEMS: Final = 8  # every node lists the problems of the whole site
 SYNCABLE_PASSKEYS: Final = 8  # a passkey records whether it can be synchronized
 URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent first
+
+# Version 9, release 0.5.0
+SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know

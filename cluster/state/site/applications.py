@@ -71,7 +71,7 @@ def change_detailed_application(
     wanted, details, index = command.application, command.details, index_of(transaction)
     if wanted is None:
         raise Refused(Code.INVALID_ARGUMENT, "kind")
-    if not upgrades.takes_new_options(transaction):
+    if not upgrades.takes_options_of_0_4(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     if command.new_secret and wanted.kind not in KINDS_WITH_SECRET:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
@@ -255,7 +255,7 @@ def _method_line(reads: Reads, application: Application, former: bytes | None) -
     """`former` is the application's table before the change, or None for a new one."""
     if application.kind != "radius" or command_version_of(reads) < features.NEW_SITE_OPTIONS:
         return b""
-    has_line = upgrades.takes_new_options(reads) if former is None else METHOD_LINE in former.splitlines()
+    has_line = upgrades.takes_options_of_0_4(reads) if former is None else METHOD_LINE in former.splitlines()
     return METHOD_LINE + b"\n" if has_line else b""
 
 

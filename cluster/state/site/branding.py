@@ -73,7 +73,7 @@ def _check(transaction: Transaction, branding: Branding) -> None:
             raise Refused(Code.INVALID_ARGUMENT, field)
     if branding.accent_color and not COLOR.fullmatch(branding.accent_color):
         raise Refused(Code.INVALID_ARGUMENT, "accent_color")
-    if branding.logo_has_name and not upgrades.takes_new_options(transaction):
+    if branding.logo_has_name and not upgrades.takes_options_of_0_4(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
 
 
