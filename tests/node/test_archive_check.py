@@ -14,7 +14,7 @@ from datastore.archive_directory import list_archives, list_directory
 from datastore.errors import WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
-from tests.node.archive_stage import EVERY_S, IDENTITY, KEYS, PATH, Node, Stage, run_nodes
+from tests.support.node.archive_stage import EVERY_S, IDENTITY, KEYS, PATH, Node, Stage, run_nodes
 from tools.main import run
 
 

@@ -8,7 +8,7 @@ from cluster.node.backup.archiver import AHEAD, FAILING, HANGING, TAKE_OVER_S
 from cluster.node.backup.directory_contents import DirectoryContents, seconds_behind, start_after
 from datastore.archive import archive_name, write_archive
 from datastore.archive_directory import find_gaps, list_archives, list_directory
-from tests.node.archive_stage import IDENTITY, INTERVAL_S, KEYS, PATH, Node, Stage, run_nodes
+from tests.support.node.archive_stage import IDENTITY, INTERVAL_S, KEYS, PATH, Node, Stage, run_nodes
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ from cluster.node.backup.archiver import SUSPECT
 from datastore.archive import archive_name
 from datastore.archive_directory import list_archives, list_directory
 from datastore.retention import backup_name
-from tests.node.archive_stage import EVERY_S, IDENTITY, PATH, Node, Stage, run_nodes
+from tests.support.node.archive_stage import EVERY_S, IDENTITY, PATH, Node, Stage, run_nodes
 
 
 @pytest.fixture

@@ -18,7 +18,7 @@ from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
 from datastore.retention import KeepNumbers, parse_backup_name
 from datastore.verification_record import read_record
-from tests.node.archive_stage import EVERY_S, IDENTITY, KEYS, PATH, Node, Stage, run_nodes
+from tests.support.node.archive_stage import EVERY_S, IDENTITY, KEYS, PATH, Node, Stage, run_nodes
 
 
 @pytest.fixture

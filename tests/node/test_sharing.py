@@ -10,7 +10,7 @@ from cluster.node.backup.sharing import RECENT_MS, Folder, check_folder
 from cluster.node.view import surviving_point_ms
 from cluster.state.clients.commands import AcquireLease, RenewLease
 from cluster.state.clients.records import LEASES
-from tests.node.archive_stage import INTERVAL_S, OPERATOR, Node, Stage, run_nodes
+from tests.support.node.archive_stage import INTERVAL_S, OPERATOR, Node, Stage, run_nodes
 from watchword.v1.site_pb2 import OffsiteCopy
 
 

@@ -36,8 +36,8 @@ from connectors.directory.options import DirectoryOptions, ItemOptions, Options
 from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
 from datastore.segment import JournalEntry
-from tests.node.archive_stage import IDENTITY, KEYS, PATH, Worker
 from tests.support.datastore.memory_files import MemoryFiles
+from tests.support.node.archive_stage import IDENTITY, KEYS, PATH, Worker
 from tests.support.services.direct_node import MEMBER_ID, DirectNode
 from tests.support.state.fixtures import OPERATOR, START_MS
 from tests.support.state.site import PREFIX, Site, needs_of
