@@ -30,6 +30,7 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     code: Text = "Code from your authenticator:"
+    pin: Text = "Your PIN:"
     new_pin: Text = "You need to change your PIN. New PIN:"
     new_pin_again: Text = "Confirm your new PIN:"
     next_code: Text = "Wait for the next code from your authenticator, and enter it:"

@@ -2,12 +2,12 @@
 
 import os
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from starlette.responses import Response
 
 from frontends import sign_in_steps as steps
-from frontends.pins import may_be_passcode
+from frontends.pins import may_be_passcode, without_separators
 from frontends.plugins.answers import accepted, challenged, polled, rejected
 from frontends.plugins.clients import PluginClient
 from frontends.plugins.options import PluginPrompts
@@ -17,7 +17,7 @@ from frontends.web.site import Cluster
 from watchword import errors
 from watchword.access import AccessContext
 from watchword.challenge_calls import SESSION_BYTES
-from watchword.methods import ALL, APP, PASSKEY, TEXT
+from watchword.methods import ALL, APP, CODE, PASSKEY, TEXT
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +34,7 @@ class Attempt:
     transaction_id: str = ""
     user_address: str = ""
     other_names: tuple[str, ...] = ()
+    may_have_codes: bool = True  # false if the cluster has just said that the user has no token that works here
 
     @property
     def application(self) -> str:
@@ -72,6 +73,8 @@ class SignIn:
                         return accepted("accepted", result.token_id)
                     case steps.Tell() as told:
                         return rejected(self.prompts.for_obstacle(told))
+                    case steps.Choose(methods):
+                        attempt = replace(attempt, may_have_codes=CODE in methods)
         return await (self.begin if triggers else self.check)(attempt)
 
     async def begin(self, attempt: Attempt) -> Response:
@@ -79,7 +82,9 @@ class SignIn:
 
         The user may name a method, such as `app`. The default is the preferred method, which may be a code.
         """
-        step = steps.Begin(self._typed_method(attempt))
+        return await self._begin(attempt, steps.Begin(self._typed_method(attempt)))
+
+    async def _begin(self, attempt: Attempt, step: steps.Begin) -> Response:
         if not attempt.client.options.password_checked:
             return self._ask(attempt, Progress(Stage.CODE), self.prompts.code)
         try:
@@ -87,6 +92,7 @@ class SignIn:
                 attempt.user,
                 os.urandom(SESSION_BYTES),
                 method=step.method,
+                pin=step.pin,
                 shows_number=True,
                 application=attempt.application,
                 address=attempt.address,
@@ -94,8 +100,14 @@ class SignIn:
             )
         except errors.WatchwordError:  # for example from an older node; a code may still work
             return self._ask(attempt, Progress(Stage.CODE), self.prompts.code)
-        if isinstance(next_step(step, challenge), steps.Accept):
-            return accepted("accepted", challenge.token_id)
+        match next_step(step, challenge):
+            case steps.Accept():
+                return accepted("accepted", challenge.token_id)
+            # A PIN can't be told from a code, so a user who has codes is asked for it only after choosing the method.
+            case steps.Ask(Stage.PIN, method=method) if step.method or not attempt.may_have_codes:
+                return self._ask(attempt, Progress(Stage.PIN, method=method), self.prompts.pin)
+            case steps.Reject() if step.pin:
+                return rejected(self.prompts.rejected)
         prompt, rings = self.prompts.code, challenge.decision == "PENDING"
         if rings and challenge.method == APP:
             prompt = self.prompts.asking_number if challenge.number else self.prompts.asking
@@ -104,7 +116,7 @@ class SignIn:
             prompt = f"{self.prompts.calling} {challenge.where}"
             prompt += f". {self.prompts.number} {challenge.number}" if challenge.number else ""
         elif challenge.method == TEXT and challenge.is_open:
-            prompt = f"{self.prompts.texted} {challenge.where}:"
+            prompt, rings = f"{self.prompts.texted} {challenge.where}:", challenge.reply
         return self._ask(attempt, Progress(Stage.CODE, challenge_id=challenge.challenge_id), prompt, rings=rings)
 
     async def poll(self, client: PluginClient, transaction_id: str) -> Response:
@@ -132,9 +144,10 @@ class SignIn:
             return await self.begin(attempt)
         if progress is None:
             return rejected(self.prompts.expired)
-        asked = steps.Ask(
-            Stage.RINGING if progress.challenge_id else progress.stage, None, progress.passcode, progress.new_pin
-        )
+        stage = Stage.RINGING if progress.challenge_id else progress.stage
+        if stage is Stage.PIN and not without_separators(typed).isdigit():  # a recovery code, a bypass or a method
+            stage = Stage.CODE
+        asked = steps.Ask(stage, None, progress.passcode, progress.new_pin, progress.method)
         entered = steps.Entered(typed, typed, "" if is_passcode else self._typed_method(attempt), options.change_pin)
         return await self._take(attempt, progress, next_step(asked, entered))
 
@@ -156,7 +169,7 @@ class SignIn:
             case steps.Begin():
                 if progress.challenge_id:  # an open challenge would make the next one look like a competing sign-in
                     await self._cluster.cancel(progress.challenge_id)
-                return await self.begin(attempt)
+                return await self._begin(attempt, step)
             case steps.Poll():
                 step = await self._poll(progress)
                 if isinstance(step, steps.Accept) and not await self._transactions.finish(progress.challenge_id, user):

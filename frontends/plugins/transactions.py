@@ -21,13 +21,14 @@ PURPOSE = "watchword plug-in transaction 1"
 USER_BYTES = 8
 
 
-class Progress(Struct, frozen=True, array_like=True):
+class Progress(Struct, frozen=True, array_like=True, omit_defaults=True):
     """The progress of a transaction. `passcode` is the accepted one, whose PIN must be changed."""
 
     stage: Stage
     passcode: str = ""
     new_pin: str = ""
     challenge_id: str = ""
+    method: str = ""  # the one that waits for the PIN
 
     def __repr__(self) -> str:
         return f"Progress({self.stage.name})"  # without passcode and PIN

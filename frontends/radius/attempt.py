@@ -46,7 +46,11 @@ class Attempt:
         """The id of a further request to the cluster for the same packet."""
         return derived_id(purpose, self.request_id)
 
-    def origin(self, purpose: str = "", *, password_checked: bool = False) -> dict[str, Any]:
+    def factor_origin(self, purpose: str = "") -> dict[str, Any]:
+        """The `origin` of a request about the second factor, which follows a password unless the client has none."""
+        return self.origin(purpose, password_checked=self.client.options.password != "passcode")  # noqa: S105
+
+    def origin(self, purpose: str, *, password_checked: bool) -> dict[str, Any]:
         """The arguments that every request to the cluster has.
 
         If one packet leads to several requests, each needs its own `purpose`, which gives it a different request ID.

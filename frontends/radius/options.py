@@ -97,7 +97,6 @@ class Prompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     still_ringing: Text = "Not yet."  # precedes one of the four prompts above
     texted: Text = "We sent a code to {where}. Code:"
     not_reached: Text = "That did not work."  # precedes the prompt for a code
-    pin: Text = "Your PIN:"
 
     def for_code(self, methods: Collection[str]) -> str:
         """The prompt for a code, which also offers these methods."""

@@ -165,7 +165,7 @@ class SecondFactor:
         Without `has_time`, the password check was slow, so a timeout does not mean that the cluster is unavailable.
         """
         step = steps.Verify(attempt.typed.passcode, attempt.client.options.change_pin)
-        call = self._cluster.verify(attempt.user, step.passcode, **attempt.origin())
+        call = self._cluster.verify(attempt.user, step.passcode, **attempt.factor_origin())
         try:
             verification = await await_until(attempt.deadline, call)
         except NoDecision as why:
@@ -180,7 +180,9 @@ class SecondFactor:
 
     async def verify_hidden(self, attempt: Attempt, response: ms_chap.Response) -> Answer:
         """Have the cluster verify a code that arrives as an MS-CHAPv2 response."""
-        call = self._cluster.verify_ms_chap(attempt.user, response.challenge, response.nt_response, **attempt.origin())
+        call = self._cluster.verify_ms_chap(
+            attempt.user, response.challenge, response.nt_response, **attempt.factor_origin()
+        )
         try:
             verified = await await_until(attempt.deadline, call)
         except errors.FailedPrecondition as error:
@@ -220,7 +222,7 @@ class SecondFactor:
         remembered_s = options.remember_call_s if is_real_address(attempt.address) else 0
         if not (in_network or remembered_s or holds):
             return None
-        origin = attempt.origin("exempt")
+        origin = attempt.factor_origin("exempt")
         exempt = partial(self._cluster.exempt, attempt.user, remembered_s=remembered_s, bypass=holds, **origin)
         try:
             found = await await_until(attempt.deadline, exempt(network=in_network))
@@ -264,7 +266,7 @@ class SecondFactor:
 
     async def _begin(self, attempt: Attempt, step: steps.Begin, session: bytes, until: float) -> Challenge:
         # The same packet may start a call after the app was refused, so the two need different request ids.
-        origin = attempt.origin(APP if step.method == APP else "")
+        origin = attempt.factor_origin(APP if step.method == APP else "")
         asks = attempt.client.options.phones == "ask"
         call = self._cluster.begin(attempt.user, session, method=step.method, shows_number=asks, pin=step.pin, **origin)
         return await await_until(until, call)
@@ -318,7 +320,7 @@ class SecondFactor:
         return True
 
     async def _change_pin(self, attempt: Attempt, progress: Progress, step: steps.ChangePin) -> Answer:
-        call = self._cluster.change_pin(attempt.user, step.old_pin, step.code, step.new_pin, **attempt.origin())
+        call = self._cluster.change_pin(attempt.user, step.old_pin, step.code, step.new_pin, **attempt.factor_origin())
         try:
             result = await await_until(attempt.deadline, steps.pin_change_result(call))
         except errors.FailedPrecondition:
