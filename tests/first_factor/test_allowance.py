@@ -44,7 +44,7 @@ async def test_each_source_keeps_its_part(org, threshold, parts):
     assert await tries(org, CAFE, "another user") == 0, LET_IN
     assert [await tries(org, CAFE), await tries(org, HOME), await tries(org, CAFE, "anna")] == parts, LET_IN
     await org.operator.unlock_user("anna")
-    assert [await tries(org, CAFE), await tries(org, HOME)] == [0, parts[1]], LET_IN
+    assert [await tries(org, CAFE), await tries(org, HOME)] == parts[:2], "Unlock clears all tries"
     org.node.now_ms += HOUR_MS
     assert await tries(org, "") == parts[0]
 
@@ -55,6 +55,21 @@ async def test_only_an_accepted_password_ends_the_users_earlier_mistakes(org, ac
     await reserve(org, HOME)
     await org.frontend.release_password_try("anna", await reserve(org, HOME), accepted=accepted)
     assert await tries(org, HOME) == left, LET_IN
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "is_familiar"),
+    [
+        ("2001:db8:0:1::7", "2001:db8:0:1:a:b:c:d", True),
+        ("2001:db8:0:1::7", "2001:db8:0:2::7", False),
+        ("::ffff:192.0.2.1", "::ffff:192.0.2.2", False),
+        ("64:ff9b::192.0.2.1", "64:ff9b::192.0.2.2", False),
+    ],
+)
+async def test_an_ipv6_address_is_familiar_with_its_network(org, before, now, is_familiar):
+    await org.frontend.verify("anna", org.code("anna"), address=before)
+    await tries(org, CAFE)
+    assert bool(await reserve(org, now)) == is_familiar
 
 
 async def test_no_sequence_of_tries_reaches_the_threshold(org):

@@ -69,4 +69,6 @@ SYNCABLE_PASSKEYS: Final = 8  # a passkey records whether it can be synchronized
 URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent first
 
 # Version 9, release 0.5.0
+COMPLETE_UNLOCK: Final = 9  # Unlock also clears the password tries from unknown addresses
+FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /64 network
 SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know

@@ -10,6 +10,7 @@ at once, too: if each expired by itself, a steady trickle would add up to a lock
 from hashlib import blake2b
 from typing import Final
 
+from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.first_factor.records import TRIES, PasswordTry, Source
@@ -64,15 +65,15 @@ def release(transaction: Transaction, holder: str, reserved: str, context: Conte
     return True
 
 
-def forgive(transaction: Transaction, user_id: str) -> None:
-    """End the user's own mistakes, for a helpdesk that has reset the password."""
+def forgive(transaction: Transaction, user_id: str, context: Context) -> None:
+    """Clear the user's tries, for a helpdesk. The user's own mistakes may have come from an unknown address, too."""
     holder = holder_of(transaction, user_id, "")
     if tries := transaction.read(TRIES, holder.encode()):
-        _write(transaction, holder, _of_strangers(tries))
+        _write(transaction, holder, () if context.command_version >= features.COMPLETE_UNLOCK else _of_strangers(tries))
 
 
 def _of_strangers(tries: tuple[PasswordTry, ...]) -> tuple[PasswordTry, ...]:
-    """Only time ends these. They may still be on their way, or count at another domain controller."""
+    """A correct password doesn't end these. They may still be on their way, or count at another domain controller."""
     return tuple(each for each in tries if each.source is Source.UNKNOWN)
 
 

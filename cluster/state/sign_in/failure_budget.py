@@ -8,12 +8,14 @@ where the user signed in recently. Passkeys, and sign-ins that begin with a pass
 """
 
 from collections.abc import Iterator
+from contextlib import suppress
 from hashlib import blake2b
+from ipaddress import IPv6Address
 from typing import Final
 
 from cluster.state.challenges.records import HOUR_MS, PORTAL_APPLICATION
 from cluster.state.core import features
-from cluster.state.core.context import Context, Reads
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Event
 from cluster.state.core.store import Transaction
@@ -39,9 +41,10 @@ def is_refused(reads: Reads, key: bytes, application: str, address: str, context
 
 def is_familiar(reads: Reads, key: bytes, address: str, now_ms: int) -> bool:
     """Whether the user has signed in from this address recently."""
-    digest, oldest = _digest(address), now_ms // _DAY_MS - RECENT_DAYS
+    digests = _digest(address), _digest(_place(address, command_version_of(reads)))  # earlier versions stored the first
+    oldest = now_ms // _DAY_MS - RECENT_DAYS
     return any(
-        each.startswith(digest) and int.from_bytes(each[_DIGEST_BYTES:], "big") >= oldest
+        each.startswith(digests) and int.from_bytes(each[_DIGEST_BYTES:], "big") >= oldest
         for each in reads.read(RECENT_ADDRESSES, key) or ()
     )
 
@@ -66,7 +69,7 @@ def note_address(transaction: Transaction, key: bytes, address: str, context: Co
     """Remember that the user was accepted from this address. It writes once a day for each address."""
     if not address or not (context.rules.failure_budget_hour or context.command_version >= features.FAMILIAR_ADDRESSES):
         return
-    digest = _digest(address)
+    digest = _digest(_place(address, context.command_version))
     latest = digest + (context.now_ms // _DAY_MS).to_bytes(_DAY_BYTES, "big")
     known = transaction.read(RECENT_ADDRESSES, key) or ()
     if latest not in known and is_real_address(address):
@@ -103,6 +106,16 @@ def _key(reads: Reads, application: str, context: Context) -> bytes:
 
 def _hour(now_ms: int) -> bytes:
     return (now_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big")
+
+
+def _place(address: str, command_version: int) -> str:
+    """The /64 network of an IPv6 address, within which a device changes its address daily. Other addresses stay."""
+    if ":" in address and command_version >= features.FAMILIAR_NETWORKS:
+        with suppress(ValueError):
+            network = int(IPv6Address(address)) >> 64
+            if network >> 56:  # in ::/8, an address may stand for any IPv4 address, as behind NAT64
+                return f"{network:x}/64"
+    return address
 
 
 def _digest(address: str) -> bytes:

@@ -153,5 +153,5 @@ def unlock_user(transaction: Transaction, command: UnlockUser, context: Context)
     for table in (FAILURES, FAILURES_APART, FAILED_CONFIRMATIONS):
         transaction.delete(table, command.user_id.encode())
     rate_limits.end_pause(transaction, command.user_id.encode())
-    allowance.forgive(transaction, command.user_id)
+    allowance.forgive(transaction, command.user_id, context)
     return context.done("user_unlocked", command.user_id)
