@@ -76,11 +76,11 @@ class Session:
         self._timeout_s = timeout_s
         self._codec = sansldap.LDAPClient()
 
-    async def bind(self, name: str, password: str) -> None:
+    async def bind(self, name: str, password: str, *, timeout_s_min: float = 0) -> None:
         """Authenticate. Also raises LdapError if the server accepts the password, but its policy reports an error."""
         assert password, "servers take an empty password for an anonymous bind, which succeeds"
         self._codec.bind_simple(name, password, [sansldap.LDAPControl(PASSWORD_POLICY, False, None)])
-        _, response = await self._exchange(sansldap.BindResponse)
+        _, response = await self._exchange(sansldap.BindResponse, timeout_s_min)
         _check(response, _policy_error(response.controls))
 
     async def search(
@@ -117,11 +117,11 @@ class Session:
             self._writer.write(UNBIND)
         self._writer.transport.abort()  # an orderly TLS shutdown would wait for the server
 
-    async def _exchange(self, expected: type[Response]) -> tuple[list[LdapEntry], Response]:
+    async def _exchange(self, expected: type[Response], timeout_s_min: float = 0) -> tuple[list[LdapEntry], Response]:
         """Send the pending request, and return the entries and the final response."""
         entries: list[LdapEntry] = []
         size = 0
-        async with asyncio.timeout(self._timeout_s):
+        async with asyncio.timeout(max(self._timeout_s, timeout_s_min)):
             if self._writer.is_closing():
                 raise ConnectionResetError  # uvloop's write would raise RuntimeError
             self._writer.write(self._codec.data_to_send())

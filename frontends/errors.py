@@ -7,6 +7,10 @@ class NoDecision(Exception):
     """The cluster, a directory or an upstream server did not decide before the deadline."""
 
 
+class BindUnanswered(NoDecision):
+    """A user's password was sent to a directory server, which may have counted it, but gave no usable answer."""
+
+
 class AmbiguousName(Exception):
     """Several users have the name that was typed. Trying another domain could match yet another user."""
 

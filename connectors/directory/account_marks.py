@@ -18,6 +18,7 @@ DISABLED = {
     "orclIsEnabled": "disabled",
 }
 EXPIRES = ("krbPrincipalExpiration", "pwdEndTime", "ds-pwp-account-expiration-time", "loginExpirationTime")
+PASSWORD_EXPIRES = "krbPasswordExpiration"  # noqa: S105 - the name of an attribute
 # The server itself ignores these, so they may be left over from a service that is gone.
 SHADOW, SAMBA = "shadowExpire", "sambaAcctFlags"
 CONTROL = "userAccountControl"  # in a copy of Active Directory
@@ -40,6 +41,11 @@ def is_enabled(entry: LdapEntry, now_s: float) -> bool:
     """Whether an account is neither disabled nor expired."""
     is_expired = any(_is_past(entry.text(name), now_s) for name in EXPIRES)
     return not is_expired and not any(entry.text(name).lower().startswith(DISABLED[name]) for name in DISABLED)
+
+
+def has_expired_password(entry: LdapEntry, now_s: float) -> bool:
+    """Whether FreeIPA has marked the password as expired or temporary. By default, it still accepts binds with it."""
+    return _is_past(entry.text(PASSWORD_EXPIRES), now_s)
 
 
 def _is_past(text: str, now_s: float) -> bool:

@@ -25,14 +25,13 @@ from frontends.ldap_proxy.requests import Action, Bind, Refusal
 from frontends.ldap_proxy.responses import BindResult
 from frontends.ldap_proxy.second_factor import Attempt, SecondFactor
 from frontends.ldap_proxy.streams import ApplicationStream, Stream
-from frontends.password.directory import Directory
+from frontends.password.directory import BIND_S, Directory
 from frontends.radius.errors import Discarded
 from frontends.radius.typed import Typed
 from watchword import errors
 
 REQUEST_BYTES_MAX: Final = 256 << 10
 RESPONSE_BYTES_MAX: Final = 16 << 20  # of one entry
-BIND_S: Final = 10.0  # for the directory's response
 UNAVAILABLE: Final = "the directory or Watchword's cluster is unavailable; try again, with a new code"
 
 

@@ -1,7 +1,12 @@
-"""Checks passwords by binding to an LDAP directory (RFC 4513) over TLS, and finds users by their sign-in name."""
+"""Checks passwords by binding to an LDAP directory (RFC 4513) over TLS, and finds users by their sign-in name.
+
+A check moves on to the next server only until the user's password has been sent, since each server would count a wrong
+one. So it waits longer for that answer than for any other: a domain controller may have to ask another one first.
+"""
 
 import asyncio
 import re
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing
 from typing import TypeVar
@@ -20,8 +25,8 @@ from connectors.ldap import (
     open_connection,
 )
 from connectors.ldap_entries import LdapEntry, domain_of, escaped, escaped_in_name
-from connectors.outgoing import Failover, NoServerAnswered
-from frontends.errors import AmbiguousName, NoDecision
+from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, problem_of
+from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
 from frontends.names import spelt
 from frontends.password.access import LdapAccess
 from frontends.password.connections import Connections
@@ -31,6 +36,9 @@ from frontends.password.refusals import is_barred, refusal_of
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
 
+BIND_S = 10.0  # for the answer to a user's password, unless `timeout_s` is longer
+# After so many unanswered passwords in a row, and with no other server left, pages send none for a while.
+UNANSWERED_MAX, PAUSE_S = 3, 30.0
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
 _PREFIXES = {"proxyaddresses": "smtp:"}  # the prefix that Exchange adds to each value
 _UUID, _GUID = "entryUUID", "objectGUID"  # an entry's permanent ID: the standard one, and Active Directory's
@@ -50,23 +58,29 @@ class Directory:
         self._logged: dict[str, str] = {}
         named = (*options.login_attributes, *options.name_attributes)
         self._attributes = tuple(dict.fromkeys(filter(None, named)))
-        self._wanted = (*self._attributes, "objectClass", _UUID, _GUID)
+        self._wanted = (*self._attributes, "objectClass", _UUID, _GUID, account_marks.PASSWORD_EXPIRES)
         self._binds = asyncio.Semaphore(options.binds_max)
         self._connections = Connections(self._session, options.bind_name, access.password)
         self._domain = domain_of(options.base)
         self._listed = {each.casefold() for each in options.domains}
+        self._unanswered, self._paused_until_s = 0, 0.0
 
     async def check(
         self, user: str, password: str, typed: str = "", *, before_bind: BeforeBind | None = None
     ) -> RightPassword | RefusedPassword:
         """Check a password. `typed` is the name before `[domains]` changed it; an account that has it comes first.
 
-        Raises NoDecision if no server answers, and AmbiguousName if several accounts have `typed`.
+        Raises:
+            BindUnanswered: the password was sent, and the result is unknown.
+            NoDecision: the password was not sent, because no server answers.
+            AmbiguousName: several accounts have `typed`.
         """
         # A directory treats an empty password as an anonymous bind, which succeeds (RFC 4513, section 5.1.2). Some
         # directories truncate a password at a NUL.
         if not password or "\0" in password or not user.isprintable():
             return RefusedPassword()
+        if before_bind and time.monotonic() < self._paused_until_s:  # an outage must not use up the users' tries
+            raise NoDecision("the directory has not answered the latest passwords")
         if self._options.bind_name:
             return await self._ask(lambda server: self._find_and_bind(server, (typed, user), password, before_bind))
         return await self._ask(lambda server: self._bind(server, user, password, before_bind))
@@ -173,15 +187,14 @@ class Directory:
         if domain not in self._listed or template == "{user}":
             short = user
         name = template.replace("{user}", escaped_in_name(short) if "=" in template else short)
-        try:
-            with closing(await self._session(server)) as session:
-                if before_bind and (because := await before_bind(RightPassword())):
-                    return RefusedPassword(because)
-                await session.bind(name, password)
-                found = await self._search(session, attributes, [user, short]) if attributes else []
-                return self._right(found[0]) if len(found) == 1 else RightPassword()
-        except LdapError as error:
-            return _refused(error)
+        with closing(await self._session(server)) as session:
+            if before_bind and (because := await before_bind(RightPassword())):
+                return RefusedPassword(because)
+
+            async def find() -> list[LdapEntry]:
+                return await self._search(session, attributes, [user, short])
+
+            return await self._send_password(server, session, name, password, find)
 
     async def _find_and_bind(
         self, server: str, names: Sequence[str], password: str, before_bind: BeforeBind | None
@@ -193,11 +206,45 @@ class Directory:
                 return RefusedPassword("not_in_directory")
             if before_bind and (because := await before_bind(self._right(entry))):
                 return RefusedPassword(because)
-            try:
-                await session.bind(entry.name, password)
-            except LdapError as error:
-                return _refused(error)
-            return self._right(entry)
+
+            async def find() -> list[LdapEntry]:
+                return [entry]
+
+            return await self._send_password(server, session, entry.name, password, find)
+
+    async def _send_password(
+        self, server: str, session: Session, name: str, password: str, find: Callable[[], Awaitable[list[LdapEntry]]]
+    ) -> RightPassword | RefusedPassword:
+        """Bind as the user, and then `find` the user's entry. Raises BindUnanswered, which ends the failover."""
+        loop = asyncio.get_running_loop()
+        leaving = loop.call_later(self._options.timeout_s, self._servers.failed, server, "no answer within the timeout")
+        try:
+            await session.bind(name, password, timeout_s_min=BIND_S)
+            result = self._accepted(await find())
+        except (ServerFailed, OSError) as error:
+            if (refusal := _refusal(error)) is None:
+                self._note_unanswered(server, problem_of(error))
+                raise BindUnanswered(
+                    f"the directory did not check a password ({server}: {problem_of(error)})"
+                ) from None
+            result = refusal
+        finally:
+            leaving.cancel()
+        self._unanswered, self._paused_until_s = 0, 0.0
+        return result
+
+    def _note_unanswered(self, server: str, problem: str) -> None:
+        self._servers.failed(server, problem)
+        self._unanswered += 1
+        if self._unanswered >= UNANSWERED_MAX and self._servers.problems.keys() >= set(self._options.servers):
+            self._paused_until_s = time.monotonic() + PAUSE_S
+
+    def _accepted(self, found: list[LdapEntry]) -> RightPassword | RefusedPassword:
+        if len(found) != 1:
+            return RightPassword()
+        if account_marks.has_expired_password(found[0], time.time()):
+            return RefusedPassword("password_expired")
+        return self._right(found[0])
 
     async def _find(self, session: Session, names: Sequence[str]) -> LdapEntry | None:
         """Return the entry for the first name that matches exactly one user, or None. Raises AmbiguousName."""
@@ -296,12 +343,11 @@ class Directory:
         )
 
 
-def _refused(error: LdapError) -> RefusedPassword:
-    """Return the reason for a refused bind. Re-raises the error if it is not about the user."""
-    because = refusal_of(error.code, error.diagnosis, error.policy)
-    if not because:
-        raise error
-    return RefusedPassword(because, is_barred(error.diagnosis))
+def _refusal(error: Exception) -> RefusedPassword | None:
+    """The reason for a refused bind. None if the error is not about the user."""
+    if isinstance(error, LdapError) and (because := refusal_of(error.code, error.diagnosis, error.policy)):
+        return RefusedPassword(because, is_barred(error.diagnosis))
+    return None
 
 
 def _searchable(names: Sequence[str]) -> list[str]:

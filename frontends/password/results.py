@@ -30,6 +30,11 @@ class RefusedPassword:
     is_barred: bool = field(default=False, compare=False)
 
     @property
+    def is_wrong(self) -> bool:
+        """Whether the directory has counted this as a failure."""
+        return self.because == "wrong_password"
+
+    @property
     def is_expired(self) -> bool:
         """Whether the password must be changed. Directories say so only if it is correct."""
         return self.because in {"password_expired", "password_must_be_changed"}

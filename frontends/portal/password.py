@@ -8,7 +8,8 @@ from structlog.typing import FilteringBoundLogger
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
-from frontends.password.results import PASSWORD_MAX, RefusedPassword, RightPassword
+from frontends.password.results import RefusedPassword, RightPassword
+from frontends.password.tries import try_password
 from watchword.names import normalised_name
 from watchword.self_service_calls import SelfServiceCalls
 
@@ -32,31 +33,11 @@ class Passwords:
 
         Raises NoDecision if no directory responds.
         """
-        user, reserved, directory_id = normalised_name(user), "", ""
-
-        async def reserve(account: RightPassword) -> str:
-            nonlocal reserved, directory_id
-            if not _is_name(user, account.name):
-                return "not_in_directory"
-            reserved, directory_id = uuid4().hex, account.directory_id  # also for a form that arrives twice
-            begun = await self._cluster.begin_password(
-                session=session, user_id=user, directory_id=directory_id, user_address=address, request_id=reserved
-            )
-            return "" if begun.allowed and begun.user_id == user else "no_tries_left"
-
-        if not 0 < len(password) <= PASSWORD_MAX:
-            return RefusedPassword()
-        found = await self._directory.check(user, password, before_bind=reserve)
-        if not reserved:
-            await reserve(RightPassword())  # while the cluster is down, unknown names must fail like others
-        if isinstance(found, RightPassword) and not _is_name(user, found.name):
-            return RefusedPassword()
-        refusal = found if isinstance(found, RefusedPassword) else None
-        if refusal is None or refusal.is_expired:
-            await self._cluster.finish_password(
-                reserved, session=session, user_id=user, directory_id=directory_id, asked=refusal is None
-            )
-        return refusal
+        user = normalised_name(user)
+        found = await try_password(self._directory, _Allowance(self._cluster, user, session, address), user, password)
+        if isinstance(found, RefusedPassword):
+            return found
+        return None if _is_name(user, found.name) else RefusedPassword()
 
     async def confirm(self, session: bytes) -> bool:
         """Confirm a session whose user entered the correct password before a phone method. Returns True on success."""
@@ -65,6 +46,37 @@ class Passwords:
             return False
         await self._cluster.finish_password(request_id, session=session)
         return True
+
+
+class _Allowance:
+    """The calls of the portal and the console for one password. An accepted one also confirms the session."""
+
+    def __init__(self, cluster: SelfServiceCalls, user: str, session: bytes, address: str) -> None:
+        self._cluster, self._user, self._session, self._address = cluster, user, session, address
+        self._directory_id = ""
+
+    async def reserve(self, account: RightPassword, request_id: str) -> str:
+        if not _is_name(self._user, account.name):
+            await self.without_account()
+            return "not_in_directory"
+        self._directory_id = account.directory_id
+        begun = await self._cluster.begin_password(
+            session=self._session,
+            user_id=self._user,
+            directory_id=self._directory_id,
+            user_address=self._address,
+            request_id=request_id,
+        )
+        return "" if begun.allowed and begun.user_id == self._user else "no_tries_left"
+
+    async def release(self, request_id: str, accepted: RightPassword | None) -> None:
+        is_own = accepted is not None and _is_name(self._user, accepted.name)
+        await self._cluster.finish_password(
+            request_id, session=self._session, user_id=self._user, directory_id=self._directory_id, asked=is_own
+        )
+
+    async def without_account(self) -> None:
+        await self.reserve(RightPassword(), uuid4().hex)
 
 
 def _is_name(wanted: str, found: str) -> bool:

@@ -5,13 +5,14 @@ The PIN or password is checked first, so that an attacker can't make other users
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.errors import NoDecision
+from frontends.password.tries import Pace
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
@@ -24,9 +25,6 @@ from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import APP, CALL, TEXT
 
-# Every failure takes this long. A password is tried only for users with a phone, and timing must not reveal that.
-REFUSED_AFTER_S = 3.0
-
 
 @dataclass(frozen=True, slots=True)
 class PhoneSignIn:
@@ -34,6 +32,7 @@ class PhoneSignIn:
 
     portal: Portal
     sign_in: SignIn
+    pace: Pace = field(default_factory=Pace)  # a password is tried only for users with a phone, which must not show
 
     def routes(self) -> tuple[Route, ...]:
         if not self.portal.phones:
@@ -57,11 +56,10 @@ class PhoneSignIn:
         form = await form_of(request)
         if not visit.user:
             return self.portal.go("/phone", visit)
-        loop = asyncio.get_running_loop()
-        refused_s = loop.time() + REFUSED_AFTER_S
+        began_s = asyncio.get_running_loop().time()
         if (called := await self._call(request, form, visit)) is not None:
             return self.portal.go("/phone/answer" if called.call else "/phone", called)
-        await asyncio.sleep(refused_s - loop.time())
+        await self.pace.wait(began_s)
         return self.portal.go("/phone", visit.but(notice="not_reached"))
 
     async def _call(self, request: Request, form: Mapping[str, str], visit: Visit) -> Visit | None:

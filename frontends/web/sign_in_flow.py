@@ -5,35 +5,32 @@ frontends/DESIGN.md says which proof each path rests on. Until a proof is given,
 
 import asyncio
 import os
-from typing import Final, NamedTuple
-from uuid import uuid4
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 from starlette.requests import Request
 from starlette.responses import Response
 
-from frontends.errors import AmbiguousName, NoDecision
+from frontends.errors import BindUnanswered, NoDecision
 from frontends.names import Domains
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
-from frontends.password.results import PASSWORD_MAX, RefusedPassword, RightPassword
+from frontends.password.results import RefusedPassword, RightPassword
+from frontends.password.tries import Pace, try_password
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.passkeys import PasskeyDomain
 from frontends.web.questions import VALID_S, Answered, FirstFactor, FirstProof, Question
 from frontends.web.second_factor import NOT_ALLOWED, NOT_BY_PASSKEY, expired
 from frontends.web.sign_in_page import Finish, SignInPage
-from frontends.web.site import Site, trusted_address_of
+from frontends.web.site import Cluster, Site, trusted_address_of
 from watchword import errors
 from watchword.methods import CODE, FALLBACKS, PASSKEY
 from watchword.names import is_visible, normalised_name
 
 NAME_BYTES_MAX: Final = 256
-REFUSED_AFTER_S = 2.0  # no password is refused sooner, so that timing doesn't reveal who exists
-_SLOW_KEPT_S: Final = 15 * 60
-_SLOW_S_MAX: Final = 20.0
 _NONCE_BYTES: Final = 16
 
 WRONG: Final = said(
@@ -63,26 +60,29 @@ class _Page(msgspec.Struct, frozen=True, array_like=True):
         return "_Page()"  # without names
 
 
-class _Account(NamedTuple):
-    """The user whose password was correct."""
+class _Allowance:
+    """A front end's calls for one password. They also name the account's `user`, and that user's `permanent_id`."""
 
-    user: str
-    directory_id: str
-    permanent_id: str
+    def __init__(self, cluster: Cluster, name: str, address: str, passkey_user: str) -> None:
+        self._cluster, self._name, self._address, self._passkey_user = cluster, name, address, passkey_user
+        self.user = self.permanent_id = ""
 
+    async def reserve(self, account: RightPassword, request_id: str) -> str:
+        answer = await self._cluster.reserve_password_try(
+            account.name or self._name,
+            account.directory_id,
+            request_id=request_id,
+            user_address=self._address,
+            passkey_user_id=self._passkey_user,
+        )
+        self.user = answer.user_id
+        return "" if answer.allowed else "no_tries_left" if self.user else "account_not_synchronized"
 
-class _Pace:
-    """Makes each refusal as slow as the slowest recent one, since only names that exist have to wait for a bind."""
+    async def release(self, request_id: str, accepted: RightPassword | None) -> None:
+        self.permanent_id = await self._cluster.release_password_try(self.user, request_id, accepted=bool(accepted))
 
-    def __init__(self) -> None:
-        self._slowest_s = self._until_s = 0.0
-
-    async def wait(self, began_s: float) -> None:
-        now_s = asyncio.get_running_loop().time()
-        taken_s = min(now_s - began_s, _SLOW_S_MAX)
-        if taken_s >= self._slowest_s or now_s >= self._until_s:
-            self._slowest_s, self._until_s = taken_s, now_s + _SLOW_KEPT_S
-        await asyncio.sleep(max(REFUSED_AFTER_S, self._slowest_s) - taken_s)
+    async def without_account(self) -> None:
+        await self._cluster.get_permanent_id(self._name)
 
 
 class SignInFlow:
@@ -101,7 +101,7 @@ class SignInFlow:
         self._domains = domains
         self._directories = Directories(tables_of(ldap), ldap_accesses(ldap, site.directory), site.log)
         self._passkey_domain = PasskeyDomain(site.cluster.begin_passkey)
-        self._pace = _Pace()
+        self._pace = Pace()
         self.prompt = SignInPage(site, purpose, action, self._finished)
 
     async def start(self, question: Question, _request: Request, *, passwordless: bool = False) -> Response:
@@ -145,8 +145,14 @@ class SignInFlow:
 
     async def _by_password(self, page: _Page, name: str, password: str, request: Request) -> Response:
         began_s = asyncio.get_running_loop().time()
+        own = _Allowance(self._site.cluster, name, trusted_address_of(request), page.question.user)
         try:
-            found = await self._check(page.question, name, password, trusted_address_of(request))
+            found = await try_password(self._directories, own, name, password, page.question.shown)
+        except BindUnanswered as error:
+            if page.question.user:
+                raise
+            self._site.log.warning("no_directory", why=str(error))
+            found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
         except (NoDecision, errors.WatchwordError):
             await self._pace.wait(began_s)
             raise
@@ -154,47 +160,11 @@ class SignInFlow:
             await self._pace.wait(began_s)
             problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else WRONG
             return await self._refuse(page, found.because, problem)
-        question = await self._question(page, found.user, FirstProof.PASSWORD, found.directory_id, found.permanent_id)
+        question = await self._question(page, own.user, FirstProof.PASSWORD, found.directory_id, own.permanent_id)
         question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
         if page.passkey_ms:
             return await self._accept_passkey(page, question, request)
         return await self.prompt.ask(question, request)
-
-    async def _check(self, question: Question, name: str, password: str, address: str) -> _Account | RefusedPassword:
-        """Check a password within the allowance."""
-        cluster, user, reserved = self._site.cluster, "", ""
-
-        async def reserve(account: RightPassword) -> str:
-            nonlocal user, reserved
-            reserved = uuid4().hex  # a form that arrives twice causes two binds, and so needs two tries
-            answer = await cluster.reserve_password_try(
-                account.name or name,
-                account.directory_id,
-                request_id=reserved,
-                user_address=address,
-                passkey_user_id=question.user,
-            )
-            user = answer.user_id
-            return "" if answer.allowed else "no_tries_left" if user else "account_not_synchronized"
-
-        if len(password) > PASSWORD_MAX:
-            return RefusedPassword()
-        try:
-            found = await self._directories.check(name, password, question.shown, before_bind=reserve)
-        except AmbiguousName:
-            found = RefusedPassword("ambiguous_name")
-        except NoDecision as error:
-            if not reserved or question.user:
-                raise
-            self._site.log.warning("no_directory", why=str(error))
-            found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
-        if isinstance(found, RightPassword):
-            return _Account(user, found.directory_id, await cluster.release_password_try(user, reserved, accepted=True))
-        if found.is_expired:
-            await cluster.release_password_try(user, reserved, accepted=False)
-        elif not reserved:
-            await cluster.get_permanent_id(name)  # while the cluster is down, unknown names must fail like others
-        return found
 
     async def _by_passkey(self, page: _Page, passkey: str, request: Request) -> Response:
         request_id = self._site.forms.request_id("identify", page.first.nonce.hex(), str(page.shown_s), passkey)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from frontends.web import sign_in_flow
+from frontends.password import tries
 from tests.support.rules.fixtures import org
 
 __all__ = ["org"]
@@ -10,4 +10,4 @@ __all__ = ["org"]
 
 @pytest.fixture(autouse=True)
 def quick_refusals(monkeypatch):
-    monkeypatch.setattr(sign_in_flow, "REFUSED_AFTER_S", 0)
+    monkeypatch.setattr(tries, "REFUSED_AFTER_S", 0)

@@ -3,12 +3,13 @@
 import asyncio
 import re
 import time
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from cluster.state.restored_state import Options, Successor, reincarnate
 from connectors.ldap import Session
+from frontends.password import directory, tries
 from frontends.password.access import LdapAccess
 from frontends.password.directories import Directories
 from frontends.password.options import LdapOptions
@@ -47,13 +48,13 @@ def binds(monkeypatch):
     """The users' binds. The server's answer to the password "lost" never arrives."""
     sent, bind = [], Session.bind
 
-    async def recording(session, name, password):
+    async def recording(session, name, password, **options):
         sent.extend([name] if name.startswith("uid=") else [])
         if password == "slow":
             await asyncio.sleep(0.5)
         if password == "lost":
             raise TimeoutError
-        await bind(session, name, password)
+        await bind(session, name, password, **options)
 
     monkeypatch.setattr(Session, "bind", recording)
     return sent
@@ -71,10 +72,29 @@ async def test_strangers_get_two_binds_and_the_owner_signs_in(org, wiki, binds):
     assert is_in(await wiki.send(await wiki.password("asmith", UMLAUTS), code=org.code("asmith")))
 
 
-async def test_an_unanswered_bind_counts_at_each_server(wiki, binds):
-    assert says(await wiki.password("alice", "lost"), pages.WRONG), LET_IN  # as for a name that nobody has
+async def test_an_unanswered_bind_counts_once(wiki, binds):
+    for sent in (1, 2):
+        assert says(await wiki.password("alice", "lost"), pages.WRONG), LET_IN  # as for a name that nobody has
+        assert len(binds) == sent
     assert says(await wiki.password("alice", PASSWORD), pages.WRONG), LET_IN
     assert len(binds) == 2
+
+
+async def test_while_binds_keep_failing_every_name_is_told_and_no_try_is_used(wiki, binds, monkeypatch):
+    monkeypatch.setattr(directory, "time", clock := Mock(time=time.time, monotonic=lambda: 0))
+    for name in ("asmith", "asmith", "locked"):
+        await wiki.password(name, "lost")
+    for name in ("alice", "alice", "nobody"):
+        assert says(await wiki.password(name, "lost"), pages.NO_ANSWER)
+    clock.monotonic = lambda: directory.PAUSE_S
+    assert not says(await wiki.password("alice", PASSWORD), pages.WRONG)
+    assert len(binds) == 4
+
+
+async def test_a_locked_account_loses_no_tries(wiki, binds):
+    for _ in range(3):
+        assert says(await wiki.password("locked", PASSWORD), pages.WRONG)
+    assert len(binds) == 3
 
 
 async def test_a_passkey_earns_a_try_for_its_own_user(org, wiki):
@@ -136,7 +156,7 @@ async def test_a_password_does_not_pass_to_the_next_user_of_the_name(org, connec
 
 
 async def test_refusals_do_not_reveal_who_exists(wiki, monkeypatch):
-    monkeypatch.setattr(pages, "REFUSED_AFTER_S", 0.2)
+    monkeypatch.setattr(tries, "REFUSED_AFTER_S", 0.2)
     seen = set()
     for name in ("alice", "alice", "alice", "nobody", "thomas", "locked", "expired", "jmueller@twins.test"):
         began_s = time.monotonic()
@@ -147,7 +167,7 @@ async def test_refusals_do_not_reveal_who_exists(wiki, monkeypatch):
     page = await wiki.arrive()
     monkeypatch.setattr(Client, "_call", AsyncMock(side_effect=Unavailable("no quorum")))
     for name in ("alice", "nobody"):
-        monkeypatch.setattr(pages._Pace, "wait", wait := AsyncMock())
+        monkeypatch.setattr(tries.Pace, "wait", wait := AsyncMock())
         assert says(await wiki.send(page, user=name, password="guess"), pages.NO_ANSWER), LET_IN
         assert wait.await_count == 1, LET_IN
 

@@ -9,12 +9,12 @@ from cluster.state.sign_in import failure_budget
 from cluster.state.site import upgrades
 from frontends.oidc.service import OidcPages
 from frontends.password.directory import Directory
-from frontends.portal.password import Passwords
+from frontends.password.tries import Pace, try_password
+from frontends.portal.password import _Allowance
 from frontends.web import claims
 from frontends.web.questions import Answered
 from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_flow import SignInFlow as Flow
-from frontends.web.sign_in_flow import _Pace
 from frontends.web.sign_in_page import SignInPage
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -46,7 +46,7 @@ _EXISTS = "flow", "refusals_do_not_reveal_who_exists"
 _CALL = "flow", "two_browsers_with_the_same_request_do_not_share_a_call"
 _OWN = "flow", "the_portal_binds_only_to_the_users_own_account_and_within_the_allowance"
 _SLOW = "flow", "a_slow_bind_slows_the_refusal_of_unknown_names_too"
-_LOST = "flow", "an_unanswered_bind_counts_at_each_server"
+_LOST = "flow", "an_unanswered_bind_counts_once"
 _OPEN = "protocols", "an_open_page_follows_the_present_options_of_its_application"
 _CLAIMS = "protocols", "claims_are_those_of_the_user_who_was_asked_even_without_a_first_factor"
 _NAMESAKE = "flow", "the_portal_refuses_the_password_of_a_new_account_with_the_users_name"
@@ -59,9 +59,8 @@ _WAIT = "site", "new_options_wait_for_every_machine"
 
 # fmt: off
 MUTANTS = (
-    _row("repeated_form_is_free", Flow._check, "uuid4().hex", "password.encode().hex()", _BINDS),
-    _row("repeated_portal_form_is_free", Passwords.refusal, "uuid4().hex", "user", _OWN),
-    _row("portal_binds_to_others", Passwords.refusal, "_is_name(user, account.name)", "True", _OWN),
+    _row("repeated_form_is_free", try_password, "uuid4().hex", "password.encode().hex()", _BINDS),
+    _row("portal_binds_to_others", _Allowance.reserve, "_is_name(self._user, account.name)", "True", _OWN),
     _row("portal_takes_namesake", portal_sign_ins._is_other_account, "return is_compared", "return False", _NAMESAKE),
     _row("node_takes_new_options", site._packed_facts, "upgrades.oldest_in_use(state)", "None", _WAIT),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
@@ -78,11 +77,11 @@ MUTANTS = (
     _row("any_passkey", deciding.identify_by_passkey, "device_trust.is_trusted(token)", "True", _TRUST),
     _row("any_method", Flow._by_passkey, "PASSKEY in page.question.methods", "True", _METHOD),
     _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),
-    _row("outage_reveals_names", Flow._check, "elif not reserved", "elif False", _EXISTS),
-    _row("time_reveals_names", _Pace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
+    _row("outage_reveals_names", try_password, "await allowance.without_account()", "pass", _EXISTS),
+    _row("time_reveals_names", Pace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
     _row("outage_is_quick", Flow._by_password, "(NoDecision, errors.WatchwordError)", "()", _EXISTS),
-    _row("slow_bind_reveals_names", _Pace.wait, "self._slowest_s) -", "0) -", _SLOW),
-    _row("lost_bind_reveals_names", Flow._check, "not reserved or question.user", "True", _LOST),
+    _row("slow_bind_reveals_names", Pace.wait, "self._slowest_s) -", "0) -", _SLOW),
+    _row("lost_bind_reveals_names", Flow._by_password, "if page.question.user", "if True", _LOST),
     _row("stays_passwordless", Answered.is_allowed, "not skips_password", "True", _OPEN),
     _row("keeps_its_methods", Answered.is_allowed, "*methods", "*ALL", _OPEN),
     _row("keeps_its_redirect", OidcPages._finish, "client.may_redirect_to(wanted.redirect_uri)", "True", _OPEN),
@@ -93,7 +92,7 @@ MUTANTS = (
     _row("expired_resets", allowance.release, "if accepted else", "if True else", _MISTAKES),
     _row("strangers_take_all", allowance.reserve, ">= for_unknown", ">= most", _PARTS),
     _row("no_try_for_passkey", allowance.reserve, "most -= 1", "pass", _PARTS),
-    _row("strangers_forgiven", allowance._of_strangers, "each.source is Source.UNKNOWN", "False", _PARTS),
+    _row("strangers_forgiven", allowance._of_strangers, "each.source is Source.UNKNOWN", "False", _MISTAKES),
     _row("others_passkey", deciding.reserve_password_try, "or command.passkey_user not", "or user_id not", _PARTS),
     _row("familiar_needs_budget", failure_budget.note_address, ">= features.FAMILIAR_ADDRESSES", "< 0", _PARTS),
     _row("portal_apart", portal_sign_ins._reserve_password, ">= features.PASSWORD_ALLOWANCE", "< 0", _PORTAL),

@@ -14,8 +14,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from frontends.errors import NoDecision
+from frontends.password import tries
 from frontends.password.results import RefusedPassword, RightPassword
-from frontends.portal import phone_sign_in
 from frontends.portal.notices import DONE, WRONG
 from frontends.portal.password import Passwords
 from tests.support.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
@@ -331,7 +331,7 @@ class Directory:
     def __init__(self) -> None:
         self.right, self.asked, self.is_there = "a password", 0, True
 
-    async def check(self, _user: str, password: str, before_bind) -> RightPassword | RefusedPassword:
+    async def check(self, _user: str, password: str, _typed: str, before_bind) -> RightPassword | RefusedPassword:
         if not self.is_there:
             raise NoDecision("no directory answers")
         if because := await before_bind(RightPassword()):
@@ -389,7 +389,7 @@ def test_a_failed_call_is_answered_alike_and_after_as_long(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The directory is asked only for people with a phone. Its time, and its silence, would tell who has one."""
-    monkeypatch.setattr(phone_sign_in, "REFUSED_AFTER_S", 0.3)
+    monkeypatch.setattr(tries, "REFUSED_AFTER_S", 0.3)
     visitor = Visitor(web(tmp_path, "[portal]\nphones = true\n" + WITH_LDAP, cluster))
     visitor.post("/", user="anna")
     for allowed, is_there, asked in ((True, True, 1), (True, False, 0), (False, True, 0)):
@@ -405,7 +405,7 @@ def test_an_empty_pin_rings_no_phone(
     tmp_path: Path, cluster: FakePortalCluster, monkeypatch: pytest.MonkeyPatch, typed: str
 ) -> None:
     """The cluster takes a request without a PIN to mean that the portal has checked a password."""
-    monkeypatch.setattr(phone_sign_in, "REFUSED_AFTER_S", 0)
+    monkeypatch.setattr(tries, "REFUSED_AFTER_S", 0)
     visitor = Visitor(web(tmp_path, "[portal]\nphones = true\n", cluster))
     visitor.post("/", user="anna")
     cluster.challenge = Challenge(accepted=False, decision="PENDING", challenge_id="call", where="…4711")
@@ -418,7 +418,7 @@ def test_an_empty_pin_rings_no_phone(
 def test_a_call_signs_users_in_after_their_password(
     tmp_path: Path, cluster: FakePortalCluster, with_password: Web, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(phone_sign_in, "REFUSED_AFTER_S", 0)
+    monkeypatch.setattr(tries, "REFUSED_AFTER_S", 0)
     site = web(tmp_path, "[portal]\nphones = true\n" + WITH_LDAP, cluster)
     visitor = Visitor(site)
     visitor.post("/", user="anna")

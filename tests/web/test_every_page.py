@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from frontends.portal import phone_sign_in
+from frontends.password import tries
 from frontends.web.pages import TEMPLATES
 from tests.support.chromium import chromium
 from tests.support.console.fake import FakeConsoleCluster
@@ -160,7 +160,7 @@ def test_the_pages_of_a_sign_in(tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(1800)  # more than a hundred pages, in four looks each
 def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(phone_sign_in, "REFUSED_AFTER_S", 0)
+    monkeypatch.setattr(tries, "REFUSED_AFTER_S", 0)
     seen = Seen()
     with seen.watching():
         walk_through_the_portal(tmp_path)

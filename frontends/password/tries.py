@@ -1,0 +1,77 @@
+"""The password check of all pages: the sign-in page, the portal and the console.
+
+Each bind needs a try from the account's allowance, which the cluster keeps. This module decides which tries stay used:
+
+| The password was | The try |
+|---|---|
+| not sent | is never reserved |
+| accepted | is given back |
+| refused as wrong | stays used |
+| refused for another reason, such as a lockout or logon hours | is given back, since directories don't count it |
+| sent, but not answered | stays used, since the directory may have counted it |
+"""
+
+import asyncio
+from typing import Final, Protocol
+from uuid import uuid4
+
+from frontends.errors import AmbiguousName
+from frontends.password.directories import Directories
+from frontends.password.results import PASSWORD_MAX, RefusedPassword, RightPassword
+
+REFUSED_AFTER_S = 2.0  # no password is refused sooner, so that timing doesn't reveal who exists
+_SLOW_KEPT_S: Final = 15 * 60
+_SLOW_S_MAX: Final = 20.0
+
+
+class Allowance(Protocol):
+    """The cluster's calls for one password. They differ by the role of the page's certificate."""
+
+    async def reserve(self, account: RightPassword, request_id: str) -> str:
+        """Reserve a try. Returns why there is none, or an empty string."""
+
+    async def release(self, request_id: str, accepted: RightPassword | None) -> None:
+        """Give the try back. `accepted` is the account if the directory has accepted its password."""
+
+    async def without_account(self) -> None:
+        """Ask the cluster something, so that unknown names fail like others while it is down."""
+
+
+async def try_password(
+    directories: Directories, allowance: Allowance, name: str, password: str, typed: str = ""
+) -> RightPassword | RefusedPassword:
+    """Check a password within the allowance. Raises NoDecision, which includes BindUnanswered, and WatchwordError."""
+    request_id = uuid4().hex  # a form that arrives twice causes two binds, and so needs two tries
+    obstacle: str | None = None
+
+    async def reserve(account: RightPassword) -> str:
+        nonlocal obstacle
+        obstacle = await allowance.reserve(account, request_id)
+        return obstacle
+
+    if not 0 < len(password) <= PASSWORD_MAX:
+        return RefusedPassword()
+    try:
+        found = await directories.check(name, password, typed, before_bind=reserve)
+    except AmbiguousName:
+        found = RefusedPassword("ambiguous_name")
+    if obstacle is None:
+        await allowance.without_account()
+    elif not obstacle and not (isinstance(found, RefusedPassword) and found.is_wrong):
+        await allowance.release(request_id, found if isinstance(found, RightPassword) else None)
+    return found
+
+
+class Pace:
+    """Makes each refusal as slow as the slowest recent one, since only names that exist have to wait for a bind."""
+
+    def __init__(self) -> None:
+        self._slowest_s = self._until_s = 0.0
+
+    async def wait(self, began_s: float) -> None:
+        """`began_s` is the event loop's time at which the check began."""
+        now_s = asyncio.get_running_loop().time()
+        taken_s = min(now_s - began_s, _SLOW_S_MAX)
+        if taken_s >= self._slowest_s or now_s >= self._until_s:
+            self._slowest_s, self._until_s = taken_s, now_s + _SLOW_KEPT_S
+        await asyncio.sleep(max(REFUSED_AFTER_S, self._slowest_s) - taken_s)

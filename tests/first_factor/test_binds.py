@@ -1,0 +1,77 @@
+"""A user's password goes to one directory server only, whatever that server does with it."""
+
+import asyncio
+from contextlib import asynccontextmanager, closing
+
+import pytest
+import sansldap
+
+from frontends.errors import BindUnanswered
+from frontends.password import directory
+from frontends.password.access import LdapAccess
+from frontends.password.options import LdapOptions
+from frontends.password.results import RefusedPassword, RightPassword
+from tests.support.directory.scripted_ldap import answering, scripted_server
+from tests.support.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, OpenLdap
+
+EXPIRATION = (
+    "attributetype ( 2.16.840.1.113719.1.301.4.37.1 NAME 'krbPasswordExpiration' SYNTAX 1.3.6.1.4.1.1466.115.121.1.24 )"
+)
+
+
+def directory_at(*servers):
+    return directory.Directory(LdapOptions(servers, bind_as="uid={user}", allow_plain=True), LdapAccess())
+
+
+def hanging_up(*_):
+    raise ConnectionResetError
+
+
+@pytest.mark.parametrize("fault", [hanging_up, answering(bind=51)], ids=["hangs up", "busy"])
+async def test_only_the_next_password_goes_to_the_next_server(fault):
+    async with scripted_server(fault) as failing, scripted_server(answering()) as healthy:
+        checking = directory_at(failing, healthy)
+        with pytest.raises(BindUnanswered):
+            await checking.check("alice", PASSWORD)
+        assert await checking.check("alice", PASSWORD) == RightPassword()
+
+
+@asynccontextmanager
+async def slow_server(may_answer):
+    async def serve(reader, writer):
+        with closing(writer):
+            codec = sansldap.LDAPServer()
+            (request,) = codec.receive(await reader.read(4096))
+            await may_answer.wait()
+            codec.bind_response(request.message_id)
+            writer.write(codec.data_to_send())
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        yield f"ldap://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+
+
+async def test_a_late_answer_counts_while_other_users_go_to_the_next_server(monkeypatch):
+    monkeypatch.setattr(directory, "BIND_S", 60)
+    may_answer = asyncio.Event()
+    async with slow_server(may_answer) as slow, scripted_server(answering(bind=49)) as other:
+        checking = directory_at(slow, other)
+        waiting = asyncio.create_task(checking.check("alice", PASSWORD))
+        while not checking._servers.problems:  # noqa: ASYNC110 - there is no event for it
+            await asyncio.sleep(0.1)
+        assert await checking.check("bob", "guess") == RefusedPassword()
+        may_answer.set()
+        assert await waiting == RightPassword()
+
+
+async def test_a_password_that_freeipa_has_marked_is_expired_although_it_binds(tmp_path):
+    entries = "".join(
+        f"\ndn: uid=u{year},dc=example\nobjectClass: inetOrgPerson\nobjectClass: extensibleObject\ncn: c\nsn: s\n"
+        f"uid: u{year}\nuserPassword: {PASSWORD}\nkrbPasswordExpiration: {year}0101000000Z\n"
+        for year in (2020, 2999)
+    )
+    with closing(OpenLdap(tmp_path, PEOPLE + entries, f"{EXPIRATION}\n")) as ldap:
+        options = LdapOptions((ldap.tls,), bind_name="cn=service,dc=example", base="dc=example", timeout_s=30)
+        checking = directory.Directory(options, LdapAccess(ldap.ca_file, SERVICE_PASSWORD))
+        assert await checking.check("u2020", PASSWORD) == RefusedPassword("password_expired")
+        assert await checking.check("u2020", "guess") == RefusedPassword("wrong_password")
+        assert await checking.check("u2999", PASSWORD) == RightPassword("u2999")
