@@ -22,7 +22,7 @@ ARGS ?=
 unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
-.PHONY: help install up quick quick-tests test test-long flakes test-install docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
+.PHONY: help install up quick quick-tests test test-long flakes test-install test-site docs deb image all-tests audit lint format proto soak power-cuts faults fuzz mutants bench clean
 
 help:
 	@echo "make up [ARGS=...]           run a three-node cluster on this machine, in the foreground"
@@ -33,6 +33,7 @@ help:
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
 	@echo "make flakes [TESTS=PATH]     repeat the tests that changed since BASE=$(BASE), for ROUNDS=$(ROUNDS), beside BUSY=$(BUSY) processes;"
 	@echo "                             ARGS=--only-concurrent repeats only those that start processes or threads"
+	@echo "make test-site [TESTS=PATH]  run a site with default settings, as its users do (as root)"
 	@echo "make docs                    build the documentation site: build/manual/index.html"
 	@echo "make deb                     build the packages for Debian and Ubuntu in dist/, or for this system with ARGS=--here (as root)"
 	@echo "make image                   build the container image in dist/ (as root)"
@@ -86,6 +87,9 @@ test-long: install
 
 test-install: install
 	.venv/bin/python -m pytest -v -s --timeout 1800 $(or $(strip $(TESTS)),tests/install)
+
+test-site: install
+	.venv/bin/python -m pytest -v -s --timeout 3600 $(or $(strip $(TESTS)),tests/install/site)
 
 docs: install
 	NO_MKDOCS_2_WARNING=1 .venv/bin/python -m mkdocs build
