@@ -1,4 +1,4 @@
-"""Sign-ins by code while all nodes hash the records of 100,000 users: `python -m bench.comparisons`, in two minutes."""
+"""Sign-ins by code while all nodes hash the records of 100,000 users: `python -m bench.comparisons`, in 3 minutes."""
 
 import asyncio
 import json
@@ -21,7 +21,7 @@ from cluster.state.core.store import IDENTITY
 from cluster.state.members.comparisons import REPEAT_MS
 from watchword.client import Client
 
-DUE_IN_MS = 60_000
+DUE_IN_MS = 90_000
 WITHOUT_S = 15  # before the comparison, and again after it
 
 
@@ -44,9 +44,10 @@ async def measure(directory: Path) -> dict[str, float]:
             async def sign_ins(seconds: float) -> list[float]:
                 return [call.took_s for call in await run(arrivals(A_SECOND, seconds, next(seeds)), front_ends.sign_in)]
 
-            warm_up_s = (due_ms - system_wall_ms()) / 1000 - WITHOUT_S
-            assert warm_up_s > 0, "the nodes started too late"
-            await sign_ins(warm_up_s)
+            await sign_ins(3.0)
+            early_s = (due_ms - system_wall_ms()) / 1000 - WITHOUT_S
+            assert early_s > 0, "the nodes started too late"
+            await asyncio.sleep(early_s)
             without, during = await sign_ins(WITHOUT_S), list[float]()
             while cluster.log_count("records_hashed") < len(cluster.endpoints):
                 during += await sign_ins(SLICE_S)

@@ -9,6 +9,8 @@ from tests.mutants.mutant import Mutant, Test
 
 EQUAL = "nodes with different records are reported, and no others"
 _NAMED = "only_the_altered_node_is_named_until_it_is_removed", "the wrong problems"
+_ALONE = "the_problem_ends_only_when_a_majority_agrees_with_the_node", "the wrong problems"
+_SLOW = "a_slow_node_has_time_to_decide_between_two_hashes", "a false alarm"
 _TIE = "a_tie_is_a_dispute_that_a_restore_ends", "the wrong problems"
 _SILENT = "a_node_that_gives_no_answer_for_a_day_is_reported", "the wrong problems"
 _MISSED = "a_node_that_misses_a_comparison_makes_up_for_it", "a false alarm"
@@ -20,8 +22,9 @@ _PACED = "hashing_pauses_for_the_event_loop", "too few pauses"
 
 _ROWS = (
     ("records_outvoted_by_half", _judged, "> len(found)", ">= len(found)", _TIE),
-    ("records_judged_by_answers", _judged, "len(found)", "len(answers)", _NAMED),
-    ("records_disputed_at_once", of_records, " + DECIDED_WITHIN_MS", "", _NAMED),
+    ("records_judged_by_answers", _judged, "len(found)", "len(answers)", _ALONE),
+    ("records_disputed_at_once", of_records, " + DECIDED_WITHIN_MS", "", _SLOW),
+    ("records_doubted_by_outvoted", _judged, " if not each.is_outvoted", "", _NAMED),
     ("records_equal_without_answer", begin_comparison, " + waited_ms", "", _SILENT),
     ("records_missed_while_off", begin_comparison, "INTERVAL_MS", "2**60", _OFF),
     ("records_of_earlier_comparison", report_records, "command.begun_ms ==", "", _LATE),

@@ -135,11 +135,23 @@ def test_only_the_altered_node_is_named_until_it_is_removed():
     assert (site.problems(), site.state.count(COMPARED)) == ((), 2)
 
 
-def test_the_problem_ends_soon_after_the_node_agrees_again():
+def test_a_slow_node_has_time_to_decide_between_two_hashes():
+    site = Site()
+    site.nodes[0].alter()
+    site.nodes[2].is_hanging = True
+    assert (site.wait(15), site.answers()) == ({()}, 2), "a false alarm"
+    site.nodes[2].is_hanging = False
+    assert site.wait(10) == {(), (DIFFERS,)}
+
+
+def test_the_problem_ends_only_when_a_majority_agrees_with_the_node():
     site = Site()
     site.nodes[0].alter()
     assert (DIFFERS,) in site.wait(15)
     site.nodes[0].alter(-1)
+    site.nodes[1].is_hanging = site.nodes[2].is_hanging = True
+    assert (site.wait(10), site.answers()) == ({(DIFFERS,)}, 1), "the wrong problems"
+    site.nodes[1].is_hanging = False
     site.wait(15)
     assert site.problems() == ()
 
@@ -149,7 +161,7 @@ def test_without_a_majority_no_node_is_blamed_until_an_offline_node_returns():
     site.nodes[0].alter()
     site.nodes[2].is_online = False
     assert site.wait(20) == {(), (DISPUTED,)}, "the wrong problems"
-    assert site.wait(HOUR) == {(DISPUTED,)}
+    assert site.wait(HOUR) == {(DISPUTED,)}, "the wrong problems"
     assert "node-1, node-2:" in next(of_records(site.state, site.now_ms)).text
     site.nodes[2].is_online = True
     site.wait(5)
