@@ -60,6 +60,10 @@ class DevelopmentAgent(DevelopmentProgram):
         notifications.bind("")  # the kernel chooses an abstract name
         return cls(directory, place=place, preparations=preparations, output=output, notifications=notifications)
 
+    @property
+    def title(self) -> str:
+        return "the agent"
+
     def serve(self) -> int:
         os.environ["NOTIFY_SOCKET"] = f"@{self.notifications.getsockname()[1:].decode()}"
         try:

@@ -8,6 +8,7 @@ DIR/kek.key            the key-encryption key; in production, keep it away from 
 DIR/root.key           the root authority's key; in production, keep it offline
 DIR/node-1/ ...        one directory a node: watchword.toml, certificate, data file, journal, log, pid
 DIR/agent/             the agent, which runs the services of the site file: agent.toml, certificate, log, pid
+DIR/company/           the backups of the demo, and the log of its directory
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from watchword.profile import load_profile
 
 ROOT_KEY_FILE = "root.key"
 SAMPLES_FILE = "samples"
+COMPANY = "company"
 NAME = "localhost"  # of the pages
 CLIENT_NAME = "developer"
 FIRST_NODE = "node-1"

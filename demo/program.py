@@ -20,6 +20,7 @@ from watchword.errors import WatchwordError
 
 END_S = 30.0  # longer than the agent waits for its services
 POLL_S = 0.1
+WATCHWORD = (sys.executable, "-P", "-c", "from tools.main import main; main()")
 _PR_SET_PDEATHSIG = 1
 
 
@@ -47,6 +48,11 @@ class DevelopmentProgram(ABC):
     directory: Path
     process: ForkProcess | None = None
     terminal: int = -1  # in the child process: the original standard output
+
+    @property
+    def title(self) -> str:
+        """Its name in messages."""
+        return f"the program of {self.option}"
 
     def start(self, context: ForkContext, prepare: Callable[[], None]) -> None:
         """Start the program in a new process, which calls `prepare` first."""

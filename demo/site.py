@@ -1,10 +1,11 @@
-"""Adds the tables and secrets of `--web` and `--phones` to the site. What the site has already is never changed."""
+"""Adds the tables and secrets of `--web` and `--phones` to the site."""
 
 from collections.abc import Callable, Mapping
 
 from frontends.site import reading, services, texts
 from tools.site import changes
 from watchword.client import Client
+from watchword.v1.site_pb2 import GetSiteResponse
 
 
 async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[str, Callable[[], bytes]]) -> None:
@@ -13,7 +14,7 @@ async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[s
     `secrets` gives the first value of a secret, in case that revision needs it.
     """
     site = await client.get_site()
-    text = before = site.file.decode(errors="replace")
+    text = site.file.decode(errors="replace")
     tables = reading.parsed(site.file)
     for name, table in wanted.items():
         if name != "applications" and name not in tables:
@@ -23,7 +24,12 @@ async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[s
     for name, options in wanted.get("applications", {}).items():
         if name not in applications and not (has_entra and options["kind"] == "entra"):
             text = texts.with_application(text, name, options)
-    if text == before:
+    await store(client, site, text, secrets)
+
+
+async def store(client: Client, site: GetSiteResponse, text: str, secrets: Mapping[str, Callable[[], bytes]]) -> None:
+    """Store the text as the next revision, if it differs. `secrets` is as for `add_missing`. Raises WatchwordError."""
+    if text == site.file.decode(errors="replace"):
         return
     needed = services.needs_of(services.validated(text.encode()))["uses"].keys()
     stored = {each.name for each in await client.list_secrets()}

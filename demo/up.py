@@ -36,10 +36,10 @@ from cluster.node.signals import STOPS, ignore_sighup, terminal_check
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from demo.agent import DevelopmentAgent, Preparation
-from demo.files import DevelopmentDirectory, open_or_make
+from demo.files import COMPANY, DevelopmentDirectory, open_or_make
 from demo.mail import DevelopmentMail
 from demo.phones import DevelopmentPhones
-from demo.program import DevelopmentProgram
+from demo.program import WATCHWORD, DevelopmentProgram
 from demo.tour.nodes import KILL, START, NodeSwitches
 from tools.nodes.errors import print_node_error
 from tools.nodes.node_process import load_node, serve
@@ -75,7 +75,8 @@ def up_command(
     """Run the cluster in `directory`, which is made if there is none, until SIGINT or SIGTERM; return the exit code.
 
     `web`: with web programs, and the connectors that their pages need. `phones`: with simulated telephones, and the
-    connectors that call them. With both, the demo page is served too, and `samples` fills a new cluster.
+    connectors that call them. With both, it is the demo, which also has its page, a directory, backups and alerts;
+    `samples` then fills a new cluster.
     """
     stop = StopRequest()
     for number in (*STOPS, signal.SIGHUP):
@@ -120,6 +121,11 @@ def _programs(
     if phones:
         simulators.append(telephones := DevelopmentPhones.make(place, pages.app if web else ""))
         preparations.append(telephones.prepare)
+    if (web and phones) or (place.path / COMPANY).exists():
+        from demo.company import DevelopmentCompany
+
+        simulators.append(company := DevelopmentCompany.make(place, is_demo=web and phones))
+        preparations.append(company.prepare)
     programs = [DevelopmentAgent.make(place, preparations, output), *simulators]
     if not (web and phones):
         return programs, None
@@ -211,7 +217,7 @@ class RestartedNode:
     """A node that the demo has started again. It can't be a fork, since this process has used gRPC by then."""
 
     def __init__(self, config: Path) -> None:
-        command = [sys.executable, "-P", "-c", "from tools.main import main; main()", "serve", "--config", str(config)]
+        command = [*WATCHWORD, "serve", "--config", str(config)]
         self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True)  # noqa: S603
         self.pid, self.terminate, self.kill = self._process.pid, self._process.terminate, self._process.kill
 
@@ -369,8 +375,7 @@ class DevelopmentCluster:
 
     def _report_ended_nodes(self) -> None:
         for ended in [each for each in self._programs if each.has_ended()]:
-            name = f"the program of {ended.option}" if ended.option else "the agent"
-            self._output.note(f"{name} has ended; see its log, {ended.directory / 'log'}")
+            self._output.note(f"{ended.title} has ended; see its log, {ended.directory / 'log'}")
             self._programs.remove(ended)
         for name, process in list(self._running.items()):
             code = process.exitcode

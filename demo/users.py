@@ -12,6 +12,7 @@ from typing import Final
 import pyotp
 
 from watchword.client import Client
+from watchword.methods import API_VALUES, CODE
 from watchword.token_calls import StoredToken
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
@@ -20,7 +21,7 @@ STAFF: Final = {"helpdesk": administration.ROLE_HELPDESK, "operator": administra
 WITH_APP: Final = (*STAFF, "dora", "emil", "fritz", "hugo", "ida", "jonas", "karla", "lena")
 UNCONFIRMED, INVITED, WITHOUT_MAIL = "nora", "gina", "max"
 NAMES: Final = (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
-NEWCOMER: Final = "alex"  # the demo page adds this user
+NEWCOMER: Final = "alex"  # the demo page enrolls this user
 NEWCOMER_GROUP: Final = "Sales"
 VPN_GROUP: Final = "Remote workers"
 VPN_MEMBER, VPN_OUTSIDER = "lena", "karla"
@@ -30,13 +31,18 @@ WRONG_CODES: Final = 5
 ADDRESS: Final = "192.0.2.7"
 
 
+def mail_of(name: str) -> str:
+    return "" if name == WITHOUT_MAIL else f"{name}@example.org"
+
+
 async def prepare_users(client: Client) -> dict[str, str]:
     """Add the users and return their authenticator secrets. `client` needs the operator and frontend roles."""
     users = [
         PersonChange(
             user_id=name,
             presence=PRESENCE_NEW,
-            person=Person(mail="" if name == WITHOUT_MAIL else f"{name}@example.org"),
+            # The directory connector sets this method, and such a change of staff would wait for an approval.
+            person=Person(mail=mail_of(name), method=API_VALUES[CODE] if name in STAFF else None),
             welcome=name == INVITED,
         )
         for name in NAMES

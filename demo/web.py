@@ -3,7 +3,6 @@
     DIR/web/addresses.json    the addresses for browsers, plug-ins and a stand-in for Microsoft Entra ID
     DIR/web/apps.json         the authenticator secrets of the demo users in users.py
     DIR/web/demo-secret       the client secret of the demo's sample application
-    DIR/web/directory-secret  the password of the simulated directory
     DIR/web/web.pem web.key   copies of the site's certificate from the cluster's root, and of its key
     DIR/web/stand-in.pem      the stand-in's key; the site has only its public part
     DIR/app/chromium          starts a browser that trusts the certificate
@@ -45,7 +44,7 @@ from demo import agent
 from demo.files import NAME, OTHER_PORTS, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
-from demo.tour import application, directory
+from demo.tour import application
 from demo.users import NEWCOMER_GROUP, VPN_GROUP, VPN_MEMBER, prepare_users
 from frontends.site import reading, services
 from tools.nodes.development_layout import LOOPBACK, SIMULATORS
@@ -94,7 +93,6 @@ class DevelopmentWeb:
         listen(Address(LOOPBACK, app_port), "the address of the app", OTHER_PORTS).close()
         if with_demo:
             listen(place.layout.demo, "the address of the demo", OTHER_PORTS).close()
-            listen(place.layout.directory_server, "the address of the simulated directory", OTHER_PORTS).close()
         for name in ("web", "app"):
             (place.path / name).mkdir(mode=0o700, exist_ok=True)
         urls = (f"https://{LOOPBACK}:{port}", f"https://{NAME}:{port}", f"https://{NAME}:{app_port}")
@@ -147,8 +145,6 @@ class DevelopmentWeb:
             with suppress(NotFound, FailedPrecondition):  # the user was deleted, or an upgrade is not finished
                 await client.set_membership(VPN_MEMBER, VPN_GROUP, member=True)
             options["mailbox"] |= {"demo_port": self.place.layout.demo.port, "samples": self.place.has_samples}
-            _write(password := self.directory / "directory-secret", directory.PASSWORD.encode())
-            options["demo_directory"] = directory.options(self.place.layout.directory_server, password.absolute())
         return options
 
     def _tables(self) -> reading.Tables:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
-from itertools import product
 from random import Random
 from typing import Final
 
@@ -20,6 +19,7 @@ from fido2.webauthn import Aaguid, AttestedCredentialData
 
 from cluster.services.rules.rule_file import rules_in
 from cluster.state.apply import State
+from cluster.state.clients.commands import AcquireLease
 from cluster.state.core import expiring
 from cluster.state.core.commands import Command
 from cluster.state.core.names import STAFF_USER
@@ -34,18 +34,17 @@ from cluster.state.tokens import passkeys
 from cluster.state.tokens.commands import AddToken, add_token_random_bytes
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import DisableUser, PutUser, SetMembership, UnlockUser
+from demo.directory.entries import LEASE, SAMPLE_ACCOUNTS, Account
 from demo.samples.recorder import Recorder
-from demo.users import LOCKED_YESTERDAY, VPN_GROUP
+from demo.users import LOCKED_YESTERDAY, VPN_GROUP, mail_of
 from factors.otp import Algorithm
+from watchword.methods import API_VALUES, CODE
 
 HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
 DAYS: Final = 30
 GROUP: Final = "Sample users"
 ADMINISTRATOR, HELPDESK = "priya.novak", "omar.silva"
-FIRST_NAMES: Final = "Amara Ben Chloe Diego Elif Felix Grace Hiro Ingrid Jamal Maria Noah Omar Priya Sofia Tom"
-LAST_NAMES: Final = "Adams Becker Chen Dubois Evans Garcia Haddad Ito Jensen Kim Novak Okafor Patel Rossi Silva"
-DEPARTMENTS: Final = ("Engineering", "Sales", "Support", "Engineering", "Finance", "Sales", "Contractors")
 APPLICATIONS: Final = {"entra": ENTRA_NAME, "demo": "Sample application", "wiki": "Sample wiki", "ssh": "Sample SSH"}
 OFFICE: Final = "203.0.113.10"
 SIGN_INS_WEEKDAY, SIGN_INS_WEEKEND = 90, 30
@@ -55,15 +54,14 @@ Step = tuple[int, Callable[[], object]]  # the time, and what happens then
 
 @dataclass(slots=True)
 class Employee:
-    display_name: str
-    department: str
+    account: Account
     home: str  # an IP address, if the employee works remotely
     app: pyotp.TOTP | None = None
     credential: bytes = b""
 
     @property
     def name(self) -> str:
-        return self.display_name.lower().replace(" ", ".")
+        return self.account.name
 
 
 def record_month(first: State, now_ms: int, domain: str, origin: str, random: Callable[[int], bytes]) -> Recorder:
@@ -84,8 +82,7 @@ class Company:
         public = ec.generate_private_key(ec.SECP256R1()).public_key()
         self._key = ES256.from_cryptography_key(public)  # type: ignore[no-untyped-call] # the library has no types
         employees = (
-            Employee(" ".join(name), DEPARTMENTS[number % len(DEPARTMENTS)], f"198.51.100.{number}" * (number % 2))
-            for number, name in enumerate(product(FIRST_NAMES.split(), LAST_NAMES.split()))
+            Employee(each, f"198.51.100.{number}" * (number % 2)) for number, each in enumerate(SAMPLE_ACCOUNTS)
         )
         self._employees = {each.name: each for each in employees}
         self._cast = [self._employees[name] for name in (ADMINISTRATOR, HELPDESK, LOCKED_YESTERDAY)]
@@ -126,9 +123,16 @@ class Company:
         yield yesterday_ms + 300_000, partial(self._sign_in, unlucky, "demo")
 
     def _set_up(self) -> None:
+        """Add the users as the directory connector would have, so that its first run changes none of them."""
+        epoch = AcquireLease.ANSWER.of(self._past.run(AcquireLease(LEASE, 60_000)))
         for each in self._employees.values():
-            values = {"display_name": each.display_name, "group": each.department, "mail": f"{each.name}@example.org"}
-            self._past.run(PutUser(each.name, values=tuple(values.items())))
+            values = (
+                ("display_name", each.account.display_name),
+                ("group", each.account.department),
+                ("mail", mail_of(each.name)),
+                ("method", str(API_VALUES[CODE])),
+            )
+            self._past.run(PutUser(each.name, values=values, lease=LEASE, epoch=epoch, source_id=each.account.id))
             for group in (GROUP, VPN_GROUP) if each.home else (GROUP,):
                 self._past.run(SetMembership(each.name, group, True))
         for each in self._cast:

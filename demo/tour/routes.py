@@ -15,6 +15,8 @@ from starlette.routing import BaseRoute, Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from cluster.node.bootstrap import CA_FILE
+from demo.directory.entries import NEW_EMPLOYEE, PASSWORD
+from demo.directory.site import add_new_employee
 from demo.mail import BOX
 from demo.telephones.behavior import BY_HAND, PREFIX
 from demo.telephones.handset import Handset
@@ -22,11 +24,10 @@ from demo.telephones.sound import KEYS
 from demo.tour import gateway
 from demo.tour.application import CALLBACK, NotSignedIn, SampleApplication
 from demo.tour.authenticators import Authenticators
-from demo.tour.directory import PASSWORD
 from demo.tour.inbox import Email, emails_to
 from demo.tour.nodes import KILL, START, NodeSwitches
 from demo.tour.passkey import OperatorPasskey
-from demo.users import LOCKED_YESTERDAY, NEWCOMER, NEWCOMER_GROUP, STAFF, VPN_GROUP, VPN_MEMBER, VPN_OUTSIDER
+from demo.users import LOCKED_YESTERDAY, NEWCOMER, STAFF, VPN_GROUP, VPN_MEMBER, VPN_OUTSIDER, mail_of
 from demo.web import APPS_FILE, DEMO_SECRET_FILE, DevelopmentWeb
 from frontends.mailbox.service import codes_of
 from frontends.web.pages import TEMPLATES
@@ -35,9 +36,7 @@ from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
 from watchword.v1.authentication_pb2 import REASON_RULE_DENIED
 from watchword.v1.cluster_pb2 import GetStatusResponse
-from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
 
-DETAILS: Final = Person(display_name="Alex Morgan", mail="alex@example.org", group=NEWCOMER_GROUP)
 LOOK_S: Final = 0.5
 ANSWER_S: Final = 1.0
 FOLDER: Final = Path(__file__).parent
@@ -96,7 +95,7 @@ class DemoPages:
         self._templates.globals.update(
             user=NEWCOMER,
             password=PASSWORD,
-            person=DETAILS,
+            person=NEW_EMPLOYEE,
             web=web,
             locked=LOCKED_YESTERDAY,
             number=f"{PREFIX}{BY_HAND}",
@@ -129,14 +128,15 @@ class DemoPages:
                 with suppress(WatchwordError, TimeoutError):
                     async with asyncio.timeout(ANSWER_S):
                         user = (await self._client.get_user(NEWCOMER)).user
-                    self._progress.invited, self._progress.enrolled = True, user.had_token
+                    self._progress.enrolled = user.had_token
+                    self._progress.invited |= user.had_token
             await asyncio.sleep(LOOK_S)
 
     def _page(self, template: str, status: int = 200, **values: Any) -> HTMLResponse:
         return HTMLResponse(self._templates.get_template(template).render(values), status)
 
     def _emails(self) -> list[Email]:
-        return emails_to(DETAILS.mail, self._demo.web.place.path / "mail" / BOX)
+        return emails_to(mail_of(NEWCOMER), self._demo.web.place.path / "mail" / BOX)
 
     def _values(self) -> dict[str, Any]:
         apps = self._demo.web.directory / APPS_FILE
@@ -160,11 +160,8 @@ class DemoPages:
 
     async def _invite(self, request: Request) -> Response:
         try:
-            if self._progress.invited:
-                await self._client.send_enrolment(NEWCOMER)
-            else:
-                new = PersonChange(user_id=NEWCOMER, presence=PRESENCE_NEW, person=DETAILS, welcome=True)
-                await self._client.put_people([new])
+            await add_new_employee(self._client)
+            await self._client.send_enrolment(NEWCOMER)
         except WatchwordError as error:
             return await self._start(request, f"The email was not sent: {error}")
         self._progress.invited = True

@@ -10,7 +10,6 @@ from starlette.responses import PlainTextResponse
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from demo.telephones.handset import Handset
-from demo.tour.directory import Directory
 from demo.tour.routes import Demo, DemoPages
 from frontends.web_server.running import Server
 from watchword.client import Client
@@ -23,9 +22,7 @@ async def serve(demo: Demo, client: Client, handset: Handset) -> None:
     pages, address = DemoPages(demo, client, handset), urlsplit(demo.url)
     app = guarded(Starlette(routes=pages.routes()), demo.url, demo.web.url)
     settings = uvicorn.Config(app, str(address.hostname), address.port or 0, log_config=None, lifespan="off", ws="none")
-    ldap = demo.web.place.layout.directory_server
-    async with await asyncio.start_server(Directory(client).serve, ldap.host, ldap.port):
-        await asyncio.gather(Server(settings).serve(), pages.watch())
+    await asyncio.gather(Server(settings).serve(), pages.watch())
 
 
 def guarded(app: ASGIApp, url: str, web_url: str) -> ASGIApp:

@@ -1,8 +1,8 @@
 """The options of `agent.toml`: what belongs to one machine, and not to the site. See docs/site-reference.md."""
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
-from msgspec import Meta, Struct, field
+from msgspec import Meta, Struct
 
 from frontends.mailbox.options import MailboxOptions
 
@@ -15,7 +15,7 @@ class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     `web_listen`, `app_listen` and `console_listen` default to all IPv4 addresses, at the port of each URL.
     `haproxy`: whether it stands in front of them; by default under systemd. It answers ACME at `http_listen`.
     The site's `backups.directory` must be in one of the `backup_folders`.
-    `mailbox` and `demo_directory` are for `watchword up`.
+    `mailbox` is for `watchword up`.
     """
 
     host: Annotated[str, Meta(pattern=r"^[A-Za-z0-9._:-]{0,253}\Z")] = ""
@@ -32,4 +32,3 @@ class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     runtime_directory: str = ""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
     mailbox: MailboxOptions | None = None
-    demo_directory: dict[str, Any] = field(default_factory=dict)

@@ -365,8 +365,7 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
             {"id": name, "name": name, **each, "application_key": name} for name, each in _applications(tables, "oidc")
         ]
         options["oidc"] = {**tables.get("oidc", {}), "clients": clients, "signing_keys": _keys(SIGNING_KEYS["oidc"])}
-        of_demo = [machine.demo_directory] if machine.demo_directory else []
-        if any(map(_asks_first_factor, clients)) and (ldap := account_checks(tables) or of_demo):
+        if any(map(_asks_first_factor, clients)) and (ldap := account_checks(tables)):
             options["oidc"]["ldap"] = ldap
     if "saml" in pages:
         options["saml"] = _saml(tables)

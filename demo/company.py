@@ -1,0 +1,156 @@
+"""What makes the demo an ordinary site: a directory, scheduled backups with a daily restore drill, and alerts.
+
+DIR/company/log       the log of the LDAP server and of the drills
+DIR/company/backups   the backup folder of all nodes
+
+The site keeps these tables, so once DIR/company exists, `watchword up` runs this program with any options.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import structlog
+
+from cluster.node.bootstrap import CA_FILE
+from cluster.node.certificates.listening import listen
+from cluster.node.clock import system_wall_ms
+from cluster.node.configuration.options import SITE_BACKUPS
+from cluster.node.signals import handling_signals
+from connectors.directory.run_state import unpacked
+from demo.directory import entries, site
+from demo.directory.server import LdapServer
+from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
+from demo.program import WATCHWORD, DevelopmentProgram, is_listening
+from demo.site import store
+from demo.users import mail_of
+from demo.web import APPS_FILE
+from frontends.site import reading, texts
+from frontends.site.machine_options import MachineOptions
+from tools.output import shown_path
+from watchword.client import Client
+from watchword.errors import WatchwordError
+from watchword.profile import load_profile
+
+BACKUPS: Final = "backups"
+DRILL_EVERY_MS: Final = 86_400_000
+LOOK_S: Final = 5.0  # between checks whether a drill is due
+DRILL_PAUSE_S: Final = 3600.0  # so that a drill that can't record its result is not repeated at once
+
+
+@dataclass(slots=True)
+class DevelopmentCompany(DevelopmentProgram):
+    """`is_demo`: add the missing tables to the site. `had_users`: the demo's users existed before this start."""
+
+    option = ""
+    place: DevelopmentDirectory = field(kw_only=True)
+    is_demo: bool = field(kw_only=True)
+    had_users: bool = field(kw_only=True)
+
+    @classmethod
+    def make(cls, place: DevelopmentDirectory, *, is_demo: bool) -> DevelopmentCompany:
+        """Create the directories. Raises AddressError if the port is in use."""
+        listen(place.layout.directory_server, "the address of the simulated directory", OTHER_PORTS).close()
+        directory = place.path / COMPANY
+        for each in (directory, directory / BACKUPS):
+            each.mkdir(mode=0o700, exist_ok=True)
+        # An agent configures the backups of one node. Here it has several, so the others read the first one's file.
+        first, *others = place.configurations()
+        for link in (place.path / name / SITE_BACKUPS for name in others):
+            link.unlink(missing_ok=True)
+            link.symlink_to(Path("..", first, SITE_BACKUPS))
+        return cls(directory, place=place, is_demo=is_demo, had_users=(place.path / "web" / APPS_FILE).exists())
+
+    @property
+    def title(self) -> str:
+        return "the simulated directory"
+
+    async def prepare(self, client: Client) -> dict[str, Any]:
+        """Complete the site. Returns further options for the agent."""
+        present = await client.get_site()
+        text = texts.with_tables(present.file.decode(errors="replace"), self.completed(reading.parsed(present.file)))
+        await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
+        await site.bind_unsynchronized(client)
+        node = next(iter(self.place.configurations().values()))
+        return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
+
+    def completed(self, present: reading.Tables) -> reading.Tables:
+        """The site's tables, with those of the demo that are missing."""
+        tables, backups = dict(present), {"directory": str(self.directory / BACKUPS)}
+        if tables.get("backups", {}).get("directory", "").endswith(f"/{COMPANY}/{BACKUPS}"):  # DIR may have moved
+            tables["backups"] = tables["backups"] | backups
+        if not self.is_demo:
+            return tables
+        tables.setdefault("backups", backups)
+        tables.setdefault("alerts", {"to": [mail_of("operator")]})
+        if not (tables.get("directory") or tables.get("directories")):
+            tables["directory"] = site.table_for(self.place.layout.directory_server, synchronized=not self.had_users)
+            for name in ("portal", "console"):  # users who are added by hand have no account in the directory
+                tables[name] = {"ask_password": False} | tables[name]
+        return tables
+
+    def serve(self) -> int:
+        asyncio.run(self._run())
+        return 0
+
+    async def _run(self) -> None:
+        server = LdapServer(entries.entries_of(samples=self.place.has_samples), entries.PASSWORD)
+        address, drills = self.place.layout.directory_server, asyncio.create_task(self._run_drills())
+        with (
+            handling_signals(drills.cancel, structlog.get_logger()),
+            closing(await asyncio.start_server(server.serve, address.host, address.port)),
+            suppress(asyncio.CancelledError),
+        ):
+            await drills
+
+    async def _run_drills(self) -> None:
+        """Do what watchword-drill.timer does on an installed machine, until canceled."""
+        async with Client(load_profile(self.place.profile)) as client:
+            while True:
+                await asyncio.sleep(LOOK_S)
+                with suppress(WatchwordError):  # the demo may have killed the nodes
+                    if await self._is_drill_due(client):
+                        await self._drill()
+                        await asyncio.sleep(DRILL_PAUSE_S)
+
+    async def _is_drill_due(self, client: Client) -> bool:
+        created_ms = (await asyncio.to_thread((self.place.path / CA_FILE).stat)).st_mtime * 1000
+        if ((await client.list_machines()).last_drill.at_ms or created_ms) + DRILL_EVERY_MS > system_wall_ms():
+            return False
+        return (await client.get_status()).node.archive.HasField("backup_age_ms")
+
+    async def _drill(self) -> None:
+        words = ("--profile", self.place.profile, "drill", "--stored")
+        process = await asyncio.create_subprocess_exec(*WATCHWORD, *words, stdin=asyncio.subprocess.DEVNULL)
+        try:
+            await process.wait()
+        finally:
+            with suppress(ProcessLookupError):
+                process.terminate()
+            await process.wait()
+
+    def is_ready(self) -> bool:
+        address = self.place.layout.directory_server
+        return self.has_ended() or (is_listening(address.host, address.port) and asyncio.run(self._has_synchronized()))
+
+    async def _has_synchronized(self) -> bool:
+        """Whether the directory connector's first run is over, if the site has one."""
+        with suppress(WatchwordError):
+            async with Client(load_profile(self.place.profile), timeout_s=2.0) as client:
+                if not (table := await site.stored_table(client)).get("items"):
+                    return True
+                connector = await client.get_connector(table.get("lease", entries.LEASE))
+            memory = unpacked(connector.memory if connector else b"")
+            return bool(memory.ended_ms or memory.error)
+        return False
+
+    def lines(self) -> list[str]:
+        return [
+            f"ldap     ldap://{self.place.layout.directory_server}, base {entries.BASE}",
+            f"         All users and {entries.SERVICE_ACCOUNT} have the password {entries.PASSWORD}.",
+            f"backups  {shown_path(self.directory / BACKUPS)}",
+        ]

@@ -1,0 +1,79 @@
+"""Connects the site to the demo's directory.
+
+A cluster that had the demo's users before it got the directory uses it only to check passwords, since synchronization
+would replace their phones, methods and groups. The demo itself binds those users to their accounts.
+"""
+
+import asyncio
+from contextlib import suppress
+from typing import Final
+
+from cluster.state.core.names import Address
+from connectors.lease import under_lease
+from demo.directory.entries import ACCOUNTS, BASE, DEPARTMENTS, EVERYONE, LEASE, NEW_EMPLOYEE, SERVICE_ACCOUNT
+from demo.program import POLL_S
+from demo.users import mail_of
+from frontends.site import reading
+from watchword.client import Client
+from watchword.errors import FailedPrecondition, NotFound
+from watchword.v1.people_pb2 import PRESENCE_EXISTING, PRESENCE_NEW, HeldLease, Person, PersonChange
+
+SECRET: Final = "development-directory"  # noqa: S105 - the name of the service account's password
+OWN_LEASE: Final = "watchword/demo"  # with this prefix, `status` expects no running connector
+SYNCHRONIZATION_S: Final = 30.0
+
+
+def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
+    """The site's table `[directory]`."""
+    departments = [{"name": each, "groups": [each], "group": each} for each in DEPARTMENTS]
+    return {
+        "kind": "ldap",
+        "servers": [f"ldap://{server}"],
+        "allow_plain": True,
+        "base": BASE,
+        "bind_name": SERVICE_ACCOUNT,
+        "password": f"secret:{SECRET}",
+        **({"items": [*departments, {"name": EVERYONE, "groups": [EVERYONE]}]} if synchronized else {}),
+    }
+
+
+async def stored_table(client: Client) -> reading.Tables:
+    """The site's present table `[directory]`. It is empty if there is none, or if it names another directory."""
+    table: reading.Tables = reading.parsed((await client.get_site()).file).get("directory", {})
+    return table if table.get("bind_name") == SERVICE_ACCOUNT else {}
+
+
+async def bind_unsynchronized(client: Client) -> None:
+    """Bind the demo's users to their accounts if no connector does. A password counts only for a bound user."""
+
+    async def bind(lease: HeldLease) -> None:
+        changes = [PersonChange(user_id=each.name, presence=PRESENCE_EXISTING, source_id=each.id) for each in ACCOUNTS]
+        await client.put_people(changes, lease=lease)
+
+    if (table := await stored_table(client)) and not table.get("items"):
+        await under_lease(client, OWN_LEASE, bind)
+
+
+async def add_new_employee(client: Client) -> None:
+    """Make sure that the cluster has the tour's user, who may have been deleted. Raises WatchwordError."""
+    new = NEW_EMPLOYEE
+    if not (await stored_table(client)).get("items"):
+        person = Person(display_name=new.display_name, mail=mail_of(new.name), group=new.department)
+        await client.put_people([PersonChange(user_id=new.name, presence=PRESENCE_NEW, person=person)])
+        await bind_unsynchronized(client)
+    elif not await _has_user(client, new.name):
+        await client.request_sync(LEASE)
+        try:
+            async with asyncio.timeout(SYNCHRONIZATION_S):
+                while not await _has_user(client, new.name):  # noqa: ASYNC110 - another process adds the user
+                    await asyncio.sleep(POLL_S)
+        except TimeoutError:
+            advice = "see `watchword directory status`"
+            raise FailedPrecondition(f"the directory connector has not added {new.name}", advice=advice) from None
+
+
+async def _has_user(client: Client, name: str) -> bool:
+    with suppress(NotFound):
+        await client.get_user(name)
+        return True
+    return False
