@@ -30,6 +30,7 @@ from demo.tour.passkey import OperatorPasskey
 from demo.users import LOCKED_YESTERDAY, NEWCOMER, STAFF, VPN_GROUP, VPN_MEMBER, VPN_OUTSIDER, mail_of
 from demo.web import APPS_FILE, DEMO_SECRET_FILE, DevelopmentWeb
 from frontends.mailbox.service import codes_of
+from frontends.site import reading
 from frontends.web.pages import TEMPLATES
 from tools.output import shown_path
 from watchword.client import Client
@@ -220,7 +221,8 @@ class DemoPages:
 
     async def _connect(self, secret: str, user: str) -> None:
         port, _ = self._demo.web.place.layout.radius_ports
-        if not await gateway.is_accepted(port, secret, user, await self._apps.unused_code(user)):
+        password = [PASSWORD] if gateway.asks_password(reading.parsed((await self._client.get_site()).file)) else []
+        if not await gateway.is_accepted(port, secret, user, *password, await self._apps.unused_code(user)):
             latest = (await self._client.get_user(user)).attempts[:1]
             how = "denied by a rule" if any(each.reason == REASON_RULE_DENIED for each in latest) else "rejected"
             raise NotSignedIn(f"{user.title()} was {how}. Her page in the console has the details.")
