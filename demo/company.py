@@ -9,6 +9,7 @@ The site keeps these tables, so once DIR/company exists, `watchword up` runs thi
 from __future__ import annotations
 
 import asyncio
+import time
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -16,12 +17,12 @@ from typing import Any, Final
 
 import structlog
 
+from cluster.node.backup.sharing import Folder
 from cluster.node.bootstrap import CA_FILE
 from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
-from connectors.directory.run_state import unpacked
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
 from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
@@ -32,11 +33,13 @@ from demo.web import APPS_FILE
 from frontends.site import reading, texts
 from frontends.site.machine_options import MachineOptions
 from tools.output import shown_path
+from tools.site.changes import unfinished_upgrade
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.profile import load_profile
 
 BACKUPS: Final = "backups"
+SETTLE_S: Final = 10.0  # for the nodes to find each other in the backup folder
 DRILL_EVERY_MS: Final = 86_400_000
 LOOK_S: Final = 5.0  # between checks whether a drill is due
 DRILL_PAUSE_S: Final = 3600.0  # so that a drill that can't record its result is not repeated at once
@@ -50,6 +53,7 @@ class DevelopmentCompany(DevelopmentProgram):
     place: DevelopmentDirectory = field(kw_only=True)
     is_demo: bool = field(kw_only=True)
     had_users: bool = field(kw_only=True)
+    settle_by_s: float = 0.0
 
     @classmethod
     def make(cls, place: DevelopmentDirectory, *, is_demo: bool) -> DevelopmentCompany:
@@ -72,13 +76,16 @@ class DevelopmentCompany(DevelopmentProgram):
     async def prepare(self, client: Client) -> dict[str, Any]:
         """Complete the site. Returns further options for the agent."""
         present = await client.get_site()
-        text = texts.with_tables(present.file.decode(errors="replace"), self.completed(reading.parsed(present.file)))
+        tables = self.completed(reading.parsed(present.file), is_upgrading=bool(await unfinished_upgrade(client)))
+        text = texts.with_tables(present.file.decode(errors="replace"), tables)
         await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
         await site.bind_unsynchronized(client)
+        if self.is_demo and not self.had_users:  # the tour's user can then choose between a call and a text message
+            await client.set_group_methods(entries.NEW_EMPLOYEE.department, ["TEXT_MESSAGE"])
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 
-    def completed(self, present: reading.Tables) -> reading.Tables:
+    def completed(self, present: reading.Tables, *, is_upgrading: bool = False) -> reading.Tables:
         """The site's tables, with those of the demo that are missing."""
         tables, backups = dict(present), {"directory": str(self.directory / BACKUPS)}
         if tables.get("backups", {}).get("directory", "").endswith(f"/{COMPANY}/{BACKUPS}"):  # DIR may have moved
@@ -86,7 +93,8 @@ class DevelopmentCompany(DevelopmentProgram):
         if not self.is_demo:
             return tables
         tables.setdefault("backups", backups)
-        tables.setdefault("alerts", {"to": [mail_of("operator")]})
+        if not is_upgrading:  # the cluster would refuse a table that its former release lacks; the next start adds it
+            tables.setdefault("alerts", {"to": [mail_of("operator")]})
         if not (tables.get("directory") or tables.get("directories")):
             tables["directory"] = site.table_for(self.place.layout.directory_server, synchronized=not self.had_users)
             for name in ("portal", "console"):  # users who are added by hand have no account in the directory
@@ -135,17 +143,18 @@ class DevelopmentCompany(DevelopmentProgram):
 
     def is_ready(self) -> bool:
         address = self.place.layout.directory_server
-        return self.has_ended() or (is_listening(address.host, address.port) and asyncio.run(self._has_synchronized()))
+        return self.has_ended() or (is_listening(address.host, address.port) and asyncio.run(self._has_settled()))
 
-    async def _has_synchronized(self) -> bool:
-        """Whether the directory connector's first run is over, if the site has one."""
+    async def _has_settled(self) -> bool:
+        """Whether the users are there, and `status` no longer warns that a node is alone in the backup folder."""
         with suppress(WatchwordError):
             async with Client(load_profile(self.place.profile), timeout_s=2.0) as client:
-                if not (table := await site.stored_table(client)).get("items"):
-                    return True
-                connector = await client.get_connector(table.get("lease", entries.LEASE))
-            memory = unpacked(connector.memory if connector else b"")
-            return bool(memory.ended_ms or memory.error)
+                if not await site.has_synchronized(client):
+                    return False
+                answers = (await client.get_statuses()).values()
+            folders = [each.node.archive.folder for each in answers if not isinstance(each, WatchwordError)]
+            self.settle_by_s = self.settle_by_s or time.monotonic() + SETTLE_S
+            return len(folders) < 2 or set(folders) == {Folder.SHARED} or time.monotonic() > self.settle_by_s
         return False
 
     def lines(self) -> list[str]:

@@ -12,10 +12,9 @@ from typing import Final
 import pyotp
 
 from watchword.client import Client
-from watchword.methods import API_VALUES, CODE
 from watchword.token_calls import StoredToken
 from watchword.v1 import administration_pb2 as administration
-from watchword.v1.people_pb2 import PRESENCE_NEW, Person, PersonChange
+from watchword.v1.people_pb2 import METHOD_OATH_TOKEN, PRESENCE_NEW, Person, PersonChange
 
 STAFF: Final = {"helpdesk": administration.ROLE_HELPDESK, "operator": administration.ROLE_OPERATOR}
 WITH_APP: Final = (*STAFF, "dora", "emil", "fritz", "hugo", "ida", "jonas", "karla", "lena")
@@ -42,7 +41,7 @@ async def prepare_users(client: Client) -> dict[str, str]:
             user_id=name,
             presence=PRESENCE_NEW,
             # The directory connector sets this method, and such a change of staff would wait for an approval.
-            person=Person(mail=mail_of(name), method=API_VALUES[CODE] if name in STAFF else None),
+            person=Person(mail=mail_of(name), method=METHOD_OATH_TOKEN if name in STAFF else None),
             welcome=name == INVITED,
         )
         for name in NAMES

@@ -12,6 +12,7 @@ BASE: Final = "dc=example,dc=org"
 SERVICE_ACCOUNT: Final = f"cn=reader,{BASE}"
 LEASE: Final = "directory"  # the connector's default
 EVERYONE: Final = "Employees"  # the departments are nested in this group
+NEW_HIRES: Final = "New hires"
 FIRST_NAMES: Final = "Amara Ben Chloe Diego Elif Felix Grace Hiro Ingrid Jamal Maria Noah Omar Priya Sofia Tom"
 LAST_NAMES: Final = "Adams Becker Chen Dubois Evans Garcia Haddad Ito Jensen Kim Novak Okafor Patel Rossi Silva"
 _IN_TURN: Final = ("Engineering", "Sales", "Support", "Engineering", "Finance", "Sales", "Contractors")
@@ -82,6 +83,7 @@ def _groups(accounts: Sequence[Account]) -> Iterator[tuple[str, list[str]]]:
         return [each.distinguished_name for each in accounts if each.department == department]
 
     yield EVERYONE, [*map(_group, DEPARTMENTS), *members_of("")]
+    yield NEW_HIRES, [NEW_EMPLOYEE.distinguished_name]
     for department in DEPARTMENTS:
         yield department, members_of(department)
     for group, names in OTHER_GROUPS.items():

@@ -9,8 +9,18 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.state.core.names import Address
+from connectors.directory.run_state import unpacked
 from connectors.lease import under_lease
-from demo.directory.entries import ACCOUNTS, BASE, DEPARTMENTS, EVERYONE, LEASE, NEW_EMPLOYEE, SERVICE_ACCOUNT
+from demo.directory.entries import (
+    ACCOUNTS,
+    BASE,
+    DEPARTMENTS,
+    EVERYONE,
+    LEASE,
+    NEW_EMPLOYEE,
+    NEW_HIRES,
+    SERVICE_ACCOUNT,
+)
 from demo.program import POLL_S
 from demo.users import mail_of
 from frontends.site import reading
@@ -25,6 +35,8 @@ SYNCHRONIZATION_S: Final = 30.0
 
 def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
     """The site's table `[directory]`."""
+    # The tour enrolls a phone, which the portal offers to a synchronized user only if the user's method needs one.
+    new = {"name": NEW_HIRES, "groups": [NEW_HIRES], "group": NEW_EMPLOYEE.department, "method": "call"}
     departments = [{"name": each, "groups": [each], "group": each} for each in DEPARTMENTS]
     return {
         "kind": "ldap",
@@ -33,7 +45,7 @@ def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
         "base": BASE,
         "bind_name": SERVICE_ACCOUNT,
         "password": f"secret:{SECRET}",
-        **({"items": [*departments, {"name": EVERYONE, "groups": [EVERYONE]}]} if synchronized else {}),
+        **({"items": [new, *departments, {"name": EVERYONE, "groups": [EVERYONE]}]} if synchronized else {}),
     }
 
 
@@ -41,6 +53,15 @@ async def stored_table(client: Client) -> reading.Tables:
     """The site's present table `[directory]`. It is empty if there is none, or if it names another directory."""
     table: reading.Tables = reading.parsed((await client.get_site()).file).get("directory", {})
     return table if table.get("bind_name") == SERVICE_ACCOUNT else {}
+
+
+async def has_synchronized(client: Client) -> bool:
+    """Whether the directory connector's first run is over, or the site has no such connector."""
+    if not (table := await stored_table(client)).get("items"):
+        return True
+    connector = await client.get_connector(table.get("lease", LEASE))
+    memory = unpacked(connector.memory if connector else b"")
+    return bool(memory.ended_ms or memory.error)
 
 
 async def bind_unsynchronized(client: Client) -> None:

@@ -1,5 +1,6 @@
 """An evaluator's round through the demo, in a browser that has no passkeys."""
 
+import asyncio
 import re
 from collections.abc import Iterator
 from contextlib import closing, suppress
@@ -54,7 +55,13 @@ def go_to(console: Page, name: str) -> None:
     sees(console, name)
 
 
-def test_protecting_a_vpn(demo: Page, console: Page) -> None:
+async def has_pending_rules(cluster: Cluster) -> bool:
+    async with cluster.client() as client:
+        rules = await client.get_rules()
+    return rules.active_revision < rules.revision
+
+
+def test_protecting_a_vpn(cluster: Cluster, demo: Page, console: Page) -> None:
     def connect(user: str) -> str:
         with gateway.expect_navigation():
             press(gateway, f"Connect as {user}")
@@ -79,7 +86,8 @@ def test_protecting_a_vpn(demo: Page, console: Page) -> None:
     console.get_by_role("option", name="Remote workers").click()
     press(console, "Review changes…")
     press(console, "Save rules")
-    console.get_by_text("are in effect").wait_for()
+    console.get_by_text("The rules were saved").wait_for()
+    wait_for(lambda: not asyncio.run(has_pending_rules(cluster)), "the directory's answer about the group")
     assert connect("Lena") == "Lena is connected."
     wait_for(lambda: "only once" not in connect("Karla"), "Karla's next code")
     assert "Karla was denied by a rule" in gateway.inner_text(".note")

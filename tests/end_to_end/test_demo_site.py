@@ -13,7 +13,7 @@ import pytest
 from connectors.ldap import LdapError, Scope, connected
 from demo.directory.entries import BASE, PASSWORD, SERVICE_ACCOUNT
 from demo.tour import gateway
-from tests.end_to_end.running import SECRET, Cluster, Process, code, wait_for
+from tests.support.end_to_end.running import SECRET, Cluster, Process, code, wait_for
 from tools.nodes.development_layout import layout_of
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, AddTokenRequest
 

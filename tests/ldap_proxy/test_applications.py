@@ -4,6 +4,7 @@ import asyncio
 import os
 import subprocess
 import tempfile
+import tomllib
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -63,7 +64,7 @@ def add_application(cluster, directory, scratch):
                 )
             return (await client.get_site()).file.decode()
 
-    (scratch / "site.toml").write_text(f"{asyncio.run(prepare())}\n{tomli_w.dumps({'directory': table})}")
+    (scratch / "site.toml").write_text(tomli_w.dumps(tomllib.loads(asyncio.run(prepare())) | {"directory": table}))
     watchword(cluster, "site", "apply", str(scratch / "site.toml"))
     added = watchword(
         cluster, "application", "add", "wiki", "--ldap", "127.0.0.1", "--service-account", directory.reader
