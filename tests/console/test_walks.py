@@ -102,6 +102,7 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     expect(page.get_by_label("IP addresses")).to_be_focused()
     seen(page, "application-form")
     page.get_by_label("IP addresses").fill("127.0.0.1")
+    page.get_by_label("A code. The gateway").check()
     press(page, "Add application")
     server, secret = (page.locator(f"dt:text-is('{each}') + dd code").inner_text() for each in ("Servers", "Secret"))
     seen(page, "application")
@@ -113,7 +114,8 @@ def test_an_administrator_adds_a_vpn_and_limits_it_to_a_group(office: Office) ->
     press(page, "Review changes…")
     seen(page, "rules-preview")
     press(page, "Save rules")
-    page.get_by_text("are in effect").wait_for()
+    page.get_by_text("The rules were saved").wait_for()
+    wait_for(lambda: (rules := office.call("get_rules")).active_revision == rules.revision, "the new rules")
     seen(page, "rules")
     answers = [radclient(server, secret, each, next_code(office.apps[each])) for each in ("lena", "hugo")]
     assert answers == ["Access-Accept", "Access-Reject"]

@@ -3,6 +3,7 @@
 import asyncio
 import re
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from urllib.parse import urljoin
 
@@ -87,7 +88,8 @@ def test_protecting_a_vpn(cluster: Cluster, demo: Page, console: Page) -> None:
     press(console, "Review changes…")
     press(console, "Save rules")
     console.get_by_text("The rules were saved").wait_for()
-    wait_for(lambda: not asyncio.run(has_pending_rules(cluster)), "the directory's answer about the group")
+    with ThreadPoolExecutor(1) as thread:  # Playwright has this thread's event loop
+        wait_for(lambda: not thread.submit(asyncio.run, has_pending_rules(cluster)).result(), "the new rules")
     assert connect("Lena") == "Lena is connected."
     wait_for(lambda: "only once" not in connect("Karla"), "Karla's next code")
     assert "Karla was denied by a rule" in gateway.inner_text(".note")
