@@ -108,13 +108,20 @@ async def test_an_error_of_one_request_affects_only_its_caller(fake_cluster: Fak
 # Errors
 
 
-async def test_after_the_time_limit_the_most_informative_error_is_raised(fake_cluster: FakeCluster) -> None:
+async def test_after_the_time_limit_the_most_informative_error_is_raised(
+    fake_cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
     [node] = fake_cluster.start(1)
     each(failing(NO_QUORUM), node)
-    async with client_of(fake_cluster, timeout_s=0.4) as client, client.stream() as verifier:
-        found = await asyncio.gather(*(raised_by(verifier.verify("a", "a")) for _ in range(3)))
+    loop = asyncio.get_running_loop()
+    now, began = loop.time, loop.time()
+    async with client_of(fake_cluster, timeout_s=30) as client, client.stream() as verifier:
+        calls = some(verifier, 3)
+        await until(lambda: all(ids(node.batches).count(f"r-{number}") >= 5 for number in range(3)))
+        assert len(ids(node.batches)) / (now() - began) < 150, "there are waits between attempts"
+        monkeypatch.setattr(loop, "time", lambda: now() + 30)
+        found = await asyncio.gather(*map(raised_by, calls))
     assert {type(each) for each in found} == {errors.NoQuorum}
-    assert len(ids(node.batches)) < 60, "there are waits between attempts"
 
 
 async def test_a_stopped_cluster_is_reported_as_no_connection(fake_cluster: FakeCluster) -> None:
