@@ -9,9 +9,12 @@ Set WATCHWORD_SKIPS=fail on a machine that has root, FUSE and loop devices. Then
 import gc
 import logging
 import os
+import ssl
 from collections.abc import Generator, Iterator
+from functools import lru_cache
 
 import pytest
+from cryptography.hazmat.primitives import serialization
 from hypothesis import HealthCheck, settings
 
 MACHINE = "machine:"
@@ -28,6 +31,26 @@ gc.set_threshold(20_000)
 # Tests don't measure speed. Hypothesis would, outside CI, and fail on a busy machine or while it fills its caches.
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("untimed")
+
+
+@pytest.fixture(autouse=True, scope="session")
+def cheap_configurations() -> Iterator[None]:
+    """Hundreds of tests load a configuration, and would spend most of their time on the same two steps.
+
+    Each private key is therefore validated once, and the system's CA certificates are read only when one is needed.
+    """
+    system, load_all = ssl.get_default_verify_paths(), ssl.SSLContext.set_default_verify_paths
+
+    def load_on_demand(context: ssl.SSLContext) -> None:
+        if system.capath and ssl.get_default_verify_paths() == system:
+            context.load_verify_locations(capath=system.capath)
+        else:
+            load_all(context)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(ssl.SSLContext, "set_default_verify_paths", load_on_demand)
+        patch.setattr(serialization, "load_pem_private_key", lru_cache(serialization.load_pem_private_key))
+        yield
 
 
 @pytest.fixture(autouse=True)

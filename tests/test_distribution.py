@@ -12,10 +12,11 @@ PINS = ("requirements.txt", "requirements-dev.txt")
 PIN = re.compile(r"^([A-Za-z0-9._-]+)==([^ ;\\]+)", re.MULTILINE)
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_no_pinned_package_has_one_of_our_names(name: str) -> None:
-    providers = set(importlib.metadata.packages_distributions().get(name, []))
-    assert providers <= {"watchword-server"}, f"{providers} has a package {name}, which could hide ours"
+def test_no_pinned_package_has_one_of_our_names() -> None:
+    installed = importlib.metadata.packages_distributions()
+    for name in NAMES:
+        providers = set(installed.get(name, []))
+        assert providers <= {"watchword-server"}, f"{providers} has a package {name}, which could hide ours"
 
 
 @pytest.mark.parametrize("file", PINS)

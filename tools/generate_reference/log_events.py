@@ -8,6 +8,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -70,6 +71,7 @@ def _row(name: str, event: LogEvent, meaning: str) -> str:
     return f"| `{name}` | {levels} | {', '.join(f'`{each}`' for each in event.fields)} | {meaning} |\n"
 
 
+@cache
 def logged_events(program: str) -> dict[str, LogEvent]:
     """Find the events whose names appear literally in a program's logging calls.
 
