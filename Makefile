@@ -29,7 +29,7 @@ help:
 	@echo "make install                 make .venv for development, with .venv/bin/watchword"
 	@echo "make quick                   run all checks, and the tests that are new or were quick in the last make test"
 	@echo "make test [TESTS=PATH]       run all checks and tests, or only the tests at PATH"
-	@echo "make test-long [TESTS=PATH]  run the scenarios that are too slow for make test"
+	@echo "make test-long [TESTS=PATH]  run the scenarios that take over 10 s, and further cases of costly tests"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
 	@echo "make flakes [TESTS=PATH]     repeat the tests that changed since BASE=$(BASE), for ROUNDS=$(ROUNDS), beside BUSY=$(BUSY) processes;"
 	@echo "                             ARGS=--only-concurrent repeats only those that start processes or threads"

@@ -145,6 +145,7 @@ async def settle(place: Place) -> None:
         await client.set_settings(settings_pb2.Settings(app_address=place.base))
 
 
+@pytest.mark.long
 def test_a_program_is_killed_during_an_activation_and_one_during_an_approval(place: Place) -> None:
     with context(place) as browser:  # type: ignore[arg-type]
         page = browser.new_page()
@@ -312,6 +313,7 @@ def push(browser: BrowserContext, page: Page, base: str) -> None:
     session.send("ServiceWorker.deliverPushMessage", message)
 
 
+@pytest.mark.long
 def test_a_phone_gets_the_app_from_the_portal(place: Place) -> None:
     run(enroll_rosa(place))
     portal = json.loads((place.cluster.directory / "web" / "addresses.json").read_text())["base"]

@@ -9,6 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.datastore.journal_history import History
+from tests.support.long import long_except
 
 SHARE = st.floats(0, 1)
 ACTIONS = ["run_and_end", "remove_segments", "reseal", "open"]
@@ -105,7 +106,7 @@ async def test_hazards_03_04_07_after_a_crash_at_any_step_all_synced_changes_are
     play(seed, steps)
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", long_except(range(60), *range(20)))
 async def test_long_histories(seed: int) -> None:
     chance = random.Random(seed)
     steps: list[tuple[Any, ...]] = []

@@ -157,6 +157,7 @@ async def test_a_full_disk_stops_no_sign_in(start: Start, small_disk: Path) -> N
     assert cluster.stop() == 0
 
 
+@pytest.mark.long
 async def test_a_restored_cluster_archives_its_own_incarnation(start: Start, tmp_path: Path) -> None:
     directory = tmp_path / "archive"
     directory.mkdir(mode=0o700)
@@ -191,6 +192,7 @@ async def test_a_restored_cluster_archives_its_own_incarnation(start: Start, tmp
     verifying.close()
 
 
+@pytest.mark.long
 async def test_each_node_may_have_a_directory_of_its_own(start: Start, tmp_path: Path) -> None:
     cluster = with_archive(start, Path("own-archive"))  # relative to each node's configuration
     for number in (1, 2, 3):

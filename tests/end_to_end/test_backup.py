@@ -116,6 +116,7 @@ async def test_backups_from_every_node_and_two_at_once_during_sign_ins(start: St
     assert {event["client"] for event in found["events"]} == {"client/developer"}
 
 
+@pytest.mark.long
 async def test_without_a_quorum_there_is_no_backup_and_no_file(start: Start, tmp_path: Path) -> None:
     cluster = start()
     for number in (1, 2):

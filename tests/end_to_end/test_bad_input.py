@@ -284,6 +284,7 @@ def test_a_certificate_that_is_not_valid_yet(node: Path) -> None:
     refused(node, "check this machine's clock", 2, environment=faketime("-10d"))
 
 
+@pytest.mark.long
 def test_a_lone_node_with_a_clock_behind_its_data_does_not_pretend_to_serve(tmp_path: Path) -> None:
     cluster = Cluster.start(tmp_path / "lone", "--nodes", "1")
     try:

@@ -34,6 +34,7 @@ async def test_a_clock_that_jumps_is_noticed_and_the_cluster_goes_on(start: Star
         await cluster.until(lambda _: "clock_agrees_again" in cluster.log(1), "the clock to be trusted again")
 
 
+@pytest.mark.long
 async def test_an_operator_confirms_the_clock_of_a_single_node(tmp_path: Path) -> None:
     cluster = Cluster.start(tmp_path / "lone", "--nodes", "1")
     try:

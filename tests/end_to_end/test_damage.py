@@ -147,6 +147,7 @@ async def nothing_was_lost(machines: Machines, number: int, sign_ins: int) -> No
             assert not (await client.verify(user, code(1))).accepted, "a used code is not accepted again"
 
 
+@pytest.mark.long
 async def test_a_stopped_node_with_damaged_data_recovers_from_the_others(machines: Machines) -> None:
     """Also if the recovery was interrupted after the cluster had removed the old member."""
     number, node = 3, machines.node(3)

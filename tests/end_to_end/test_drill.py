@@ -83,6 +83,7 @@ async def contents(client: Client) -> tuple[list[str], list[str], list[str], Any
     return users, clients, members, await client.get_settings()
 
 
+@pytest.mark.long
 async def test_a_drill_beside_three_running_nodes(start: Start, places: Path) -> None:
     cluster = start()
     async with cluster.client() as client:

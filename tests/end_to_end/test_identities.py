@@ -22,6 +22,7 @@ ANNA = "anna.new@example.org"
 OTHER_OBJECT = "14c2f153-0000-4000-8000-9543bf084dad"
 
 
+@pytest.mark.long
 def test_a_name_that_passes_on_takes_nothing_along(
     start: Callable[..., Cluster], capsys: pytest.CaptureFixture[str]
 ) -> None:

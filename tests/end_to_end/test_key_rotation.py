@@ -149,6 +149,7 @@ async def restart_with_the_new_key_only(machines: Machines, kek_id: str) -> None
     await machines.until_serving()
 
 
+@pytest.mark.long
 async def test_a_node_that_is_down_follows_when_it_returns(machines: Machines, tmp_path: Path) -> None:
     await machines.until_serving()
     key = tmp_path / "next.key"

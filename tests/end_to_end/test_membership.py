@@ -174,6 +174,7 @@ async def test_copies_of_a_node_stop_and_the_node_goes_on(machines: Machines) ->
         await machines.until_serving()
 
 
+@pytest.mark.long
 async def test_two_that_joined_since_find_each_other_where_the_first_does_not_come_back(tmp_path: Path) -> None:
     """All nodes are killed while their data files are older than the joins, which only the log has."""
     machines = Machines(tmp_path)

@@ -150,6 +150,7 @@ async def test_a_hanging_follower_is_noticed_at_once(start: Start) -> None:
     assert cluster.stop() == 0
 
 
+@pytest.mark.long
 async def test_all_nodes_write_the_same_events_even_if_the_leader_is_killed(start: Start) -> None:
     cluster = start()
     users = [f"user-{n}" for n in range(10)]
@@ -236,6 +237,7 @@ def enlarge(directory: Path) -> None:
     subprocess.run(["mount", "-o", "remount,size=16m", directory], check=True)
 
 
+@pytest.mark.long
 async def test_a_full_disk_under_the_trail_is_reported_and_no_event_is_lost(start: Start) -> None:
     cluster = start()
     assert cluster.stop() == 0

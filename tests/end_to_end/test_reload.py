@@ -108,6 +108,7 @@ def test_the_other_servers_reopen_their_logs(start: Callable[..., Cluster]) -> N
         assert [events(log, "reload_failed") for log in running] == [[]] * len(running)
 
 
+@pytest.mark.long
 def test_the_web_program_reloads_its_certificates_and_warns_before_they_expire(start: Callable[..., Cluster]) -> None:
     cluster, port, authority = start("--nodes", "1"), free_ports(), Authority()
     place, trust = cluster.directory / "pages", ssl.create_default_context(cadata=authority.certificate_pem.decode())

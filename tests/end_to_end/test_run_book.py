@@ -298,6 +298,7 @@ async def test_one_machine_is_reverted_and_then_gets_another_address(machines: M
         assert (await moved.verify("anna", code(1))).accepted
 
 
+@pytest.mark.long
 async def test_all_machines_are_reverted_and_then_get_other_addresses(machines: Machines) -> None:
     async with machines.client() as client:
         await enrol(client, "anna")
@@ -323,7 +324,8 @@ async def test_all_machines_are_reverted_and_then_get_other_addresses(machines: 
         await signs_in_after_a_restore(client, 2 * JUMP + 1)
 
 
-@pytest.mark.parametrize("nodes", [1, pytest.param(3, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("nodes", [1, 3])
 def test_certificates_expired_while_the_nodes_were_off(machines: Machines, nodes: int) -> None:
     numbers = range(1, nodes + 1)
     for number in numbers[1:]:

@@ -41,6 +41,7 @@ class Load:
             await asyncio.sleep(0.001)
 
 
+@pytest.mark.long
 async def test_a_node_killed_and_one_stopped_under_a_stream_fail_no_call(start: Start) -> None:
     """A node is killed while it serves the stream. When it is back, the stream's next node gets SIGTERM."""
     cluster = start()

@@ -98,6 +98,7 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
     assert readiness(cluster, 2) == "fenced"
 
 
+@pytest.mark.long
 @pytest.mark.timeout(120)
 async def test_neither_a_trial_restore_nor_a_certificate_without_a_node_fences(start, tmp_path):
     cluster = start("--nodes", "1")

@@ -18,6 +18,7 @@ from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
 from datastore.retention import KeepNumbers, parse_backup_name
 from datastore.verification_record import read_record
+from tests.support.long import long_except
 from tests.support.node.archive_stage import EVERY_S, IDENTITY, KEYS, PATH, Node, Stage, run_nodes
 
 
@@ -340,7 +341,7 @@ def named_files_are_whole(stage: Stage) -> None:
             assert name.endswith((".tmp", ".verified"))
 
 
-@pytest.mark.parametrize("power_cut", [False, True])
+@pytest.mark.parametrize("power_cut", long_except([False, True], True))
 async def test_a_kill_at_any_step_leaves_no_incomplete_file_under_its_own_name(power_cut: bool) -> None:
     """At every disk operation of archiving, writing a backup, pruning and merging."""
     stage = Stage()

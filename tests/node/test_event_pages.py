@@ -16,6 +16,7 @@ from cluster.node.events.pages import Search
 from cluster.services.audit.event_source import EventPage, EventPlace, Wanted
 from cluster.state.core.results import Reason
 from tests.node.written_trail import Written
+from tests.support.long import long_except
 from tests.support.node.trails import NOW_MS, PREFIX, locked, sign_in
 
 
@@ -75,7 +76,7 @@ def filters(written: Written) -> list[Wanted]:
     ]
 
 
-@pytest.mark.parametrize("limit", [1, 3, 1_000])
+@pytest.mark.parametrize("limit", long_except([1, 3, 1_000], 3, 1_000))
 async def test_the_pages_have_everything_once_newest_first(written: Written, limit: int) -> None:
     for wanted in filters(written):
         expected = await written.past(wanted)

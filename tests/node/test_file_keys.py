@@ -290,7 +290,8 @@ def test_a_power_cut_at_any_step_of_a_new_data_key_is_survived() -> None:
     assert power_cuts(Machine.rotate, (OLD,)) > 15
 
 
-@pytest.mark.parametrize("keys", [(OLD, NEW), pytest.param((NEW, OLD), marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("keys", [(OLD, NEW), (NEW, OLD)])
 def test_a_power_cut_at_any_step_of_a_key_exchange_is_survived(keys) -> None:
     assert power_cuts(lambda machine: machine.rotate(NEW), keys) > 60
 

@@ -72,6 +72,7 @@ def open_link(page: Page, link: str) -> None:
     sees(page, "Set up two-step verification")
 
 
+@pytest.mark.long
 def test_from_the_mail_to_two_factors_while_a_node_and_a_portal_are_killed(place: Place) -> None:
     link = link_for(place, "anna")
     with context(place, width=1200) as browser:
@@ -163,6 +164,7 @@ def test_the_base_of_up_leads_to_a_name_for_which_browsers_have_passkeys(place: 
         page.get_by_role("heading", level=1).wait_for()
 
 
+@pytest.mark.long
 def test_enrollment_without_scripts(place: Place) -> None:
     """Everything but passkeys: the secret is typed, and nothing moves by itself."""
     link = link_for(place, "carla")
@@ -247,6 +249,7 @@ def test_a_user_without_email_gets_a_shown_link_and_chooses_a_pin_for_later_chan
         page.get_by_role("link", name="Add sign-in method").wait_for()
 
 
+@pytest.mark.long
 def test_thirty_presses_of_one_link_at_three_portals_let_one_in(place: Place) -> None:
     """Each in a browser of its own, which asks one portal for the page, and presses the button at the next one."""
     link = link_for(place, "bert")

@@ -150,6 +150,7 @@ async def test_a_pin_is_changed_in_rounds_that_go_to_one_server_and_the_other(si
         await client.set_settings(Settings(oath_pin=OATH_PIN_OFF))
 
 
+@pytest.mark.long
 async def test_the_commands_of_the_manual(site: Site, tmp_path: Path) -> None:
     """The page's addresses are replaced by local ones."""
     await enrolled(site, "alice-of-the-manual")
@@ -266,6 +267,7 @@ async def test_upstream_attributes_survive_the_loss_of_a_server_and_a_node(site:
     await site.cluster.until_serving(leader)
 
 
+@pytest.mark.long
 async def test_500_gateways_get_their_answers_while_the_leader_dies(site: Site) -> None:
     """Each gateway sends its packet to both servers in turn until it has an answer. Half of the gateways begin when the
     leader is killed."""

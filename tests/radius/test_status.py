@@ -43,6 +43,7 @@ async def shows_failure(cluster: Cluster, port: int, *, expected: bool) -> None:
                 await asyncio.sleep(0.3)
 
 
+@pytest.mark.long
 async def test_status_names_a_failed_server_once_until_it_answers_again(tmp_path: Path) -> None:
     loop = asyncio.get_running_loop()
     transport, upstream = await loop.create_datagram_endpoint(AccountingServer, local_addr=("127.0.0.1", 0))

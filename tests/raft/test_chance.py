@@ -9,9 +9,10 @@ import pytest
 from cluster.raft.engine import RaftSettings
 from tests.raft.actor import AppliedEntry
 from tests.raft.stage import Stage, group, member
+from tests.support.long import long_except
 
 
-@pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 5))])
+@pytest.mark.parametrize("seed", long_except(range(5), 0))
 def test_whatever_the_network_and_the_power_do_the_logs_agree(seed: int) -> None:
     """Loss, duplication, reordering, power cuts, snapshots and transfers. Without faults, all members must agree."""
     stage = Stage("abcde" if seed % 5 == 4 else "abc", seed=seed, settings=RaftSettings(snapshot_chunk_bytes=150))

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from cluster.services.core.admission import Admission
+from tests.support.long import long_except
 
 ANSWERED_MAX, WAITING_MAX, WAIT_S_MAX = 8, 40, 0.5
 GROUP_S = 0.02  # sign-ins are answered together, as the entries of the log are
@@ -94,7 +95,7 @@ async def test_no_sign_in_is_refused_at_the_rate_that_a_node_can_take(node: Node
     assert node.refused == 0
 
 
-@pytest.mark.parametrize("times", [2, 10])
+@pytest.mark.parametrize("times", long_except([2, 10], 2))
 def test_in_a_flood_the_rest_is_refused_and_those_let_in_are_answered_soon(times: int) -> None:
     @simulated
     async def flood(node: Node) -> None:

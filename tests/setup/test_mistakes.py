@@ -130,6 +130,7 @@ def test_microsoft_365_is_set_up_with_oauth(new_host, relay, monkeypatch):
     assert kept.used_secrets() == {"mail-client": b"a-secret"}
 
 
+@pytest.mark.long
 @pytest.mark.timeout(300)
 def test_protected_users_and_a_missing_right_are_explained(new_host, tmp_path):
     host = new_host()

@@ -17,6 +17,7 @@ from tests.simulation import mutants
 from tests.simulation.clients import Client
 from tests.simulation.history import run_seed
 from tests.simulation.ledger import Ledger
+from tests.support.long import long_except
 
 pytestmark = pytest.mark.timeout(900)  # no test here depends on speed, and busy machines are slow
 SEEDS_MAX = 12
@@ -57,7 +58,11 @@ def switch_off_what_reads_the_log(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Client, "misuse", lambda *arguments: None)
 
 
-@pytest.mark.parametrize("patch", ALONE, ids=lambda patch: patch.__name__)
+@pytest.mark.parametrize(
+    "patch",
+    long_except(ALONE, mutants.count_a_failure_twice, mutants.hear_a_holder_whose_epoch_is_over),
+    ids=lambda patch: patch.__name__,
+)
 def test_a_mutant_is_caught_by_what_clients_saw(patch: Patch, monkeypatch: pytest.MonkeyPatch) -> None:
     switch_off_what_reads_the_log(monkeypatch)
     patch(monkeypatch)

@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+import pytest
+
 from cluster.raft.timestamps import LEAD_MS_MAX
 from cluster.state.users.commands import AddUser
 from tests.simulation.clients import Call, Client
@@ -48,6 +50,7 @@ def test_a_minority_of_wrong_clocks_convinces_nobody() -> None:
     assert [machine.is_leader() for machine in machines] == [True, False, False, False, False]
 
 
+@pytest.mark.long
 def test_clocks_of_a_minority_that_drift_by_percents_hold_nobody_up() -> None:
     """In a minute the leader's clock gains more than its time stamps may be ahead of a majority. Then another leads."""
     history, machines = five_nodes()

@@ -8,6 +8,7 @@ import pytest
 
 from tests.mutants.measuring import Verdict, measure
 from tests.mutants.table import BY_NAME
+from tests.support.long import long_except
 
 pytestmark = pytest.mark.timeout(900)  # no test here depends on speed, and busy machines are slow
 
@@ -22,7 +23,7 @@ REPRESENTATIVE = (
 )
 
 
-@pytest.mark.parametrize("name", REPRESENTATIVE)
+@pytest.mark.parametrize("name", long_except(REPRESENTATIVE, "acknowledge_before_the_sync"))
 def test_a_mutant_is_caught(name: str) -> None:
     measured = measure(BY_NAME[name])
     assert measured.verdict is Verdict.CAUGHT, measured.complaint

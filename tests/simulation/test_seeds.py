@@ -7,6 +7,7 @@ import pytest
 from tests.simulation.faults import FAULTS
 from tests.simulation.history import History, run_seed
 from tests.simulation.run import report
+from tests.support.long import long_except
 
 pytestmark = pytest.mark.timeout(900)  # no test here depends on speed, and busy machines are slow
 
@@ -14,7 +15,7 @@ pytestmark = pytest.mark.timeout(900)  # no test here depends on speed, and busy
 SEEDS = (1, 10, 11, 19, 25, 26, 27, 39, 40, 43, 44, 46, 48, 49, 54)
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", long_except(SEEDS, *SEEDS[:5]))
 def test_the_promises_hold(seed: int) -> None:
     outcome = run_seed(seed)
     assert outcome.failure is None, report(outcome)

@@ -40,6 +40,7 @@ async def enroll_users(place: Place) -> None:
         await client.set_settings(settings_pb2.Settings(oath_pin=settings_pb2.OATH_PIN_REQUIRED))
 
 
+@pytest.mark.long
 def test_a_sign_in_while_a_node_and_a_program_are_killed(place: Place) -> None:
     with context(place) as browser:
         page = browser.new_page()

@@ -43,6 +43,7 @@ async def prepared(cluster: Cluster, directory: Path) -> Path:
     return directory / "texts"
 
 
+@pytest.mark.long
 async def test_a_standby_does_not_bind_and_a_dead_center_is_reported(
     tmp_path: Path,
     start: Callable[..., Cluster],  # noqa: F811

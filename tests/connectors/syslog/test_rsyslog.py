@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
+import pytest
+
 from tests.support.debian_packages import packages, program
 from tests.support.end_to_end.fixtures import start  # noqa: F401 - a fixture
 from tests.support.end_to_end.running import COMMAND, Cluster, Process, code, enrol, free_ports, wait_for
@@ -66,6 +68,7 @@ def messages(directory: Path) -> list[tuple[int, str, dict[str, object]]]:
     return [(int(number) % 8, kind, json.loads(text)) for number, kind, text in found]
 
 
+@pytest.mark.long
 async def test_every_sign_in_reaches_a_real_rsyslog(tmp_path: Path, start: Callable[..., Cluster]) -> None:  # noqa: F811
     cluster = start("--nodes", "1")
     port = free_ports()
