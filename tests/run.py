@@ -144,6 +144,8 @@ def run(files: list[int], arguments: list[str], environment: dict[str, str], dir
     os.environ.update(environment)
     os.chdir(directory)
     os.umask(umask)
+    if arguments[:1] == ["up"]:
+        importlib.import_module("tools.agent").CHILD_MODULE = "tests.warm_child"
     if arguments and arguments[0].endswith(".py"):
         sys.argv = arguments
         run_path(arguments[0], run_name="__main__")
