@@ -117,8 +117,8 @@ class StoredCluster:
         return json.loads(out)
 
     def verify(self, user: str, passcode: str) -> str:
-        # On a busy machine the slow hash of a PIN can take longer than an attempt at one node (QUEUE_FULL).
-        decision: str = self.answer("verify", user, passcode, "--timeout", "30s")["decision"]
+        patient = [*COMMAND, str(HERE / "patient.py")]
+        decision: str = self.answer("verify", user, passcode, "--timeout", "30s", program=patient)["decision"]
         return decision
 
     def until_serving(self) -> None:

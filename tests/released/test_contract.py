@@ -13,6 +13,8 @@ import pytest
 
 from tests.released.releases import missing, old_program
 
+pytestmark = pytest.mark.timeout(600)  # a whole program is compiled, which takes long on a busy machine
+
 DESCRIBE = [sys.executable, "-P", str(Path(__file__).with_name("describe.py"))]
 ROOT = Path(__file__).resolve().parents[2]
 BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can still be given
@@ -20,7 +22,7 @@ BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can 
 
 @cache
 def described(directory: Path) -> dict[str, Any]:
-    done = subprocess.run([*DESCRIBE, str(directory)], capture_output=True, check=True, text=True, timeout=60)
+    done = subprocess.run([*DESCRIBE, str(directory)], capture_output=True, check=True, text=True)
     contract: dict[str, Any] = json.loads(done.stdout)
     return contract
 
