@@ -229,6 +229,7 @@ def test_a_request_cannot_be_approved_before_the_apps_script_has_arrived(place: 
         sees(page, "Approved")
 
 
+@pytest.mark.long
 def test_a_browser_that_has_forgotten_the_app_opens_it_by_its_passkey(place: Place) -> None:
     with context(place) as browser:  # type: ignore[arg-type]
         page = activated(browser, run(place.activation("carl")))

@@ -132,6 +132,7 @@ def small_disk(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", "-l", str(directory)], check=True)
 
 
+@pytest.mark.long
 async def test_a_full_disk_stops_no_sign_in(start: Start, small_disk: Path) -> None:
     cluster = with_archive(start, small_disk, "--nodes", "1")
     await cluster.until_serving(1)

@@ -280,6 +280,7 @@ def test_an_expired_certificate(node: Path) -> None:
     refused(node, "node.pem: expired", 2, environment=faketime("+500d"))
 
 
+@pytest.mark.long
 def test_a_certificate_that_is_not_valid_yet(node: Path) -> None:
     refused(node, "check this machine's clock", 2, environment=faketime("-10d"))
 

@@ -72,6 +72,7 @@ async def test_a_node_that_was_stopped_for_long_gets_a_snapshot(start: Start) ->
     assert cluster.stop() == 0
 
 
+@pytest.mark.long
 async def test_generations_and_journal_stay_bounded(start: Start) -> None:
     cluster = start("--nodes", "1")
     assert cluster.stop() == 0

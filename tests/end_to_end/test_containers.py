@@ -101,6 +101,7 @@ def containers(tmp_path: Path) -> Iterator[Containers]:
                 made.destroy(number)
 
 
+@pytest.mark.long
 def test_two_containers_wait_for_each_other_and_form_one_cluster(containers: Containers) -> None:
     containers.count = 2
     containers.start(1).says("127.0.0.2 does not answer")

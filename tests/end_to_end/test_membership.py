@@ -119,6 +119,7 @@ async def test_a_dead_machine_is_replaced_and_told_when_it_comes_back(machines: 
         again.close()
 
 
+@pytest.mark.long
 async def test_a_removal_that_would_cost_the_quorum_is_refused(machines: Machines) -> None:
     await machines.until_serving()
     while len(machines.running) > 3:
@@ -133,6 +134,7 @@ async def test_a_removal_that_would_cost_the_quorum_is_refused(machines: Machine
     assert members(machines) == before
 
 
+@pytest.mark.long
 def test_an_interrupted_join_may_be_repeated(machines: Machines) -> None:
     """The answer was lost after the token was used: the same node gets the same answer again."""
     machines.profile()
@@ -164,6 +166,7 @@ def run_copy(machines: Machines, number: int) -> None:
         process.close()
 
 
+@pytest.mark.long
 async def test_copies_of_a_node_stop_and_the_node_goes_on(machines: Machines) -> None:
     """Two copies in a row: a follower that takes the node for failed may report it as the copy."""
     await machines.until_serving()

@@ -14,6 +14,7 @@ from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, wait_for
 pytestmark = pytest.mark.timeout(240)
 
 
+@pytest.mark.long
 def test_a_changed_configuration_is_applied_reported_or_refused(start: Callable[..., Cluster]) -> None:
     cluster = start("--nodes", "1")
     file, profile = cluster.node(1) / "watchword.toml", str(cluster.directory / "client.toml")

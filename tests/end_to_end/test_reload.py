@@ -77,6 +77,7 @@ def test_up_makes_its_nodes_and_programs_reopen_their_logs(start: Callable[..., 
     assert not any(has_reloaded(log.with_suffix(".1")) for log in logs)
 
 
+@pytest.mark.long
 def test_the_other_servers_reopen_their_logs(start: Callable[..., Cluster]) -> None:
     cluster, port = start("--nodes", "1"), free_ports()
     place = cluster.directory / "servers"

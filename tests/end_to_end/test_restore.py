@@ -194,6 +194,7 @@ async def test_a_cluster_is_restored_from_one_nodes_directory(start: Start) -> N
         assert "OLDER_INCARNATION" in {getattr(each, "reason", "") for each in statuses.values()}
 
 
+@pytest.mark.long
 async def test_a_client_of_the_restored_cluster_refuses_nodes_of_the_old_one(start: Start) -> None:
     cluster = start("--nodes", "1")
     async with cluster.client() as client:
@@ -246,6 +247,7 @@ def test_a_killed_restore_leaves_a_complete_node_or_none(start: Start) -> None:
     assert not list(cluster.directory.glob(".node-1.*"))
 
 
+@pytest.mark.long
 async def test_wrong_changes_are_undone_by_a_restore_to_an_earlier_moment(start: Start, tmp_path: Path) -> None:
     archive = tmp_path / "archive"
     archive.mkdir(mode=0o700)

@@ -90,6 +90,7 @@ def texts(start: Callable[..., Cluster]) -> Iterator[Texts]:
                 connector.close()
 
 
+@pytest.mark.long
 async def test_a_text_is_begun_at_one_node_and_typed_at_another(texts: Texts, tmp_path: Path) -> None:
     cluster = texts.cluster
     texts.run("user", "add", "anna", "--phone", NUMBER, "--method", "text-message")

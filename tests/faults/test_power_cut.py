@@ -86,6 +86,7 @@ async def test_a_sync_that_fails_stops_the_node_and_what_was_not_synced_is_not_a
     assert disk.counted["failed_syncs"] == 2
 
 
+@pytest.mark.long
 async def test_a_file_system_that_is_shut_down_under_a_running_node_stops_it(make: Make) -> None:
     cluster = make(1, Ext4Disk)
     await cluster.begin()

@@ -229,6 +229,7 @@ def test_any_authentic_records_are_a_state_or_a_named_error(
     good_or_refused(files)
 
 
+@pytest.mark.long
 @FUZZ
 @given(contents=st.lists(PLAUSIBLE.map(msgpack.packb) | st.binary(max_size=200), max_size=6).map(b"".join))
 def test_any_authentic_contents_are_a_named_error(contents: bytes) -> None:
@@ -257,6 +258,7 @@ def test_any_bytes_and_any_mutation_are_a_named_error(data: st.DataObject) -> No
             check_backup(files, PATH, KEYS)
 
 
+@pytest.mark.long
 @FUZZ
 @given(fields=PLAUSIBLE, name=st.sampled_from(["cluster", "incarnation", "kind", "schema", "key", "wrapped", "salt"]))
 def test_any_forged_header_is_a_named_error(fields: object, name: str) -> None:

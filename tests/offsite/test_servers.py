@@ -10,6 +10,7 @@ from tests.offsite.folders import Folder, fetch
 from tests.support.offsite.servers import new_key
 
 
+@pytest.mark.long
 def test_sftp_as_the_manual_sets_it_up(sftp, tmp_path):
     folder = sftp.new_folder()
     with (

@@ -19,6 +19,7 @@ def build(site: Path, configuration: Path = ROOT / "mkdocs.yml") -> subprocess.C
     return subprocess.run(command, capture_output=True, text=True, check=False, env={"NO_MKDOCS_2_WARNING": "1"})
 
 
+@pytest.mark.long
 def test_the_site_builds_and_works_without_a_network(tmp_path: Path) -> None:
     result = build(tmp_path)
     assert result.returncode == 0, result.stderr

@@ -41,6 +41,7 @@ def environment(server: Path, tmp_path: Path) -> Environment:
     return made
 
 
+@pytest.mark.long
 def test_the_wheel_is_complete_and_has_one_package(server: Path) -> None:
     with zipfile.ZipFile(server) as packed:
         names = {name for name in packed.namelist() if ".dist-info/" not in name}

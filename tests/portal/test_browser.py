@@ -230,6 +230,7 @@ def test_after_a_code_an_emailed_one_allows_changes(place: Place) -> None:
         page.get_by_role("link", name="Add sign-in method").wait_for()
 
 
+@pytest.mark.long
 def test_a_user_without_email_gets_a_shown_link_and_chooses_a_pin_for_later_changes(place: Place) -> None:
     async def shown() -> str:
         async with place.cluster.client() as client:

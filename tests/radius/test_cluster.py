@@ -231,6 +231,7 @@ async def test_a_new_cluster_exempts_networks_only_for_the_role(
     assert ("exemption_refused" in running.log.getvalue()) == (not roles)
 
 
+@pytest.mark.long
 async def test_upstream_attributes_survive_the_loss_of_a_server_and_a_node(site: Site, tmp_path: Path) -> None:
     """The upstream server sends a challenge first. Each response goes to the other RADIUS server. Before the last
     response, one of these servers and the leader are stopped. radclient prints the decrypted attributes."""

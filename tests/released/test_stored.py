@@ -12,12 +12,11 @@ import pytest
 
 from tests.released.releases import HERE, PIN, PORT, PRINTED, TOTP_SECRET, StoredCluster, missing
 from tests.support.end_to_end.running import Process, code
+from tests.support.long import long_except
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
-every_archive = pytest.mark.parametrize(
-    ("version", "archive"),
-    [(each.parent.name, each.name.removesuffix(".tar.gz")) for each in sorted(HERE.glob("*/cluster*.tar.gz"))],
-)
+ARCHIVES = [(each.parent.name, each.name.removesuffix(".tar.gz")) for each in sorted(HERE.glob("*/cluster*.tar.gz"))]
+NEWEST = [each for each in ARCHIVES if each[0] == ARCHIVES[-1][0]]
 
 
 def site_in(shown: str) -> dict:
@@ -26,7 +25,7 @@ def site_in(shown: str) -> dict:
     return tables | {"revision": tables["revision"].split("-")[::2]}
 
 
-@every_archive
+@pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, *NEWEST))
 def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredCluster, version: str) -> None:
     for number in (1, 2, 3):
         stored.serve(number)
@@ -74,7 +73,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.answer("events", "verify", str(stored.directory / "cluster" / "node-1" / "events"))["intact"]
 
 
-@every_archive
+@pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, ARCHIVES[0]))
 def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) -> None:
     node = tmp_path / "restored"
     answer = stored.answer(

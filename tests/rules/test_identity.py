@@ -123,6 +123,7 @@ async def test_another_spelling_is_not_unenrolled_at_openid_connect_or_entra(org
         assert [each.kind for each in found] == ["NO_FACTOR", "ENROLL"]
 
 
+@pytest.mark.long
 async def test_gateways_recognize_a_user_who_was_just_renamed_in_the_directory(
     org: Organization, tmp_path: Path
 ) -> None:

@@ -41,7 +41,7 @@ def test_every_kind_of_fault_and_every_size_of_cluster_is_among_them() -> None:
     assert sizes == {1, 3, 5}
 
 
-@pytest.mark.parametrize("seed", [1, 7, 8])
+@pytest.mark.parametrize("seed", long_except([1, 7, 8], 1))
 def test_nobody_is_accepted_by_a_phone_that_said_nothing_or_rings_twice(seed: int) -> None:
     outcome = run_seed(seed, nodes=3, severity=0.7, telephones=True)
     assert outcome.failure is None, report(outcome)
@@ -51,7 +51,7 @@ def test_nobody_is_accepted_by_a_phone_that_said_nothing_or_rings_twice(seed: in
     assert outcome.counts["approvals accepted"]
 
 
-@pytest.mark.parametrize(("seed", "source"), [(1, None), (2, "archive")])
+@pytest.mark.parametrize(("seed", "source"), long_except([(1, None), (2, "archive")], (2, "archive")))
 def test_revisions_secrets_machines_and_rules_survive_faults_and_restores(seed: int, source: str | None) -> None:
     outcome = run_seed(seed, nodes=3, severity=0.7, source=source, site=True)
     assert outcome.failure is None, report(outcome)

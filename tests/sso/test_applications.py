@@ -8,12 +8,10 @@ from tests.support.sso.organization import EMAIL, FULL_NAME, GROUP, USER
 
 __all__ = ["organization"]  # fixtures
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
-@pytest.mark.parametrize(
-    "name", ["mellon", *(pytest.param(each, marks=pytest.mark.long) for each in ("shibboleth", "simplesamlphp"))]
-)
+@pytest.mark.parametrize("name", ["mellon", "shibboleth", "simplesamlphp"])
 def test_a_saml_service_provider(organization, tmp_path, name):
     with getattr(service_providers, name)(organization, tmp_path) as url:
         for method in ("PASSKEY", "CODE"):

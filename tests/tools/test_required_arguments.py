@@ -171,6 +171,7 @@ async def with_token(cluster: Cluster, user: str) -> str:
         return await enrol(client, user)
 
 
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_every_command_works_with_only_its_required_arguments(
     start: Callable[..., Cluster], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

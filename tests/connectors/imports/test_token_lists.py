@@ -430,6 +430,7 @@ def test_a_serial_number_with_an_exponent_is_read_if_it_has_all_digits(tmp_path:
     assert found == [FoundToken(1, SECRETS[0], "", "2600135004010", period_s=60)]
 
 
+@pytest.mark.long
 def test_the_columns_of_a_list_without_a_header_may_be_in_any_order(tmp_path: Path) -> None:
     rows = [("OATH0101", HEX[0], "HOTP", "6", "189"), ("OATH0102", HEX[1], "HOTP", "6", "54")]
     meant = [hotp(1, "OATH0101", 189), replace(hotp(2, "OATH0102", 54), secret=SECRETS[1])]

@@ -196,6 +196,7 @@ async def test_a_file_with_mostly_wrong_rows_is_refused(tmp_path: Path) -> None:
         await run(path, Cluster())
 
 
+@pytest.mark.long
 async def test_memory_does_not_grow_with_the_file(tmp_path: Path) -> None:
     """Only one batch is in memory, so five times as many rows need no more."""
 

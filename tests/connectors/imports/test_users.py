@@ -364,6 +364,7 @@ def test_an_address_has_nothing_around_it(cell: str, mail: str | None) -> None:
 NAMES = st.text(max_size=8) | st.from_regex(r"'*[-=+@0-9.,/ eE\u2013\u00a0\u201ca]{1,8}", fullmatch=True)
 
 
+@pytest.mark.long
 @settings(max_examples=100, deadline=None)
 @given(NAMES.map(str.strip).filter(is_username), NAMES.map(str.strip))
 @example("mar1", "'0123")
