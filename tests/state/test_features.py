@@ -16,7 +16,7 @@ TABLE = {name: version for name, version in vars(features).items() if name.isupp
 # 0 and 1 are lower bounds of valid input, and no release has them.
 _NUMBER = r"(?:[2-9]|\d\d+)\b"
 _VERSION = r"command_version(?:_of\(\w+\))?"
-_CONSTANT = r"(?!VERSION\b|COMMAND_VERSION_|features\.)(?:[a-z_]+\.)?[A-Z_]+\b(?!\[)"
+_CONSTANT = r"(?!VERSION\b|COMMAND_VERSION_|features\.)(?:[a-z_]+\.)?[A-Z_][A-Z0-9_]*\b(?!\[)"
 OUTSIDE_THE_TABLE = re.compile(
     r"^\w*SINCE\b[^=]*= \d"
     rf"|{_VERSION} (?:[<>]=?|[=!]=) (?:{_NUMBER}|{_CONSTANT})"
@@ -55,7 +55,7 @@ def test_a_version_outside_the_table_is_noticed(line: str) -> None:
 
 
 def test_every_feature_is_used() -> None:
-    used = {name for text in sources().values() for name in re.findall(r"features\.([A-Z_]+)", text)}
+    used = {name for text in sources().values() for name in re.findall(r"features\.(\w+)", text)}
     assert TABLE.keys() - used == {"HELPDESK_SCOPES"}
     assert scopes.SINCE == features.HELPDESK_SCOPES
 
