@@ -121,6 +121,11 @@ def the_console_changes_an_application_many_times(site):
         site.ok(change, client=person("olga"), generated=msgspec.msgpack.encode({}))
 
 
+def a_user_signs_in_from_an_ipv6_address(site):
+    site.user("anna")
+    assert site.by_code("anna", "2001:db8::7")
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -133,6 +138,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         similar_names_are_forwarded,
         the_console_changes_an_application_many_times,
     ),
+    8: (a_user_signs_in_from_an_ipv6_address,),
 }
 
 
