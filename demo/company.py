@@ -23,6 +23,7 @@ from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
+from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
 from demo.files import COMPANY, OTHER_PORTS, DevelopmentDirectory
@@ -76,7 +77,8 @@ class DevelopmentCompany(DevelopmentProgram):
     async def prepare(self, client: Client) -> dict[str, Any]:
         """Complete the site. Returns further options for the agent."""
         present = await client.get_site()
-        tables = self.completed(reading.parsed(present.file), is_upgrading=bool(await unfinished_upgrade(client)))
+        oldest, _ = await unfinished_upgrade(client)
+        tables = self.completed(reading.parsed(present.file), takes_alerts=oldest != FIRST_WITH_AGENTS)
         text = texts.with_tables(present.file.decode(errors="replace"), tables)
         await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
         await site.bind_unsynchronized(client)
@@ -85,7 +87,7 @@ class DevelopmentCompany(DevelopmentProgram):
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 
-    def completed(self, present: reading.Tables, *, is_upgrading: bool = False) -> reading.Tables:
+    def completed(self, present: reading.Tables, *, takes_alerts: bool = True) -> reading.Tables:
         """The site's tables, with those of the demo that are missing."""
         tables, backups = dict(present), {"directory": str(self.directory / BACKUPS)}
         if tables.get("backups", {}).get("directory", "").endswith(f"/{COMPANY}/{BACKUPS}"):  # DIR may have moved
@@ -93,7 +95,7 @@ class DevelopmentCompany(DevelopmentProgram):
         if not self.is_demo:
             return tables
         tables.setdefault("backups", backups)
-        if not is_upgrading:  # the cluster would refuse a table that its former release lacks; the next start adds it
+        if takes_alerts:  # not until the agent of a folder from release 0.3.0 has run; the next start adds the table
             tables.setdefault("alerts", {"to": [mail_of("operator")]})
         if not (tables.get("directory") or tables.get("directories")):
             tables["directory"] = site.table_for(self.place.layout.directory_server, synchronized=not self.had_users)

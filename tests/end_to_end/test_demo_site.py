@@ -88,7 +88,7 @@ def test_alerts_reach_the_mailbox(demo):
         return any("To: operator@example.org" in each.read_text() for each in demo.directory.glob("mail/box/*.eml"))
 
     assert not has_alert()
-    run(demo, "alerts", "test")
+    assert "accepted" in run(demo, "alerts", "test")
     wait_for(has_alert, "the alert")
 
 
