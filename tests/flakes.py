@@ -131,6 +131,8 @@ class Rounds:
         return True if self._changed.get(collection_path) == set() else None
 
     def pytest_collection_modifyitems(self, items: list[pytest.Function]) -> None:
+        unchanged = [item for item in items if item.originalname not in self._changed[item.path]]
+        self._config.hook.pytest_deselected(items=unchanged)
         items[:] = [item for item in items if item.originalname in self._changed[item.path]]
 
     @pytest.hookimpl(tryfirst=True)
