@@ -85,11 +85,11 @@ def test_no_mutants_pattern_matches_an_unrelated_failure() -> None:
 
 
 def test_the_named_tests_exist() -> None:
-    for mutant in MUTANTS:
-        if isinstance(mutant.caught_by, Test):
-            path, _, name = mutant.caught_by.node_id.partition("::")
-            tree = ast.parse((ROOT / path).read_text(encoding="utf-8"))
-            assert name in {node.name for node in tree.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
+    named = [each.caught_by.node_id.partition("::") for each in MUTANTS if isinstance(each.caught_by, Test)]
+    trees = {path: ast.parse((ROOT / path).read_bytes()) for path in {path for path, _, _ in named}}
+    for path, _, name in named:
+        functions = (each for each in trees[path].body if isinstance(each, ast.FunctionDef | ast.AsyncFunctionDef))
+        assert name in {each.name for each in functions}
 
 
 @pytest.mark.parametrize(

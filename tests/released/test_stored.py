@@ -33,11 +33,14 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
 
     kept = [name for name in PRINTED if (stored.directory / f"{name}.json").exists()]
     assert len(kept) >= 4
+    has_saml = (stored.directory / "saml.json").exists()
     for name in kept:
         old, new = stored.stored(name), stored.answer(*PRINTED[name].split())
         if name == "staff":  # a report may gain columns, and some clusters got these two afterward
             new["columns"] = new["columns"][: len(old["columns"])]
             new["rows"] = [row for row in new["rows"] if row["who"] not in {"vpn", "hanna"}]
+        if name == "carla" and has_saml:  # she joined this group afterward
+            new["groups"].remove("local:Berlin")
         if name == "site":
             old["file"], new["file"] = site_in(old["file"]), site_in(new["file"])
         assert missing(old, new, name) == []
@@ -45,10 +48,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     if (shown := stored.directory / "site.toml").exists():
         assert missing(site_in(shown.read_text()), site_in(stored.run("site", "show")[1])) == []
 
-    if (stored.directory / "saml.json").exists():
+    if has_saml:
         old, new = stored.stored("saml"), stored.answer("application", "show", "portal-vpn")
         assert (new["entity_id"], new["certificate"]) == (old["entity_id"], old["certificate"])
-        assert "local:Berlin" in stored.run("report", "staff")[1], "hanna is still limited to this group"
+        assert stored.answer("user", "show", "hanna")["scope"] == ["local:Berlin"]
 
     added = stored.answer("events", "search", "--user", "anna", "--kind", "user_added")["events"]
     assert [event["at_ms"] for event in added][-1:] == [stored.stored("anna")["created_ms"]]

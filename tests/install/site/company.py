@@ -65,8 +65,8 @@ class Company:
         (lab.share / "backups").mkdir()
         self.site = site = new_site(lab, {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}"})
         first = site.machines[0]
-        site.dc.write("/root/outside.py", Path(outside.__file__).read_text())
-        site.dc.run(f"touch {outside.HEARTBEATS}; systemd-run --unit outside python3 /root/outside.py")
+        site.dc.write("/srv/outside.py", Path(outside.__file__).read_text())
+        site.dc.run(f"touch {outside.HEARTBEATS}; systemd-run --unit outside python3 /srv/outside.py")
         self.wiki = json.loads(first.run(f"watchword application add wiki --saml {WIKI} --acs-url {WIKI} --json"))
         site.bob = site.enroll(site.link_for("bob"))
         assert site.signs_in_everywhere()

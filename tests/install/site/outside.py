@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs
 
-HEARTBEATS = "/var/tmp/heartbeats"
+HEARTBEATS = "/srv/heartbeats"
 
 
 class Handler(BaseHTTPRequestHandler):
