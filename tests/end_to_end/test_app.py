@@ -54,10 +54,9 @@ async def place(start: Callable[..., Cluster], tmp_path: Path) -> AsyncIterator[
 
 async def test_a_code_that_is_used_at_two_nodes_at_once_makes_one_device(place: Place) -> None:
     code = (await place.frontend.issue_activation("anna")).code
-    phones = [Phone(ORIGIN) for _ in place.relays]
-    answers = await asyncio.gather(
-        *(phone.activate(relay, code) for phone, relay in zip(phones, place.relays, strict=True))
-    )
+    # All phones begin before one finishes, since a used code would already be refused at the beginning.
+    made = {relay: Phone(ORIGIN).browser.create(await relay.begin_activation(code)) for relay in place.relays}
+    answers = await asyncio.gather(*(relay.activate(code, passkey) for relay, passkey in made.items()))
     assert sorted(each.outcome for each in answers) == [ACTIVATED.OUTCOME_ACTIVATED] + 2 * [ACTIVATED.OUTCOME_CODE]
     assert len((await place.frontend.get_user("anna")).tokens) == 1
 

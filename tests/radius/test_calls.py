@@ -135,9 +135,9 @@ async def test_the_app_asks_once_whatever_a_gateway_repeats(site: Office) -> Non
     async with site.app("fay") as (phone, relay), site.radius(hasty) as first, site.radius(HOLDS) as second:
         with Gateway() as gateway:
             await gateway.send(request("fay", "192.0.2.7").RequestPacket(), first.port)
-            await until(lambda: "the app still asks" in first.log.getvalue())
-        waiting = asyncio.ensure_future(sign_in(request("fay", "192.0.2.7"), second.port))
+            await until(lambda: "no_decision" in first.log.getvalue())  # its deadline may pass during its last poll
         (question,) = (await relay.get_questions(phone.visit)).questions
+        waiting = asyncio.ensure_future(sign_in(request("fay", "192.0.2.7"), second.port))
         assert await phone.approve(relay, question) == app.AnswerResponse.OUTCOME_APPROVED
         assert await waiting == ACCEPT
         assert await sign_in(request("fay", "192.0.2.7"), first.port) == ACCEPT  # the answer got lost

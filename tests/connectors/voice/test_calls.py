@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -79,7 +80,16 @@ async def test_a_user_hears_the_whole_goodbye(
         heard.extend(data[HEAD_BYTES:])
         received(sound, data, address)
 
+    def hang_up(sound: Sound, close=Sound.close) -> None:
+        """On a busy machine, the phone may see the end of the call before it has read all audio that came earlier."""
+        if sound._transport is not None:
+            with sound._transport.get_extra_info("socket").dup() as unread, suppress(BlockingIOError):
+                while True:
+                    heard.extend(unread.recv(2048)[HEAD_BYTES:])
+        close(sound)
+
     monkeypatch.setattr(Sound, "datagram_received", listen)
+    monkeypatch.setattr(Sound, "close", hang_up)
     prompts = short_prompts(tmp_path, 0.6, loud="verified")
     async with Telephones.open("127.0.0.1") as telephones:
         await caller_of([trunk_to(telephones)], prompts, process).carry_out(job_to("001"), Cluster().report)
