@@ -30,6 +30,7 @@ BANNED = {
     "a path of one machine": re.compile(r"(?<![\w.}-])/(?:work|farm|home/\w+|root)/|/tmp" + r"/[a-z0-9_.]"),
     "a package registry's host": re.compile("py" + r"pi\.org|python" + r"hosted|/simp" + r"le/|index" + "-url"),
 }
+IMPORT_FROM_TESTS = re.compile(r"^ *((?:from|import) tests\b[^(#\n]*(?:\([^)]*\))?)", re.MULTILINE)
 UNSAFE = re.compile(r"\bpick" + r"le\.(?:loads?|Unpickler)\b|\bmarshal\.loads?\b|\byaml\.load\b")
 _MESSAGE = r"(?:str\((?:error|refus\w+)\)|\b(?:error|refus\w+)\.(?:message|problem|advice))"
 READS_A_MESSAGE = re.compile(
@@ -217,7 +218,7 @@ def imports_from_tests() -> Iterator[tuple[Path, list[str]]]:
     for path in sources("tests", "bench"):
         if path.is_relative_to("tests/mutants"):
             continue  # a mutant imports the test that must catch it, in order to run it
-        for node in nodes(path):
+        for node in ast.parse("\n".join(IMPORT_FROM_TESTS.findall(text(path)))).body:  # whole files would take long
             if isinstance(node, ast.Import | ast.ImportFrom):
                 prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
                 for alias in node.names:

@@ -52,6 +52,7 @@ async def balancer(address: str, target: tuple[str, int]) -> AsyncIterator[str]:
         server.close()
 
 
+@pytest.mark.long
 async def test_front_ends_know_one_address_only(machines: Machines) -> None:
     start = ["--dir", str(machines.node(1)), "--address", machines.address(1), "--name", "machine-1"]
     await asyncio.to_thread(machines.answer, "init", *start, "--host", SHARED, "--host", "vpn.example")

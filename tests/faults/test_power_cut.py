@@ -106,9 +106,9 @@ async def test_a_file_system_that_is_shut_down_under_a_running_node_stops_it(mak
 @pytest.mark.parametrize(
     ("mutant", "complaint"),
     [
-        ("no-data-sync", "does not start: .* is damaged"),
+        pytest.param("no-data-sync", "does not start: .* is damaged", marks=pytest.mark.long),
         ("no-later-data-sync", "is lost|was accepted twice"),
-        ("no-directory-sync", "is lost|was accepted twice"),
+        pytest.param("no-directory-sync", "is lost|was accepted twice", marks=pytest.mark.long),
     ],
 )
 async def test_a_node_that_leaves_a_sync_out_is_seen_to_lose_writes(make: Make, mutant: str, complaint: str) -> None:

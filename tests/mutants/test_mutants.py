@@ -119,6 +119,7 @@ def test_a_surviving_mutant_fails_the_command(capsys: pytest.CaptureFixture[str]
     assert capsys.readouterr().out.endswith("0 of 1 mutants caught\n")
 
 
+@pytest.mark.long
 def test_one_of_each_kind_is_caught_in_processes_of_their_own(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -11,9 +11,10 @@ import pytest
 
 from tests.released.releases import COMMAND_VERSIONS, StoredCluster
 from tests.support.end_to_end.fake_time import warm
+from tests.support.long import long_except
 
 
-@pytest.fixture(scope="module", params=list(COMMAND_VERSIONS))
+@pytest.fixture(scope="module", params=long_except(COMMAND_VERSIONS, [*COMMAND_VERSIONS][-1]))
 def version(request: pytest.FixtureRequest) -> str:
     release: str = request.param
     return release

@@ -16,7 +16,7 @@ from tests.support.long import long_except
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
 ARCHIVES = [(each.parent.name, each.name.removesuffix(".tar.gz")) for each in sorted(HERE.glob("*/cluster*.tar.gz"))]
-NEWEST = [each for each in ARCHIVES if each[0] == ARCHIVES[-1][0]]
+NEWEST = next(each for each in ARCHIVES if each[0] == ARCHIVES[-1][0])
 
 
 def site_in(shown: str) -> dict:
@@ -25,7 +25,7 @@ def site_in(shown: str) -> dict:
     return tables | {"revision": tables["revision"].split("-")[::2]}
 
 
-@pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, *NEWEST))
+@pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, NEWEST))
 def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredCluster, version: str) -> None:
     for number in (1, 2, 3):
         stored.serve(number)

@@ -8,11 +8,12 @@ from tests.simulation.history import run_seed
 from tests.simulation.machine import Machine
 from tests.simulation.run import report
 from tests.simulation.storage import DIRECTORY
+from tests.support.long import long_except
 
 pytestmark = pytest.mark.timeout(900)  # no test here depends on speed, and busy machines are slow
 
 
-@pytest.mark.parametrize("source", ["archive", "backup", "copy", "node"])
+@pytest.mark.parametrize("source", long_except(["archive", "backup", "copy", "node"], "archive"))
 def test_a_lost_cluster_is_restored(source: str) -> None:
     outcome = run_seed(2, nodes=3, severity=0.5, source=source)
     assert outcome.failure is None, report(outcome)

@@ -17,6 +17,7 @@ from tests.simulation.operators import Operator
 from tests.simulation.run import report
 from tests.simulation.storage import DIRECTORY
 from tests.simulation.world import Violation
+from tests.support.long import long_except
 
 WAIT_S = 8.0
 
@@ -110,7 +111,7 @@ def test_a_machine_with_an_older_copy_is_refused_by_name_and_replaced() -> None:
     scene.replace()
 
 
-@pytest.mark.parametrize("fault", ["bit_rot", "misdirected_write", "older_copy"])
+@pytest.mark.parametrize("fault", long_except(["bit_rot", "misdirected_write", "older_copy"], "bit_rot"))
 def test_drawn_damage_is_refused_by_name_and_the_cluster_has_its_members_again(fault: str) -> None:
     outcome = run_seed(2, nodes=3, severity=0.0, emphasis={fault: 0.7})
     assert outcome.failure is None, report(outcome)

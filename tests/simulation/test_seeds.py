@@ -15,7 +15,7 @@ pytestmark = pytest.mark.timeout(900)  # no test here depends on speed, and busy
 SEEDS = (1, 10, 11, 19, 25, 26, 27, 39, 40, 43, 44, 46, 48, 49, 54)
 
 
-@pytest.mark.parametrize("seed", long_except(SEEDS, *SEEDS[:5]))
+@pytest.mark.parametrize("seed", long_except(SEEDS, *SEEDS[:3]))
 def test_the_promises_hold(seed: int) -> None:
     outcome = run_seed(seed)
     assert outcome.failure is None, report(outcome)

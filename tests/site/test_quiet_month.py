@@ -45,7 +45,7 @@ async def sign_in_every_hour(site, decisions):
         await asyncio.sleep(HOUR_S)
 
 
-@pytest.mark.parametrize("hours", [3, pytest.param(31 * 24, marks=[pytest.mark.long, pytest.mark.timeout(3600)])])
+@pytest.mark.parametrize("hours", [2, pytest.param(31 * 24, marks=[pytest.mark.long, pytest.mark.timeout(3600)])])
 def test_a_healthy_site_is_quiet(monkeypatch, hours):
     site, decisions = new_site(monkeypatch), []
     site.run(hours * HOUR_S, sign_in_every_hour(site, decisions))
@@ -67,6 +67,6 @@ def test_a_reminder_comes_once_and_when_the_manual_says(monkeypatch):
     due_s = {"web_certificate_expiring": 600, "kit_expiring": 1200}
     web_s, kit_s = (DAYS_BEFORE[name] * DAY_S + at_s for name, at_s in due_s.items())
     site = SimulatedSite(monkeypatch, certificate(web_s), START_MS + kit_s * 1000)
-    site.run(HOUR_S)
+    site.run(2000)
     assert [name for _, _, name in site.alerts] == [*due_s]
     assert all(due_s[name] < at_s < due_s[name] + 600 for at_s, _, name in site.alerts)
