@@ -233,6 +233,7 @@ def test_nothing_imports_a_test_module() -> None:
         f"{path}: {'.'.join(parts)}"
         for path, parts in imports_from_tests()
         if any(part.startswith("test_") for part in parts)
+        and parts[:-1] != [*path.parts[1:-1], path.stem]  # a test may run its own module in another process
     ]
     assert found == []
 
