@@ -3,7 +3,6 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -13,6 +12,7 @@ from connectors.voice import caller as caller_module
 from connectors.voice import calls, sip
 from connectors.voice.caller import Caller
 from connectors.voice.calls import SipProcess
+from connectors.voice.conversation import Conversation
 from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import trunks_for
 from demo.telephones.behavior import BEHAVIORS, Behavior
@@ -80,20 +80,20 @@ async def test_a_user_hears_the_whole_goodbye(
         heard.extend(data[HEAD_BYTES:])
         received(sound, data, address)
 
-    def hang_up(sound: Sound, close=Sound.close) -> None:
-        """On a busy machine, the phone may see the end of the call before it has read all audio that came earlier."""
-        if sound._transport is not None:
-            with sound._transport.get_extra_info("socket").dup() as unread, suppress(BlockingIOError):
-                while True:
-                    heard.extend(unread.recv(2048)[HEAD_BYTES:])
-        close(sound)
+    async def say(conversation: Conversation, part: str, real=Conversation._say) -> None:
+        """On a busy machine, audio lags in the library and in the phone's socket, and hanging up would drop it."""
+        began_s = time.monotonic()
+        await real(conversation, part)
+        assert time.monotonic() - began_s >= 0.6, "the call would end before the message does"
+        await until(lambda: heard.count(loud) >= 0.6 * RATE_HZ - PACKET_SAMPLES)
 
+    loud = ulaw(int.from_bytes(LOUD, "little"))
     monkeypatch.setattr(Sound, "datagram_received", listen)
-    monkeypatch.setattr(Sound, "close", hang_up)
+    monkeypatch.setattr(Conversation, "_say", say)
     prompts = short_prompts(tmp_path, 0.6, loud="verified")
     async with Telephones.open("127.0.0.1") as telephones:
         await caller_of([trunk_to(telephones)], prompts, process).carry_out(job_to("001"), Cluster().report)
-    assert heard.count(ulaw(int.from_bytes(LOUD, "little"))) == pytest.approx(0.6 * RATE_HZ, abs=PACKET_SAMPLES)
+    assert heard.count(loud) == pytest.approx(0.6 * RATE_HZ, abs=PACKET_SAMPLES)
 
 
 async def test_a_wrong_pin_is_asked_for_again(process: SipProcess, prompts: Prompts) -> None:
