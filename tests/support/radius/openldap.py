@@ -5,8 +5,10 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
+import psutil
+
 from tests.support.debian_packages import program
-from tests.support.end_to_end.running import Process, free_ports
+from tests.support.end_to_end.running import Process, free_ports, wait_for
 from tests.support.radius.freeradius import PASSWORD
 from tests.support.services.certificates import Authority
 
@@ -166,7 +168,9 @@ class OpenLdap:
         urls = f"{self.plain} {self.tls}"
         self._process = Process("-f", str(configuration), "-h", urls, "-d", log_level, program=[slapd])
         try:
-            self._process.says("slapd starting")
+            self._process.says("slapd starting")  # which it does before it listens
+            sockets = psutil.Process(self._process.process.pid).net_connections
+            wait_for(lambda: sum(each.status == psutil.CONN_LISTEN for each in sockets("tcp4")) >= 2, "slapd to listen")
         except BaseException:
             self._process.close()
             raise
