@@ -131,7 +131,8 @@ class SecondFactor:
         self._waiting[challenge_id] += 1
         try:
             while challenge.is_open and attempt.is_waiting():
-                challenge = await self._cluster.await_(challenge_id, timeout_s=POLL_S)
+                with suppress(errors.NoAnswerInTime):  # a busy node misses a poll, but the phone still rings
+                    challenge = await self._cluster.await_(challenge_id, timeout_s=POLL_S)
         finally:
             self._waiting -= Counter([challenge_id])
         if challenge.is_open:

@@ -28,6 +28,7 @@ from tests.support.radius.freeradius import PASSWORD
 from tests.support.radius.openldap import PEOPLE, OpenLdap
 from tests.support.services.fixtures import authority, node, server
 from tests.support.voice.calling import until
+from watchword.errors import NoAnswerInTime
 from watchword.v1.challenges_pb2 import OUTCOME_PRESSED
 
 __all__ = ["authority", "node", "operator", "proxy", "server", "start"]
@@ -76,6 +77,19 @@ async def test_simultaneous_binds_share_a_call_only_within_remember_s(start, ser
         later = asyncio.create_task(one.bind(ALICE, PASSWORD))
         await (await asyncio.wait_for(calls.get(), WAIT_S))(OUTCOME_PRESSED, "", "")
         assert await later == 0
+
+
+async def test_a_bind_outlasts_a_poll_that_the_node_answers_too_late(proxy, server, operator, monkeypatch):
+    async def too_late(*_, **__):
+        monkeypatch.undo()
+        raise NoAnswerInTime("no response arrived in time")
+
+    monkeypatch.setattr(type(operator), "await_", too_late)
+    async with telephone(server, operator) as calls:
+        binding = asyncio.create_task(proxy.bind(ALICE, PASSWORD))
+        await until(lambda: type(operator).await_ is not too_late)
+        await (await asyncio.wait_for(calls.get(), WAIT_S))(OUTCOME_PRESSED, "", "")
+        assert await binding == 0
 
 
 async def test_a_word_chooses_among_the_methods_of_the_rule(start, server, operator):
