@@ -1,10 +1,15 @@
 """The client's calls for sign-in pages that ask for the first factor themselves."""
 
+from collections.abc import Sequence
+from typing import Final
+
 from watchword.browser_calls import SignIn
 from watchword.calls import Calls, newer_call
 from watchword.v1 import first_factor_pb2 as messages
 from watchword.v1.authentication_pb2 import IdentifyByPasskeyRequest
 from watchword.verification import describe_client, text
+
+REFUSALS_MAX: Final = 64  # in one call
 
 
 class FirstFactorCalls(Calls):
@@ -37,6 +42,12 @@ class FirstFactorCalls(Calls):
         )
         with newer_call():
             return (await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)).permanent_id
+
+    async def record_refusals(self, refusals: Sequence[messages.RefusedSignIn]) -> None:
+        """Add up to 64 sign-ins that this program has refused to the users' histories and the audit trail."""
+        request = messages.RecordRefusalsRequest(request_id=self._request_id(None), refusals=refusals)
+        with newer_call():
+            await self._call(lambda stubs: stubs.authentication.RecordRefusals, request)
 
     async def identify_by_passkey(
         self, sign_in: SignIn, passkey: str, *, request_id: str | None = None

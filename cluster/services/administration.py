@@ -95,7 +95,7 @@ class AdministrationService(
         return messages.GetUserResponse(
             user=with_block(user_message(user), state, self._wall_ms()),
             tokens=[token_message(token) for token in token_reads.list_tokens(state, user_id) or ()],
-            attempts=[attempt_message(attempt) for attempt in sign_in_reads.list_attempts(state, user_id)],
+            attempts=[attempt_message(attempt) for attempt in sign_in_reads.history(state, user_id)],
         )
 
     async def ListUsers(self, request: messages.ListUsersRequest, context: Context) -> messages.ListUsersResponse:

@@ -125,6 +125,7 @@ def attempt_message(attempt: AttemptView) -> administration_pb2.Attempt:
         client_identity=attempt.client,
         client=authentication_pb2.ClientInfo(application=attempt.application, address=attempt.address),
         note=attempt.note,
+        count=attempt.count,
     )
 
 

@@ -28,6 +28,7 @@ EVENTS: Final = {
     "destination_removed": "Backup recipient or server removed",
     "change_waits": "Change waiting for approval",
     "failure_budget_exhausted": "Too many failed sign-ins",
+    "password_spraying": "Wrong passwords for many users",
     LOCKOUT: "User locked out",
 }
 HEADINGS: Final = {PROBLEM: "Problem", RESOLVED: "Resolved", **EVENTS, GAP: "Events missing", TEST: "Test alert"}

@@ -15,6 +15,7 @@ WARNING, NOTICE, INFO = 4, 5, 6
 # The events that need an operator's attention.
 WARNINGS: Final = frozenset(
     {"user_locked", "user_blocked", "sign_in_reported", "country_closed", "app_refused", "mail_failed", "gap"}
+    | {"password_spraying"}
 )
 
 
@@ -31,6 +32,7 @@ def event_message(event: AuditEvent, host_name: str, *, names: bool) -> bytes:
         "changed": list(event.changed),
         "rule": event.rule,
         "revision": event.revision,
+        "count": event.count,
         "token_id": event.token_id,
         # For an action in the console, the client contains a staff member's name.
         "client": event.client if names or not event.client.startswith("person/") else "person",

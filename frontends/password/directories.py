@@ -1,6 +1,7 @@
 """Sends each password to one directory only: the one that is responsible for the user's domain."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from structlog.typing import FilteringBoundLogger
 
@@ -34,6 +35,8 @@ class Directories:
         found = await self._directories[index].check(user, password, typed, before_bind=before_bind)
         if isinstance(found, RightPassword) and not self._owns(index, found.name):
             return RefusedPassword("name_outside_domains")
+        if isinstance(found, RefusedPassword) and not self._owns(index, found.account.name):
+            return replace(found, account=RightPassword())
         return found
 
     async def look_up(self, user: str, typed: str = "") -> RightPassword:

@@ -9,6 +9,7 @@ import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing
+from dataclasses import replace
 from typing import TypeVar
 from unicodedata import normalize
 
@@ -204,13 +205,15 @@ class Directory:
             entry = await self._find(session, _searchable(names))
             if entry is None:
                 return RefusedPassword("not_in_directory")
-            if before_bind and (because := await before_bind(self._right(entry))):
-                return RefusedPassword(because)
+            account = self._right(entry)
+            if before_bind and (because := await before_bind(account)):
+                return RefusedPassword(because, account=account)
 
             async def find() -> list[LdapEntry]:
                 return [entry]
 
-            return await self._send_password(server, session, entry.name, password, find)
+            found = await self._send_password(server, session, entry.name, password, find)
+            return replace(found, account=account) if isinstance(found, RefusedPassword) else found
 
     async def _send_password(
         self, server: str, session: Session, name: str, password: str, find: Callable[[], Awaitable[list[LdapEntry]]]
@@ -243,7 +246,7 @@ class Directory:
         if len(found) != 1:
             return RightPassword()
         if account_marks.has_expired_password(found[0], time.time()):
-            return RefusedPassword("password_expired")
+            return RefusedPassword("password_expired", account=self._right(found[0]))
         return self._right(found[0])
 
     async def _find(self, session: Session, names: Sequence[str]) -> LdapEntry | None:

@@ -24,10 +24,12 @@ class RefusedPassword:
     """A rejected password. `because` is the reason for the log, such as `password_expired`.
 
     `is_barred`: the password is known to be correct, but the account is disabled or has expired.
+    `account` is empty unless the directory has found the account.
     """
 
     because: str = "wrong_password"
     is_barred: bool = field(default=False, compare=False)
+    account: RightPassword = field(default=RightPassword(), compare=False, repr=False)
 
     @property
     def is_wrong(self) -> bool:

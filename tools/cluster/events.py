@@ -238,6 +238,7 @@ def document_of(event: "events_pb2.AuditEvent") -> dict[str, Any]:
         "changed": list(event.changed),
         "rule": event.rule or None,
         "revision": event.revision or None,
+        "count": event.count or None,
         "node": event.node or None,
         "chain": event.chain or None,
     }
@@ -275,6 +276,7 @@ def event_row(document: dict[str, Any]) -> tuple[str, ...]:
     whom = document["user_id"] or (f"~{document['pseudonym'][:12]}" if document["pseudonym"] else "")
     client = (document["client"] or "").removeprefix("client/")
     rule = f'rule "{document["rule"]}" (revision {document["revision"]})' if document["rule"] else ""
+    count = f"({document['count']:,} times)" if (document["count"] or 0) > 1 else ""
     return (
         f"{datetime.fromtimestamp(document['at_ms'] / 1000, UTC):%Y-%m-%d %H:%M:%S}Z",
         str(document["index"]),
@@ -282,7 +284,7 @@ def event_row(document: dict[str, Any]) -> tuple[str, ...]:
         document["decision"] or "",
         document["reason"] or "",
         whom,
-        " ".join(filter(None, (document["subject"] or ",".join(document["changed"]), rule))),
+        " ".join(filter(None, (document["subject"] or ",".join(document["changed"]), rule, count))),
         document["token_id"] or "",
         client,
         document["application"] or "",

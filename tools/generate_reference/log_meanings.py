@@ -166,6 +166,7 @@ OF_CONNECTORS: Final = {
 OF_PASSWORD_CHECKS: Final = {
     "directory_server_failed": "A server of `[ldap]` gave no usable answer, and is now asked last. `problem` says why.",
     "directory_server_recovered": "A server of `[ldap]` that had failed has answered.",
+    "refusals_not_recorded": "`count` refused sign-ins are missing from the users' histories and the audit trail.",
 }
 OF_LDAP_PROXIES: Final = {
     "ldap_bind": "A bind was accepted or refused. docs/ldap-reference.md explains `because`.",

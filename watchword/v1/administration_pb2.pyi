@@ -379,6 +379,7 @@ class Attempt(_message.Message):
     CLIENT_IDENTITY_FIELD_NUMBER: _builtins.int
     CLIENT_FIELD_NUMBER: _builtins.int
     NOTE_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
     at_ms: _builtins.int
     """Unix time in milliseconds, by the cluster's log."""
     decision: _authentication_pb2.Decision.ValueType
@@ -387,7 +388,9 @@ class Attempt(_message.Message):
     client_identity: _builtins.str
     """The identity in the certificate of the calling client."""
     note: _builtins.str
-    """The reason that was given when the bypass was issued, if one was used."""
+    """The reason that was given when the bypass was issued, if one was used; or the exact cause of a refusal."""
+    count: _builtins.int
+    """For refusals that are counted together, such as wrong passwords: their number. `at_ms` is the time of the latest."""
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
     def __init__(
@@ -400,10 +403,11 @@ class Attempt(_message.Message):
         client_identity: _builtins.str = ...,
         client: _authentication_pb2.ClientInfo | None = ...,
         note: _builtins.str = ...,
+        count: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "client", b"client", "client_identity", b"client_identity", "decision", b"decision", "note", b"note", "reason", b"reason", "token_id", b"token_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "client", b"client", "client_identity", b"client_identity", "count", b"count", "decision", b"decision", "note", b"note", "reason", b"reason", "token_id", b"token_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

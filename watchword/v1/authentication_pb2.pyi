@@ -121,6 +121,35 @@ class _ReasonEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Reason.ValueTy
     """
     REASON_RULE_METHOD: _Reason.ValueType  # 41
     """A rule does not allow this method, or this passkey until an operator has approved it."""
+    REASON_WRONG_PASSWORD: _Reason.ValueType  # 50
+    """The following reasons are not about a second factor, and are not counted as failures.
+
+    The directory or the previous RADIUS server refused the password.
+    """
+    REASON_NO_TRIES_LEFT: _Reason.ValueType  # 51
+    """The password was not checked, so that the directory would not lock the account."""
+    REASON_PASSWORD_EXPIRED: _Reason.ValueType  # 52
+    """The password has expired, or must be changed."""
+    REASON_ACCOUNT_DISABLED: _Reason.ValueType  # 53
+    """The directory account is disabled, or has expired."""
+    REASON_ACCOUNT_LOCKED: _Reason.ValueType  # 54
+    """The directory has locked the account."""
+    REASON_ACCOUNT_RESTRICTED: _Reason.ValueType  # 55
+    """The directory refuses the account for another reason, such as its logon hours."""
+    REASON_ACCOUNT_NOT_MATCHED: _Reason.ValueType  # 56
+    """The name matches no directory account, several, or one that the user is not synchronized from."""
+    REASON_DIRECTORY_UNAVAILABLE: _Reason.ValueType  # 57
+    """The directory did not check the password."""
+    REASON_PASSWORD_NEEDED: _Reason.ValueType  # 58
+    """The passkey or PIN does not replace the password here."""
+    REASON_METHOD_NOT_POSSIBLE: _Reason.ValueType  # 59
+    """The application can't use the user's method, or sent no code."""
+    REASON_NO_LONGER_VALID: _Reason.ValueType  # 60
+    """The sign-in expired or was revoked before it was complete."""
+    REASON_GROUPS_UNKNOWN: _Reason.ValueType  # 61
+    """The application needs groups that have not been read from the directory."""
+    REASON_OTHER: _Reason.ValueType  # 62
+    """Any other refusal by a front end."""
 
 class Reason(_Reason, metaclass=_ReasonEnumTypeWrapper):
     """The reason for a decision. Only operators, the helpdesk and auditors see it; others get REASON_UNSPECIFIED."""
@@ -188,6 +217,35 @@ A rule denies the sign-in.
 """
 REASON_RULE_METHOD: Reason.ValueType  # 41
 """A rule does not allow this method, or this passkey until an operator has approved it."""
+REASON_WRONG_PASSWORD: Reason.ValueType  # 50
+"""The following reasons are not about a second factor, and are not counted as failures.
+
+The directory or the previous RADIUS server refused the password.
+"""
+REASON_NO_TRIES_LEFT: Reason.ValueType  # 51
+"""The password was not checked, so that the directory would not lock the account."""
+REASON_PASSWORD_EXPIRED: Reason.ValueType  # 52
+"""The password has expired, or must be changed."""
+REASON_ACCOUNT_DISABLED: Reason.ValueType  # 53
+"""The directory account is disabled, or has expired."""
+REASON_ACCOUNT_LOCKED: Reason.ValueType  # 54
+"""The directory has locked the account."""
+REASON_ACCOUNT_RESTRICTED: Reason.ValueType  # 55
+"""The directory refuses the account for another reason, such as its logon hours."""
+REASON_ACCOUNT_NOT_MATCHED: Reason.ValueType  # 56
+"""The name matches no directory account, several, or one that the user is not synchronized from."""
+REASON_DIRECTORY_UNAVAILABLE: Reason.ValueType  # 57
+"""The directory did not check the password."""
+REASON_PASSWORD_NEEDED: Reason.ValueType  # 58
+"""The passkey or PIN does not replace the password here."""
+REASON_METHOD_NOT_POSSIBLE: Reason.ValueType  # 59
+"""The application can't use the user's method, or sent no code."""
+REASON_NO_LONGER_VALID: Reason.ValueType  # 60
+"""The sign-in expired or was revoked before it was complete."""
+REASON_GROUPS_UNKNOWN: Reason.ValueType  # 61
+"""The application needs groups that have not been read from the directory."""
+REASON_OTHER: Reason.ValueType  # 62
+"""Any other refusal by a front end."""
 Global___Reason: _TypeAlias = Reason  # noqa: Y015
 
 class _Advice:

@@ -106,6 +106,11 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryResponse.FromString,
                 _registered_method=True)
+        self.RecordRefusals = channel.unary_unary(
+                '/watchword.v1.Authentication/RecordRefusals',
+                request_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsResponse.FromString,
+                _registered_method=True)
         self.IdentifyByPasskey = channel.unary_unary(
                 '/watchword.v1.Authentication/IdentifyByPasskey',
                 request_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
@@ -237,6 +242,13 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def RecordRefusals(self, request, context):
+        """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def IdentifyByPasskey(self, request, context):
         """Verifies a passkey without a user name, and says whose it is and what it is worth.
         """
@@ -340,6 +352,11 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.ReleasePasswordTry,
                     request_deserializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryResponse.SerializeToString,
+            ),
+            'RecordRefusals': grpc.unary_unary_rpc_method_handler(
+                    servicer.RecordRefusals,
+                    request_deserializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsResponse.SerializeToString,
             ),
             'IdentifyByPasskey': grpc.unary_unary_rpc_method_handler(
                     servicer.IdentifyByPasskey,
@@ -735,6 +752,33 @@ class Authentication:
             '/watchword.v1.Authentication/ReleasePasswordTry',
             watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryRequest.SerializeToString,
             watchword_dot_v1_dot_first__factor__pb2.ReleasePasswordTryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def RecordRefusals(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/RecordRefusals',
+            watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsRequest.SerializeToString,
+            watchword_dot_v1_dot_first__factor__pb2.RecordRefusalsResponse.FromString,
             options,
             channel_credentials,
             insecure,

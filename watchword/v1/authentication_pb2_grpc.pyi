@@ -85,6 +85,8 @@ class AuthenticationStub:
     """Counts a try of a directory password against the allowance that all pages share. Call it before each bind."""
     ReleasePasswordTry: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.ReleasePasswordTryRequest, _first_factor_pb2.ReleasePasswordTryResponse]
     """Gives a try back after a correct password."""
+    RecordRefusals: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecordRefusalsRequest, _first_factor_pb2.RecordRefusalsResponse]
+    """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
     IdentifyByPasskey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     RecheckFirstFactor: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]
@@ -154,6 +156,8 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Counts a try of a directory password against the allowance that all pages share. Call it before each bind."""
     ReleasePasswordTry: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.ReleasePasswordTryRequest, _first_factor_pb2.ReleasePasswordTryResponse]  # type: ignore[assignment]
     """Gives a try back after a correct password."""
+    RecordRefusals: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecordRefusalsRequest, _first_factor_pb2.RecordRefusalsResponse]  # type: ignore[assignment]
+    """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
     IdentifyByPasskey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]  # type: ignore[assignment]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     RecheckFirstFactor: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]  # type: ignore[assignment]
@@ -304,6 +308,14 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_first_factor_pb2.ReleasePasswordTryResponse, _abc.Awaitable[_first_factor_pb2.ReleasePasswordTryResponse]]:
         """Gives a try back after a correct password."""
+
+    @_abc_1.abstractmethod
+    def RecordRefusals(
+        self,
+        request: _first_factor_pb2.RecordRefusalsRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_first_factor_pb2.RecordRefusalsResponse, _abc.Awaitable[_first_factor_pb2.RecordRefusalsResponse]]:
+        """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
 
     @_abc_1.abstractmethod
     def IdentifyByPasskey(

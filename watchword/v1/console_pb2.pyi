@@ -1352,6 +1352,7 @@ class SignInRow(_message.Message):
     RULE_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
     ADDRESS_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """Together with `number`, it identifies the sign-in."""
     number: _builtins.int
@@ -1372,6 +1373,8 @@ class SignInRow(_message.Message):
     revision: _builtins.int
     address: _builtins.str
     """The user's IP address, as the front end reported it."""
+    count: _builtins.int
+    """As in AuditEvent."""
     def __init__(
         self,
         *,
@@ -1389,10 +1392,11 @@ class SignInRow(_message.Message):
         rule: _builtins.str = ...,
         revision: _builtins.int = ...,
         address: _builtins.str = ...,
+        count: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "client", b"client", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "client", b"client", "count", b"count", "decision", b"decision", "display_name", b"display_name", "index", b"index", "method", b"method", "number", b"number", "reason", b"reason", "revision", b"revision", "rule", b"rule", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -128,6 +128,7 @@ class AuditEvent(_message.Message):
     CHAIN_FIELD_NUMBER: _builtins.int
     RULE_FIELD_NUMBER: _builtins.int
     REVISION_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
     index: _builtins.int
     """The index of the log entry. It is the same on all nodes."""
     at_ms: _builtins.int
@@ -161,6 +162,8 @@ class AuditEvent(_message.Message):
     rule: _builtins.str
     """For sign-ins: the name of the access rule that matched, and the revision of its list."""
     revision: _builtins.int
+    count: _builtins.int
+    """For "sign_in_refused": the number of equal refusals that the event stands for."""
     @_builtins.property
     def changed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For "user_changed": the names of the changed fields, such as "phone" and "mail". From command version 7 on."""
@@ -188,10 +191,11 @@ class AuditEvent(_message.Message):
         chain: _builtins.str = ...,
         rule: _builtins.str = ...,
         revision: _builtins.int = ...,
+        count: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "chain", b"chain", "changed", b"changed", "client", b"client", "decision", b"decision", "index", b"index", "kind", b"kind", "node", b"node", "number", b"number", "of", b"of", "pseudonym", b"pseudonym", "reason", b"reason", "request_id", b"request_id", "revision", b"revision", "rule", b"rule", "subject", b"subject", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "at_ms", b"at_ms", "chain", b"chain", "changed", b"changed", "client", b"client", "count", b"count", "decision", b"decision", "index", b"index", "kind", b"kind", "node", b"node", "number", b"number", "of", b"of", "pseudonym", b"pseudonym", "reason", b"reason", "request_id", b"request_id", "revision", b"revision", "rule", b"rule", "subject", b"subject", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fwatchword/v1/first_factor.proto\x12\x0cwatchword.v1\"\x8f\x01\n\x19ReservePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x1c\n\x0fpasskey_user_id\x18\x05 \x01(\tB\x03\x80\x01\x01\"C\n\x1aReservePasswordTryResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"s\n\x19ReleasePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12reserve_request_id\x18\x03 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\x08\"2\n\x1aReleasePasswordTryResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"\x80\x01\n\x19IdentifyByPasskeyResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x02 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x03 \x01(\x08\x12\x12\n\nsufficient\x18\x04 \x01(\x08\x12\x11\n\tproved_ms\x18\x05 \x01(\x03\"m\n\x19RecheckFirstFactorRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x0e\n\x06\x62y_pin\x18\x04 \x01(\x08\",\n\x1aRecheckFirstFactorResponse\x12\x0e\n\x06stands\x18\x01 \x01(\x08\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fwatchword/v1/first_factor.proto\x12\x0cwatchword.v1\"\x8f\x01\n\x19ReservePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x14\n\x0cuser_address\x18\x04 \x01(\t\x12\x1c\n\x0fpasskey_user_id\x18\x05 \x01(\tB\x03\x80\x01\x01\"C\n\x1aReservePasswordTryResponse\x12\x0f\n\x07\x61llowed\x18\x01 \x01(\x08\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\"s\n\x19ReleasePasswordTryRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x1a\n\x12reserve_request_id\x18\x03 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x04 \x01(\x08\"2\n\x1aReleasePasswordTryResponse\x12\x14\n\x0cpermanent_id\x18\x01 \x01(\t\"\x84\x01\n\rRefusedSignIn\x12\r\n\x05\x63\x61use\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x04 \x01(\t\x12\x14\n\x07\x61\x64\x64ress\x18\x05 \x01(\tB\x03\x80\x01\x01\x12\r\n\x05\x63ount\x18\x06 \x01(\r\"Z\n\x15RecordRefusalsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12-\n\x08refusals\x18\x02 \x03(\x0b\x32\x1b.watchword.v1.RefusedSignIn\"\x18\n\x16RecordRefusalsResponse\"\x80\x01\n\x19IdentifyByPasskeyResponse\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0c\x64irectory_id\x18\x02 \x01(\t\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x03 \x01(\x08\x12\x12\n\nsufficient\x18\x04 \x01(\x08\x12\x11\n\tproved_ms\x18\x05 \x01(\x03\"m\n\x19RecheckFirstFactorRequest\x12\x14\n\x07user_id\x18\x01 \x01(\tB\x03\x80\x01\x01\x12\x14\n\x0cpermanent_id\x18\x02 \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x03 \x01(\t\x12\x0e\n\x06\x62y_pin\x18\x04 \x01(\x08\",\n\x1aRecheckFirstFactorResponse\x12\x0e\n\x06stands\x18\x01 \x01(\x08\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,6 +39,10 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RESERVEPASSWORDTRYRESPONSE'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_RELEASEPASSWORDTRYREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_RELEASEPASSWORDTRYREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_REFUSEDSIGNIN'].fields_by_name['user_id']._loaded_options = None
+  _globals['_REFUSEDSIGNIN'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_REFUSEDSIGNIN'].fields_by_name['address']._loaded_options = None
+  _globals['_REFUSEDSIGNIN'].fields_by_name['address']._serialized_options = b'\200\001\001'
   _globals['_IDENTIFYBYPASSKEYRESPONSE'].fields_by_name['user_id']._loaded_options = None
   _globals['_IDENTIFYBYPASSKEYRESPONSE'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_RECHECKFIRSTFACTORREQUEST'].fields_by_name['user_id']._loaded_options = None
@@ -51,10 +55,16 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_RELEASEPASSWORDTRYREQUEST']._serialized_end=379
   _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_start=381
   _globals['_RELEASEPASSWORDTRYRESPONSE']._serialized_end=431
-  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_start=434
-  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_end=562
-  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_start=564
-  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_end=673
-  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_start=675
-  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_end=719
+  _globals['_REFUSEDSIGNIN']._serialized_start=434
+  _globals['_REFUSEDSIGNIN']._serialized_end=566
+  _globals['_RECORDREFUSALSREQUEST']._serialized_start=568
+  _globals['_RECORDREFUSALSREQUEST']._serialized_end=658
+  _globals['_RECORDREFUSALSRESPONSE']._serialized_start=660
+  _globals['_RECORDREFUSALSRESPONSE']._serialized_end=684
+  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_start=687
+  _globals['_IDENTIFYBYPASSKEYRESPONSE']._serialized_end=815
+  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_start=817
+  _globals['_RECHECKFIRSTFACTORREQUEST']._serialized_end=926
+  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_start=928
+  _globals['_RECHECKFIRSTFACTORRESPONSE']._serialized_end=972
 # @@protoc_insertion_point(module_scope)

@@ -5,8 +5,10 @@ The first factor of a sign-in whose page asks for the directory password itself.
 calls.
 """
 
+from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
+from google.protobuf.internal import containers as _containers
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -126,6 +128,87 @@ class ReleasePasswordTryResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReleasePasswordTryResponse: _TypeAlias = ReleasePasswordTryResponse  # noqa: Y015
+
+@_typing.final
+class RefusedSignIn(_message.Message):
+    """A malformed or overlong field is treated as empty, so that it can't keep other refusals from being recorded."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    CAUSE_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
+    ADDRESS_FIELD_NUMBER: _builtins.int
+    COUNT_FIELD_NUMBER: _builtins.int
+    cause: _builtins.str
+    """Up to 40 lowercase letters, digits and underscores, such as "wrong_password". Unknown ones get REASON_OTHER."""
+    user_id: _builtins.str
+    """The account's name, or the typed one. Unless it identifies a user, it is not stored, and the refusal is only counted."""
+    directory_id: _builtins.str
+    """The account's permanent ID, if the directory has found it."""
+    application: _builtins.str
+    """As in ClientInfo."""
+    address: _builtins.str
+    count: _builtins.int
+    """How often it occurred; 0 means once."""
+    def __init__(
+        self,
+        *,
+        cause: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
+        application: _builtins.str = ...,
+        address: _builtins.str = ...,
+        count: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "cause", b"cause", "count", b"count", "directory_id", b"directory_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RefusedSignIn: _TypeAlias = RefusedSignIn  # noqa: Y015
+
+@_typing.final
+class RecordRefusalsRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    REFUSALS_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    @_builtins.property
+    def refusals(self) -> _containers.RepeatedCompositeFieldContainer[Global___RefusedSignIn]:
+        """At most 64."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        refusals: _abc.Iterable[Global___RefusedSignIn] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["refusals", b"refusals", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecordRefusalsRequest: _TypeAlias = RecordRefusalsRequest  # noqa: Y015
+
+@_typing.final
+class RecordRefusalsResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___RecordRefusalsResponse: _TypeAlias = RecordRefusalsResponse  # noqa: Y015
 
 @_typing.final
 class IdentifyByPasskeyResponse(_message.Message):

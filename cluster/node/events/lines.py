@@ -202,6 +202,7 @@ def lines_of(
             changed=getattr(event, "changed", ()),
             rule=_without_name(getattr(event, "rule", ""), event.user_id),
             revision=getattr(event, "revision", 0),
+            count=getattr(event, "count", 0),
             method=methods[number - 1] if methods else "",
             sealed_address=key.seal(event.address, index, number, time) if key and event.address else b"",
         )

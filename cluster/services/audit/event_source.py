@@ -37,6 +37,7 @@ class EventRecord(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     rule: str = ""
     revision: int = 0
     method: str = ""
+    count: int = 0
     address: str = ""
     chain: str = ""
 

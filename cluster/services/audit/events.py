@@ -163,6 +163,7 @@ def event_message(event: EventRecord, names: dict[str, str], node: str) -> event
         changed=event.changed,
         rule=event.rule,
         revision=event.revision,
+        count=event.count,
         node=node,
         chain=event.chain,
     )

@@ -7,6 +7,7 @@ from grpc import aio
 from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
+from cluster.services.sign_in import refusals
 from cluster.state.apply import State
 from cluster.state.core.results import Reason, Result
 from cluster.state.first_factor import deciding
@@ -52,6 +53,13 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         return messages.ReleasePasswordTryResponse(
             permanent_id=permanent_id(self._gateway.state, command.user_id).hex()
         )
+
+    async def RecordRefusals(
+        self, request: messages.RecordRefusalsRequest, context: Context
+    ) -> messages.RecordRefusalsResponse:
+        command = refusals.command_of(self._gateway.state, request.refusals)
+        await self._gateway.change(command, request.request_id, context)
+        return messages.RecordRefusalsResponse()
 
     async def RecheckFirstFactor(
         self, request: messages.RecheckFirstFactorRequest, context: Context

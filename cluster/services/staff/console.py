@@ -21,13 +21,13 @@ from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.staff import groups
 from cluster.services.staff.console_reads import ConsoleReads
-from cluster.services.staff.history import SIGN_INS
 from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import fold, wanted
 from cluster.services.staff.user_view import explained
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core.results import Decision, Reason
 from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.sign_in import tallies
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetScopedRole, SetUserRole
 from cluster.state.staff.records import STAFF
 from cluster.state.users.commands import ForgetUser, ReviewFraudReport, SetMembership
@@ -144,7 +144,7 @@ class ConsoleService(ConsoleReads):
         sought = {state.pseudonyms.of(name): name for name in forms if state.packed(USERS, name.encode()) is None}
         if not sought:
             return ""
-        search = Wanted(kinds=SIGN_INS, reason=Reason.UNKNOWN_USER.name, since_ms=self._wall_ms() - NAME_SOUGHT_MS)
+        search = Wanted(kinds=tallies.KINDS, reason=Reason.UNKNOWN_USER.name, since_ms=self._wall_ms() - NAME_SOUGHT_MS)
         unknown = (await self._trail.page(search, None, NAMES_SOUGHT, NAME_SOUGHT_S)).events
         return next((sought[each.pseudonym] for each in unknown if each.pseudonym in sought), "")
 

@@ -13,16 +13,16 @@ from cluster.services.errors import CallError, invalid
 from cluster.state.apply import State
 from cluster.state.core.results import EVENT_KINDS, Decision, Reason
 from cluster.state.sessions.records import Proof
-from cluster.state.sign_in import tallies
+from cluster.state.sign_in import refusals, tallies
 from cluster.state.users.reads import get_details
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as messages
 from watchword.v1.events_pb2 import AuditEvent
 
-SIGN_INS: Final = tallies.KINDS
+SIGN_INS: Final = tallies.KINDS | {refusals.KIND}
 # The steps of sign-ins and routine background work. Any other kind, including a new one, is listed as a change.
 _ROUTINE: Final = frozenset(
-    {"forwarded", "challenge_begun", "phone_tried", "rule_reported", "app_refused", "reach_limited"}
+    {"forwarded", "challenge_begun", "phone_tried", "rule_reported", "app_refused", "reach_limited", "refusals_limited"}
     | {"session_opened", "session_confirmed", "browser_remembered", "lease_acquired", "lease_released"}
     | {"mail_sent", "mail_repeated", "mail_failed", "mail_withheld", "secrets_delivered", "site_check_requested"}
 )
@@ -138,6 +138,7 @@ def sign_in_rows(
                 rule=event.rule,
                 revision=event.revision,
                 address=event.address,
+                count=event.count,
             )
         )
         yield

@@ -59,7 +59,7 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     user = user_reads.get_user(state, user_id, now_ms)
     if user is None:
         return answer
-    tokens, tries = token_reads.list_tokens(state, user_id) or (), sign_in_reads.list_attempts(state, user_id)
+    tokens, tries = token_reads.list_tokens(state, user_id) or (), sign_in_reads.history(state, user_id)
     answer.user.CopyFrom(with_block(user_message(user), state, now_ms))
     answer.tokens.extend(map(token_message, tokens))
     answer.attempts.extend(map(attempt_message, tries))

@@ -68,6 +68,20 @@ class Reason(IntEnum):
     # An access rule refuses the sign-in, or its method.
     RULE_DENIED = 40
     RULE_METHOD = 41
+    # Refusals for something other than a second factor: see `sign_in.refusals`.
+    WRONG_PASSWORD = 50
+    NO_TRIES_LEFT = 51
+    PASSWORD_EXPIRED = 52
+    ACCOUNT_DISABLED = 53
+    ACCOUNT_LOCKED = 54
+    ACCOUNT_RESTRICTED = 55
+    ACCOUNT_NOT_MATCHED = 56
+    DIRECTORY_UNAVAILABLE = 57
+    PASSWORD_NEEDED = 58
+    METHOD_NOT_POSSIBLE = 59
+    NO_LONGER_VALID = 60
+    GROUPS_UNKNOWN = 61
+    OTHER = 62
 
 
 # The reasons for which the decision is ACCEPT.
@@ -117,6 +131,12 @@ class RuleEvent(ChangeEvent, frozen=True):
 
     rule: str = ""
     revision: int = 0
+
+
+class CountedEvent(ChangeEvent, frozen=True):
+    """An event that stands for `count` equal ones, since command version 9."""
+
+    count: int = 1
 
 
 class FieldsEvent(Event, frozen=True):
@@ -211,6 +231,9 @@ EVENT_KINDS: Final = (
     "browser_remembered",
     "browser_forgotten",
     "failure_budget_exhausted",
+    "sign_in_refused",
+    "refusals_limited",
+    "password_spraying",
     "site_check_requested",
     "kit_created",
     "kit_verified",

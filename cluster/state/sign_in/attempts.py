@@ -7,7 +7,9 @@ from msgspec.structs import astuple
 
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
+from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import Table, Transaction
+from cluster.state.sign_in import spraying
 from cluster.state.sign_in.records import (
     ATTEMPTS,
     ATTEMPTS_KEPT,
@@ -28,6 +30,8 @@ def remember(transaction: Transaction, key: bytes, latest: Attempt) -> None:
     packed = transaction.packed(ATTEMPTS, key)
     earlier = [] if packed is None else _raw_attempts.decode(packed)[-(ATTEMPTS_KEPT - 1) :]
     transaction.write_packed(ATTEMPTS, key, _encode([*earlier, latest]))
+    if latest.reason in ACCEPTANCES:
+        spraying.clear(transaction, key)
 
 
 def counted_for(context: Context) -> Table[Failures]:

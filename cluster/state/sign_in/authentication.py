@@ -32,13 +32,11 @@ from cluster.state.rules.deciding import Verdict as RuleVerdict
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import OpenForPin
 from cluster.state.sessions.records import Proof
-from cluster.state.sign_in import bound_codes, failure_budget, faultless, one_time_codes, working_factors
+from cluster.state.sign_in import attempts, bound_codes, failure_budget, faultless, one_time_codes, working_factors
 from cluster.state.sign_in.commands import Verify, VerifyApart, VerifyHidden, VerifyPinApart, WithPin
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
-    ATTEMPTS,
-    ATTEMPTS_KEPT,
     FAILURES,
     FAILURES_APART,
     Attempt,
@@ -72,8 +70,6 @@ _FAILURES: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD})
 _METHODS: Final = {TEXT_MESSAGE: Proof.TEXT_MESSAGE, RECOVERY_CODE: Proof.RECOVERY_CODE, BYPASS: Proof.BYPASS}
 _FINGERPRINT_BYTES: Final = 8
 _PURPOSE: Final = b"failed passcode"  # separates these digests from others made with the same key
-_encode: Final = msgspec.msgpack.Encoder().encode
-_raw_attempts: Final = msgspec.msgpack.Decoder(list[msgspec.Raw])
 
 
 class TypedPasscode(Record, frozen=True):
@@ -266,7 +262,7 @@ def _fingerprint(
         return b""
     key = transaction.read(REQUEST_KEY, SINGLE)
     assert key is not None, "every state has one"
-    asked = _encode((command.user_id, command.token_id, user.token_ids, typed.whole))
+    asked = msgspec.msgpack.encode((command.user_id, command.token_id, user.token_ids, typed.whole))
     return blake2b(asked, key=key.key, person=_PURPOSE, digest_size=_FINGERPRINT_BYTES).digest()
 
 
@@ -388,9 +384,6 @@ def _search(candidates: list[tuple[str, Token]], typed: TypedPasscode, context: 
 
 
 def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, context: Context, found: _Found) -> None:
-    """Append the attempt to the user's recent ones, without decoding them."""
-    packed = transaction.packed(ATTEMPTS, key)
-    earlier = [] if packed is None else _raw_attempts.decode(packed)[-(ATTEMPTS_KEPT - 1) :]
     latest = Attempt(
         context.now_ms,
         found.reason,
@@ -400,7 +393,7 @@ def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, con
         command.address,
         found.note,
     )
-    transaction.write_packed(ATTEMPTS, key, _encode([*earlier, latest]))
+    attempts.remember(transaction, key, latest)
 
 
 def _result(

@@ -219,3 +219,23 @@ class TakeContinuation(Command, frozen=True):
     ACCESS = allow(Role.FRONTEND)
     ANSWER = answers.RECORD_KEY
     continuation_id: bytes
+
+
+class ReportedRefusal(Record, frozen=True):
+    """`user_id` is empty for an unknown name, which must not reach the log: it may be a password."""
+
+    user_id: str
+    cause: str
+    application: str
+    address: str
+    times: int
+
+
+class RecordRefusals(Command, frozen=True):
+    """Records sign-ins that a front end has refused."""
+
+    KIND = 920
+    SINCE = 9
+    ACCESS = allow(Role.FRONTEND, Role.PORTAL, Role.CONSOLE, effect=Effect.OWN_USE)
+    COST = 200
+    refusals: tuple[ReportedRefusal, ...]

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from cluster.state.apply import State
 from cluster.state.clients.reads import full_client
 from cluster.state.core.results import Decision, Reason, decision_of
+from cluster.state.sign_in import refusals
 from cluster.state.sign_in.records import ATTEMPTS, PINS, Attempt, Pin
 
 
@@ -20,6 +21,7 @@ class AttemptView:
     application: str
     address: str
     note: str = ""
+    count: int = 0  # of refusals that are counted together
 
 
 def list_attempts(state: State, user_id: str) -> tuple[AttemptView, ...]:
@@ -28,12 +30,20 @@ def list_attempts(state: State, user_id: str) -> tuple[AttemptView, ...]:
     return tuple(_attempt_view(state, attempt) for attempt in reversed(attempts))
 
 
+def history(state: State, user_id: str) -> list[AttemptView]:
+    """A user's last attempts and other refusals, newest first."""
+    refused = (
+        _attempt_view(state, each.latest, each.times) for each in refusals.of_user(state, user_id.encode())[::-1]
+    )
+    return sorted((*refused, *list_attempts(state, user_id)), key=lambda each: -each.at_ms)
+
+
 def pin(state: State, user_id: str) -> Pin | None:
     """A user's PIN with its hashes, for the service that checks PINs."""
     return state.read(PINS, user_id.encode())
 
 
-def _attempt_view(state: State, attempt: Attempt) -> AttemptView:
+def _attempt_view(state: State, attempt: Attempt, count: int = 0) -> AttemptView:
     reason = Reason(attempt.reason)
     return AttemptView(
         attempt.at_ms,
@@ -44,4 +54,5 @@ def _attempt_view(state: State, attempt: Attempt) -> AttemptView:
         attempt.application,
         attempt.address,
         attempt.note,
+        count,
     )

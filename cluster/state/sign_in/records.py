@@ -1,5 +1,6 @@
 """The records and tables of sign-ins. The rules in `core.records` apply."""
 
+import re
 from typing import Final
 
 from cluster.state.core.records import Record
@@ -9,6 +10,10 @@ from factors import pin as pins
 APPLICATION_BYTES_MAX: Final = 128
 ADDRESS_BYTES_MAX: Final = 64
 ATTEMPTS_KEPT: Final = 10
+REFUSALS_KEPT: Final = 10
+REPORTED_REFUSALS_MAX: Final = 64  # in one command
+REPEATS_MAX: Final = 1_000_000  # of one refusal
+CAUSE: Final = re.compile("[a-z0-9_]{0,40}")
 BYPASS_SECONDS_MIN: Final = 10
 BYPASS_SECONDS_MAX: Final = 24 * 3600
 BYPASS_REASON_BYTES_MAX: Final = 256
@@ -36,6 +41,28 @@ class Attempt(Record, frozen=True):
     application: str
     address: str
     note: str = ""  # the reason of the bypass that was used, or the course of a call
+
+
+class Refusal(Record, frozen=True):
+    """Refusals that are counted together. The note has the exact cause, if the reason is more general."""
+
+    latest: Attempt
+    times: int
+
+
+class UserRefusals(Record, frozen=True):
+    """A user's latest refusals, oldest first, and the reason of each event that they have caused in `hour`."""
+
+    kept: tuple[Refusal, ...] = ()
+    hour: int = 0
+    logged: tuple[int, ...] = ()
+
+
+class Spraying(Record, frozen=True):
+    """Recent minutes, each with the number of users who have it in WRONG_PASSWORDS, and the time of the last alert."""
+
+    minutes: tuple[tuple[int, int], ...] = ()
+    alerted_ms: int = 0
 
 
 class PinHash(Record, frozen=True):
@@ -96,6 +123,10 @@ FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a pas
 RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=True)  # by user id: see `failure_budget`
 BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=True)  # by user id: see `bound_codes`
 ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=True)  # by user id, oldest first
+REFUSALS: Final = Table("refusals", UserRefusals, of_user=True)  # by user id
+REFUSAL_EVENTS: Final = Table("refusal_events", tuple[int, int])  # by reason: an hour, and the events left in it
+WRONG_PASSWORDS: Final = Table("wrong_passwords", int, of_user=True)  # by user id: a minute; see `spraying`
+SPRAYING: Final = Table("spraying", Spraying)  # at most one record
 PINS: Final = Table("pins", Pin, later_fields=1, of_user=True)  # by user id
 RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=True)  # by user id
 # Recovery codes and bypasses that a restore closed, by user id.

@@ -77,6 +77,12 @@ def add(store: Store, counted: Counted, now_ms: int, version: int) -> None:
     """Add the counts of a log entry to the records."""
     transaction = Transaction(store)
     most = TALLIES_MAX if version >= features.MONTH_OF_TALLIES else RECENT_TALLIES_MAX
+    write(transaction, counted, now_ms, most)
+    store.commit(transaction.writes)
+
+
+def write(transaction: Transaction, counted: Counted, now_ms: int, most: int = TALLIES_MAX) -> None:
+    """Add counts to the records. A handler calls this for sign-ins that `count` doesn't find among its events."""
     for (reason, proof, application), number in counted.items():
         key = key_of(now_ms, reason, proof, application)
         before = transaction.read(TALLIES, key)
@@ -84,7 +90,6 @@ def add(store: Store, counted: Counted, now_ms: int, version: int) -> None:
             key = key_of(now_ms, reason, proof, "")
             before = transaction.read(TALLIES, key)
         transaction.write(TALLIES, key, (before or 0) + number)
-    store.commit(transaction.writes)
 
 
 def counted_since_ms(reads: InOrder, now_ms: int) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from ipaddress import ip_address
@@ -23,6 +23,7 @@ from watchword import errors
 from watchword.access import Requirement
 from watchword.challenge import Challenge
 from watchword.ms_chap_calls import MsChapVerification
+from watchword.v1.first_factor_pb2 import RefusedSignIn
 from watchword.verification import Verification
 
 ACCEPTED = Verification(accepted=True, reason="", advice="", token_id="")
@@ -51,9 +52,13 @@ class FakeCluster:
     challenges: dict[str, Challenge] = field(default_factory=dict)
     ends: list[Challenge] = field(default_factory=list)
     begun: list[tuple[str, str, bytes, dict[str, object]]] = field(default_factory=list)
+    refused_sign_ins: list[RefusedSignIn] = field(default_factory=list)
     cancelled: list[str] = field(default_factory=list)
     exempted: set[str] = field(default_factory=set)
     exempting: list[dict[str, object]] = field(default_factory=list)
+
+    async def record_refusals(self, refusals: Sequence[RefusedSignIn]) -> None:
+        self.refused_sign_ins += refusals
 
     async def assess(self, user: str, **_details: object) -> Requirement:
         await self._answers()

@@ -6,7 +6,7 @@ import asyncio
 import io
 import secrets
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -25,6 +25,7 @@ from watchword.access import AccessContext, Requirement
 from watchword.browser_calls import Remembered, SignIn
 from watchword.challenge import Challenge
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
+from watchword.v1.first_factor_pb2 import RefusedSignIn
 from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse, GetClaimsResponse
 from watchword.verification import Verification
 
@@ -56,6 +57,7 @@ class FakeCluster:
     begun: list[tuple[str, bytes]] = field(default_factory=list)
     ways: list[tuple[str, str]] = field(default_factory=list)  # the method and the PIN of each
     reported: list[tuple[str, str]] = field(default_factory=list)
+    refused_sign_ins: list[RefusedSignIn] = field(default_factory=list)
     cancelled: list[str] = field(default_factory=list)
     kept: dict[str, tuple[str, bytes | None]] = field(default_factory=dict)
     passkey_options: str = ""
@@ -71,6 +73,9 @@ class FakeCluster:
     def failures(self) -> int:
         """How many attempts the cluster would count."""
         return sum(not each.accepted for each in self.answers.values())
+
+    async def record_refusals(self, refusals: Sequence[RefusedSignIn]) -> None:
+        self.refused_sign_ins += refusals
 
     async def assess(self, user_id: str, *, access: AccessContext, **_details: object) -> Requirement:
         self.assessed.append(access)

@@ -1,0 +1,159 @@
+"""Records the sign-ins that were refused for something other than a second factor, such as a wrong password.
+
+Anyone can cause these refusals. So they decide nothing, are kept apart from the attempts on which decisions rest, and
+have an hourly limit of events. Each reason has its own limit, so that a flood of one can't hide another.
+"""
+
+from collections import Counter
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.state.challenges.records import HOUR_MS
+from cluster.state.core.context import Context, Reads
+from cluster.state.core.results import ACCEPTANCES, Code, CountedEvent, Event, Reason, Refused, Result
+from cluster.state.core.store import Transaction
+from cluster.state.core.vocabulary import handles
+from cluster.state.sessions.records import Proof
+from cluster.state.sign_in import spraying, tallies
+from cluster.state.sign_in.commands import RecordRefusals, ReportedRefusal
+from cluster.state.sign_in.records import (
+    ADDRESS_BYTES_MAX,
+    APPLICATION_BYTES_MAX,
+    ATTEMPTS,
+    CAUSE,
+    REFUSAL_EVENTS,
+    REFUSALS,
+    REFUSALS_KEPT,
+    REPEATS_MAX,
+    REPORTED_REFUSALS_MAX,
+    Attempt,
+    Refusal,
+    UserRefusals,
+)
+from cluster.state.users.records import USERS
+
+KIND: Final = "sign_in_refused"
+# The most events for one reason in an hour: of one user, and of all users. Large sites get one for every ten users.
+USER_EVENTS_MAX: Final = 10
+EVENTS_MAX: Final = 500
+_CAUSES: Final = {
+    Reason.WRONG_PASSWORD: ("wrong_password",),
+    Reason.NO_TRIES_LEFT: ("no_tries_left",),
+    Reason.PASSWORD_EXPIRED: ("password_expired", "password_must_be_changed"),
+    Reason.ACCOUNT_DISABLED: ("account_disabled", "account_expired"),
+    Reason.ACCOUNT_LOCKED: ("account_locked",),
+    Reason.ACCOUNT_RESTRICTED: (
+        *("account_restricted", "outside_logon_hours", "not_from_this_computer", "too_many_groups"),
+    ),
+    Reason.ACCOUNT_NOT_MATCHED: (
+        *("not_in_directory", "account_not_synchronized", "no_directory_for_domain", "name_outside_domains"),
+        *("ambiguous_name", "ambiguous_domain"),
+    ),
+    Reason.DIRECTORY_UNAVAILABLE: ("bind_not_answered", "directory_error", "no_directory"),
+    Reason.PASSWORD_NEEDED: ("passkey_not_sufficient", "pin_not_sufficient"),
+    Reason.METHOD_NOT_POSSIBLE: ("method_not_possible", "no_code"),
+    Reason.NO_LONGER_VALID: ("no_longer_valid",),
+    Reason.GROUPS_UNKNOWN: ("groups_unknown",),
+    Reason.NO_TOKEN: ("no_factor",),
+    Reason.LOCKED: ("locked",),
+    Reason.DISABLED: ("disabled",),
+    Reason.BLOCKED: ("blocked",),
+}
+REASON_OF: Final = {cause: reason for reason, causes in _CAUSES.items() for cause in causes}
+
+
+@handles(RecordRefusals)
+def record_refusals(transaction: Transaction, command: RecordRefusals, context: Context) -> Result:
+    if len(command.refusals) > REPORTED_REFUSALS_MAX or not all(map(_is_valid, command.refusals)):
+        raise Refused(Code.INVALID_ARGUMENT, "refusals")
+    events: list[Event] = []
+    for each in command.refusals:
+        events += record(transaction, each.user_id, each.cause, each.application, each.address, context, each.times)
+    return Result(Code.OK, events=tuple(events))
+
+
+def record(
+    transaction: Transaction, user_id: str, cause: str, application: str, address: str, context: Context, times: int = 1
+) -> tuple[Event, ...]:
+    """Add a refusal to the user's history and to the dashboard's counts. Returns the events for the command's result.
+
+    `cause` is a word of REASON_OF; any other has the reason OTHER. An unknown name is only counted. Call this only
+    from command version 9 on.
+    """
+    key, hour, reason = user_id.encode(), context.now_ms // HOUR_MS, REASON_OF.get(cause, Reason.OTHER)
+    if transaction.packed(USERS, key) is None:
+        user_id, reason = "", Reason.UNKNOWN_USER
+    note = "" if cause == reason.name.lower() else cause
+    tallies.write(transaction, Counter({(reason, Proof.NONE, application): times}), context.now_ms)
+    event = CountedEvent(
+        KIND, context.client, context.request_id, user_id, "", reason, application, address, note, times
+    )
+    if not user_id:
+        return _within_limit(transaction, event, context)
+    own = transaction.read(REFUSALS, key) or UserRefusals()
+    logged = own.logged if own.hour == hour else ()
+    events = _within_limit(transaction, event, context) if logged.count(reason) < USER_EVENTS_MAX else ()
+    latest = Refusal(Attempt(context.now_ms, reason, "", context.client_short, application, address, note), times)
+    kept = _added(own.kept, latest, max(accepted_ms(transaction, key), context.now_ms - HOUR_MS))
+    transaction.write(REFUSALS, key, UserRefusals(kept, hour, (*logged, reason) if events else logged))
+    return (*events, *spraying.count(transaction, key, context)) if reason is Reason.WRONG_PASSWORD else events
+
+
+def of_user(reads: Reads, key: bytes) -> tuple[Refusal, ...]:
+    """A user's latest refusals, oldest first."""
+    return (reads.read(REFUSALS, key) or UserRefusals()).kept
+
+
+def accepted_ms(reads: Reads, key: bytes) -> int:
+    """The time of the user's latest accepted attempt, or 0."""
+    return max((each.at_ms for each in reads.read(ATTEMPTS, key) or () if each.reason in ACCEPTANCES), default=0)
+
+
+def _added(kept: tuple[Refusal, ...], new: Refusal, since_ms: int) -> tuple[Refusal, ...]:
+    """Append a refusal, or count it with an equal one that is not older than `since_ms`.
+
+    A full list loses the oldest entry with its most frequent reason. If that is recent, the next one takes its count.
+    """
+    found = list(kept)
+    for each in kept:
+        if each.latest.at_ms >= since_ms and replace(each.latest, at_ms=new.latest.at_ms) == new.latest:
+            found.remove(each)
+            new = _joined(each, new)
+    found.append(new)
+    if len(found) > REFUSALS_KEPT:
+        reasons = [each.latest.reason for each in found]
+        frequent = max(reasons, key=reasons.count)
+        oldest, *later = (place for place, reason in enumerate(reasons) if reason == frequent)
+        if later and found[oldest].latest.at_ms >= since_ms:
+            found[later[0]] = _joined(found[oldest], found[later[0]])
+        del found[oldest]
+    return tuple(found)
+
+
+def _joined(earlier: Refusal, later: Refusal) -> Refusal:
+    """Count two refusals together, without the details in which they differ."""
+    details = ("client", "application", "address", "note")
+    different = {name: "" for name in details if getattr(earlier.latest, name) != getattr(later.latest, name)}
+    return Refusal(replace(later.latest, **different), min(earlier.times + later.times, REPEATS_MAX))
+
+
+def _within_limit(transaction: Transaction, event: Event, context: Context) -> tuple[Event, ...]:
+    """The event, unless its reason has had too many in this hour. The last one is followed by a notice."""
+    key, hour = bytes([event.reason]), context.now_ms // HOUR_MS
+    counted_hour, left = transaction.read(REFUSAL_EVENTS, key) or (None, 0)
+    if counted_hour != hour:
+        left = max(EVENTS_MAX, transaction.count(USERS) // 10)
+    if not left:
+        return ()
+    transaction.write(REFUSAL_EVENTS, key, (hour, left - 1))
+    return (event,) if left > 1 else (event, context.change("refusals_limited", event.reason.name))
+
+
+def _is_valid(refusal: ReportedRefusal) -> bool:
+    return (
+        CAUSE.fullmatch(refusal.cause) is not None
+        and 0 < refusal.times <= REPEATS_MAX
+        and len(refusal.application.encode()) <= APPLICATION_BYTES_MAX
+        and len(refusal.address.encode()) <= ADDRESS_BYTES_MAX
+    )

@@ -1,0 +1,1 @@
+"""What all front ends share of a sign-in."""
