@@ -1,9 +1,8 @@
-"""RADIUS and plug-ins ask for the same things, and cause the same emails."""
+"""RADIUS and plug-ins ask alike when a user has several methods. tests/sign_in compares each method alone."""
 
 import pytest
 
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES
-from cluster.state.mail.records import LOCKOUT_NOTICES
 from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT
 from tests.support.radius.in_process import client
 from tests.support.rules.front_ends import Plugin, asked, message_of, radius
@@ -48,25 +47,6 @@ async def add_with_texts(org, **person):
 
 def texted(org):
     return org.node.state.read(CHALLENGES, org.node.state.read(USER_CHALLENGES, b"anna").latest).answer
-
-
-async def test_a_lockout_after_a_correct_password_sends_an_email(org, enter):
-    await org.role("mailer").acquire_lease("mail", 3600)
-    await org.add("anna", mail="anna@example.org")
-    for number in range(org.node.state.settings.lockout_failures):
-        await enter("password")
-        assert (await enter(f"{number:06}"))[0] == "REJECT"
-    assert org.node.state.read(LOCKOUT_NOTICES, b"anna")
-
-
-async def test_a_lockout_without_a_password_sends_no_email(org, tmp_path):
-    await org.role("mailer").acquire_lease("mail", 3600)
-    await org.add("anna", mail="anna@example.org")
-    async with radius(org.frontend, tmp_path, client('password = "passcode"')) as port:
-        for number in range(org.node.state.settings.lockout_failures):
-            await asked(port, "anna", f"{number:06}")
-    assert await org.verify("anna", "vpn") == "LOCKED"
-    assert not org.node.state.read(LOCKOUT_NOTICES, b"anna")
 
 
 async def test_a_text_message_follows_the_right_pin(org, enter):

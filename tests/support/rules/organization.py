@@ -14,10 +14,11 @@ from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.problems.services import of_state
 from cluster.services.staff.console_sessions import ConsoleSessions
+from cluster.state.settings.records import OathPin
 from cluster.state.site.records import SERVICE_ROLES
 from demo.telephones.passkey import Browser
 from factors.otp import Algorithm, Otp, code_at
-from tests.support.services.certificates import client_uri
+from tests.support.services.certificates import Leaf, client_uri
 from tests.support.services.issuing import ROOT, ClusterAuthority
 from tests.support.services.running_server import run_server
 from tests.support.services.site import RecordingNode, Site
@@ -48,9 +49,9 @@ class Organization(Site):
             self._roles[name] = self.client(self.server.authority.leaf(client_uri(name)))
         return self._roles[name]
 
-    def profile(self, role: str) -> Path:
-        """Write the profile of a client with this role, for a program that reads its own files."""
-        leaf, path = self.server.authority.leaf(client_uri(role)), self._folder / f"{role}.toml"
+    def profile(self, role: str, leaf: Leaf | None = None) -> Path:
+        """Write the profile of a client with this role or `leaf`, for a program that reads its own files."""
+        leaf, path = leaf or self.server.authority.leaf(client_uri(role)), self._folder / f"{role}.toml"
         lines = [f'endpoints = ["{self.server.address}"]']
         for name, data in (("ca", ROOT.chain_pem), ("certificate", leaf.certificate_pem), ("key", leaf.key_pem)):
             file = self._folder / f"{role}.{name}"
@@ -67,6 +68,10 @@ class Organization(Site):
     @property
     def frontend(self) -> Client:
         return self.role("frontend")
+
+    @property
+    def requires_pins(self) -> bool:
+        return self.node.state.settings.oath_pin == OathPin.REQUIRED
 
     async def apply(self, text: str, **options: Any) -> Any:
         return await self.operator.replace_rules(text.encode(), (await self.operator.get_rules()).revision, **options)
@@ -140,8 +145,8 @@ class Organization(Site):
 
 
 @asynccontextmanager
-async def organization(folder: Path) -> AsyncIterator[Organization]:
-    node = RecordingNode()
+async def organization(folder: Path, node: RecordingNode | None = None) -> AsyncIterator[Organization]:
+    node = node or RecordingNode()
     node.random_bytes = Random(0).randbytes  # its own sequence ends after 255 calls
     async with AsyncExitStack() as stack:
         stack.callback(node.hashes.close)

@@ -70,9 +70,10 @@ def first_state(
     settings: Settings | None = None,
     issuing_key: IssuingKey = NO_ISSUING_KEY,
     created_ms: int = START_MS,
+    command_version: int = VERSION,
 ) -> State:
     return genesis(
-        cluster=ClusterIdentity(CLUSTER_ID, 1, "ab" * 16, created_ms, VERSION),
+        cluster=ClusterIdentity(CLUSTER_ID, 1, "ab" * 16, created_ms, command_version),
         members={MEMBER_ID: Member("node-1", "127.0.0.1:7002", "127.0.0.1:7001")},
         roles={client_uri(name): own for name, own in roles.items()},
         issuing_key=issuing_key,

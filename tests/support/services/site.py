@@ -1,9 +1,10 @@
 """A node that records its events, and clients of the library for any certificate."""
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 from grpc import aio
 
@@ -26,10 +27,9 @@ CSR = request_of()
 class RecordingNode(DirectNode):
     """Keeps the events of all commands."""
 
-    def __init__(self) -> None:
-        super().__init__(
-            first_state(issuing_key=IssuingKey(ISSUING.key_pem, ISSUING.chain_pem, ROOT.chain_pem), created_ms=NOW_MS)
-        )
+    def __init__(self, **first: Any) -> None:
+        key = IssuingKey(ISSUING.key_pem, ISSUING.chain_pem, ROOT.chain_pem)
+        super().__init__(first_state(issuing_key=key, created_ms=NOW_MS, **first))
         self.now_ms = NOW_MS
         self.recorded: list[Event] = []
 
@@ -37,6 +37,13 @@ class RecordingNode(DirectNode):
         result = await super().propose(command, timeout_s)
         self.recorded += result.events
         return result
+
+    def submit(self, command: bytes, timeout_s: float, answer: Callable[[Any], None]) -> None:
+        def record(result: Any) -> None:
+            self.recorded += result.events if isinstance(result, Result) else ()
+            answer(result)
+
+        super().submit(command, timeout_s, record)
 
 
 def leaf_of(issued: messages.MachineCertificate) -> Leaf:

@@ -1,0 +1,142 @@
+"""What a sign-in leads to, and every intended difference between the paths.
+
+Only the sets at the top name paths. A new path that is in none of them must behave as RADIUS with prompts does.
+"""
+
+from collections import Counter
+from typing import NamedTuple
+
+from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED
+from watchword.methods import APP, BY_PHONE, CALL, CODE, PASSKEY, TEXT
+
+# A passkey needs a browser.
+WITH_PASSKEYS = {"saml", "oidc", "oidc-second", "entra", "portal", "console"}
+# Staff sign in only with a passkey or a token's code.
+FOR_STAFF = {"console"}
+# There is no prompt for the PIN that must precede an approval request or a text message.
+WITHOUT_PROMPTS = {"radius-hold", "ldap"}
+# A bind doesn't say where the user is.
+WITHOUT_ADDRESS = {"ldap"}
+# The application has checked the password, and sends a name that no directory resolves.
+AFTER_PASSWORD = {"plugin", "oidc-second", "entra"}
+# There is no password. A PIN comes with the choice of a phone, which never rings without one.
+WITHOUT_PASSWORD = {"radius-passcode"}
+# The factor opens a session, with this event. The password follows unless a passkey or a required PIN was given.
+SESSIONS = {"portal": "session_opened", "console": "console_opened"}
+# It starts at most three challenges for a user in 15 minutes.
+WITH_OWN_LIMIT = {"portal"}
+# Microsoft sends the user principal name, and the first sign-in binds the account to the user.
+BINDS_ACCOUNTS = {"entra"}
+# An application may take a bind's name for the user's identity, and users can often edit their email address.
+BY_BIND = {"ldap"}
+
+FAILURES_MAX, DENIALS_MAX = 5, 3  # the defaults of `lockout_failures` and `reach_denials`
+
+
+class Row(NamedTuple):
+    """`wrong` is as in `Attempt`. A wrong factor is given FAILURES_MAX times, and then the right one."""
+
+    path: str
+    method: str
+    pins: str
+    version: int
+    name: str = "principal"
+    wrong: str = ""
+
+
+class Outcome(NamedTuple):
+    """Of all attempts of a row. `wrong_passwords` is the directory's count."""
+
+    is_admitted: bool
+    events: Counter[str]
+    emails: tuple[str, ...] = ()
+    wrong_passwords: int = 0
+
+
+def is_supported(row: Row) -> bool:
+    return not (
+        (row.method == PASSKEY and row.path not in WITH_PASSKEYS)
+        or (row.path in FOR_STAFF and row.method not in {PASSKEY, CODE})
+        or (row.path in WITHOUT_PROMPTS and _needs_pin_first(row))
+        or (row.path in WITHOUT_PASSWORD and row.method in BY_PHONE and row.pins == NO_PIN)
+    )
+
+
+def names(path: str) -> list[str]:
+    """The forms of a name that work."""
+    if path in BINDS_ACCOUNTS or path in SESSIONS:
+        return ["principal", "capitals"]
+    further = ["distinguished"] if path in BY_BIND else [] if path in AFTER_PASSWORD else ["email"]
+    return ["principal", "capitals", "logon", "netbios", *further]
+
+
+def proofs(row: Row) -> set[str]:
+    """What the user must give."""
+    has_pin = row.method != PASSKEY if row.pins == PIN_REQUIRED else row.pins == PIN_MODE and row.method in BY_PHONE
+    is_enough = _opens_session_first(row) and (has_pin or row.method == PASSKEY)
+    has_password = row.path not in AFTER_PASSWORD | WITHOUT_PASSWORD and not is_enough
+    return {"factor", *["pin"] * has_pin, *["password"] * has_password}
+
+
+def outcome(row: Row) -> Outcome:
+    match row.wrong:
+        case "password":
+            return Outcome(False, Counter(_accepted(row) if _opens_session_first(row) else []), wrong_passwords=1)
+        case "pin":
+            return Outcome(False, Counter(_asked_for_pin(row) + _wrong_pin(row)))
+        case "factor" if row.method == PASSKEY:  # a signature can't be guessed, so failures lock nobody
+            return Outcome(True, Counter(["verify WRONG"] * FAILURES_MAX + _accepted(row)))
+        case "factor" if row.method in {CALL, APP} or (row.method == TEXT and row.path in WITH_OWN_LIMIT):
+            return _paused(row)
+        case "factor":
+            return _locked(row)
+    return Outcome(True, Counter(_accepted(row)))
+
+
+def _opens_session_first(row: Row) -> bool:
+    return row.path in SESSIONS and row.method not in BY_PHONE
+
+
+def _needs_pin_first(row: Row) -> bool:
+    return (row.method == APP and row.pins != NO_PIN) or (row.method == TEXT and row.pins == PIN_MODE)
+
+
+def _asked_for_pin(row: Row) -> list[str]:
+    return ["challenge_refused PIN_MISSING"] * (_needs_pin_first(row) and row.path not in WITHOUT_PASSWORD)
+
+
+def _accepted(row: Row) -> list[str]:
+    events = [*_asked_for_pin(row), "challenge_begun"] * (row.method in BY_PHONE)
+    events += ["challenge_ended ACCEPTED" if row.method in {CALL, APP} else "verify ACCEPTED"]
+    events += ["challenge_ended CANCELLED"] * (row.method == TEXT)
+    events += ["account_bound"] * (row.path in BINDS_ACCOUNTS)
+    return events + ([SESSIONS[row.path]] if row.path in SESSIONS else [])
+
+
+def _wrong_pin(row: Row) -> list[str]:
+    if _needs_pin_first(row) or (row.method in BY_PHONE and row.path in WITHOUT_PASSWORD):
+        return ["challenge_refused WRONG"]
+    if row.method == CALL:
+        return ["challenge_begun", "phone_tried", "phone_tried", "challenge_ended WRONG"]
+    return ["challenge_begun"] * (row.method == TEXT) + ["verify WRONG"]
+
+
+def _wrong_texts(times: int) -> list[str]:
+    return ["challenge_begun", "verify WRONG"] * times + ["challenge_ended CANCELLED"] * (times - 1)
+
+
+def _paused(row: Row) -> Outcome:
+    is_limited = row.path in WITH_OWN_LIMIT and (row.method == TEXT or (row.method, row.pins) == (APP, NO_PIN))
+    denied = ["challenge_begun", "challenge_ended DENIED"] * DENIALS_MAX
+    events = _asked_for_pin(row) * (FAILURES_MAX + 1) + (_wrong_texts(DENIALS_MAX) if row.method == TEXT else denied)
+    events += [f"challenge_refused {'LIMITED' if is_limited else 'PAUSED'}"] * (FAILURES_MAX + 1 - DENIALS_MAX)
+    return Outcome(False, Counter(events))
+
+
+def _locked(row: Row) -> Outcome:
+    """Anyone can cause a lockout without a password, so only one after a password sends an email."""
+    has_password = row.path not in WITHOUT_PASSWORD and not _opens_session_first(row)
+    events = _wrong_texts(FAILURES_MAX) if row.method == TEXT else ["verify WRONG"] * FAILURES_MAX
+    events += [*_asked_for_pin(row) * FAILURES_MAX, "user_locked"]
+    events += ["challenge_refused LOCKED" if row.method == TEXT and not has_password else "verify LOCKED"]
+    return Outcome(False, Counter(events), ("LOCKED_OUT",) * has_password)

@@ -1,0 +1,100 @@
+"""Every path gives the same decision, events and emails for the same sign-in, except as `expected` declares."""
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from itertools import product
+
+import pytest
+
+from cluster.state.core.commands import VERSION
+from cluster.state.site.declarations import SERVICE_OF
+from tests.sign_in import expected
+from tests.sign_in.expected import Outcome, Row
+from tests.support.sign_in.attempts import Attempt
+from tests.support.sign_in.company import NO_PIN, PIN_MODE, PINS, Company, company
+from tests.support.sign_in.directory import NETBIOS
+from tests.support.sign_in.paths import PATHS, sign_in
+from tests.support.sign_in.servers import APPLICATIONS
+from watchword.methods import CODE, METHODS, TEXT
+
+NAMES = {
+    "principal": lambda account: account.name,
+    "capitals": lambda account: account.name.upper(),
+    "logon": lambda account: account.logon,
+    "netbios": lambda account: f"{NETBIOS}\\{account.logon}",
+    "email": lambda account: account.mail,
+    "distinguished": lambda account: account.distinguished_name,
+}
+# A gateway that holds requests takes equal ones from one address for the same sign-in.
+ADDRESSES = [f"198.51.100.{number + 1}" for number in range(expected.FAILURES_MAX + 1)]
+RECORDED_S = 10  # refusals are recorded in the background
+
+
+def rows_of(method: str, pins: str, version: int = VERSION) -> Iterator[Row]:
+    for row in filter(expected.is_supported, (Row(path, method, pins, version) for path in PATHS)):
+        yield from (row._replace(name=each) for each in expected.names(row.path))
+        yield from (row._replace(wrong=each) for each in sorted(expected.proofs(row)))
+
+
+async def play(firm: Company, row: Row) -> Callable[[], Outcome]:
+    """A new user makes the row's attempts. Returns a function that reads what has come of them so far."""
+    person, recorded = await firm.hire(row.method), firm.org.node.recorded
+    events_before, emails_before, admitted = len(recorded), len(firm.emails(person)), None
+    mistakes = [*["factor"] * expected.FAILURES_MAX, ""] if row.wrong == "factor" else [row.wrong]
+    for wrong, address in zip(mistakes, ADDRESSES, strict=False):
+        attempt = Attempt(firm, person, row.method, NAMES[row.name](person.account), wrong, address)
+        if admitted := await sign_in(row.path, attempt):
+            assert (wrong, attempt.given) == ("", expected.proofs(row)), row
+            assert admitted.user in {"", person.user}, row
+
+    def outcome() -> Outcome:
+        events = Counter[str]()
+        for each in recorded[events_before:]:
+            if each.user_id == person.user and not each.kind.startswith("sign_in_"):
+                events[f"{each.kind} {each.reason.name}".removesuffix(" NONE")] += 1
+                if each.reason:
+                    assert each.application == row.path, (row, each)
+                    assert each.address in ([""] if row.path in expected.WITHOUT_ADDRESS else ADDRESSES), (row, each)
+        events["verify LOCKED"] = min(1, events["verify LOCKED"])  # a page that explains the lockout asks once more
+        emails = tuple(firm.emails(person)[emails_before:])
+        return Outcome(admitted is not None, +events, emails, person.account.wrong_passwords)
+
+    return outcome
+
+
+async def compare(firm: Company, rows: Iterable[Row]) -> None:
+    def differences() -> list[str]:
+        pairs = ((row, read(), expected.outcome(row)) for row, read in played.items())
+        return [f"{row}\n  gave {found}\n   not {wanted}" for row, found, wanted in pairs if found != wanted]
+
+    played = {row: await play(firm, row) for row in rows}
+    assert played
+    until_s = time.monotonic() + RECORDED_S
+    while found := differences():
+        if time.monotonic() > until_s:
+            pytest.fail("\n".join(found))
+        await asyncio.sleep(0.1)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("version", "pins", "method"), [*product((VERSION, VERSION - 1), PINS, METHODS)])
+async def test_the_whole_table(tmp_path, version, pins, method):
+    async with company(tmp_path, pins, version) as firm:
+        await compare(firm, rows_of(method, pins, version))
+
+
+async def test_a_code_with_a_logon_name_a_wrong_password_and_a_lockout(tmp_path):
+    async with company(tmp_path) as firm:
+        await compare(firm, (row for row in rows_of(CODE, NO_PIN) if row.wrong or row.name == "logon"))
+
+
+async def test_a_text_message_after_a_pin_while_the_version_is_held(tmp_path):
+    rows = rows_of(TEXT, PIN_MODE, VERSION - 1)
+    async with company(tmp_path, PIN_MODE, VERSION - 1) as firm:
+        await compare(firm, (row for row in rows if row.name == "capitals"))
+
+
+def test_every_kind_of_application_has_a_path():
+    assert {service for service, names in APPLICATIONS.items() if PATHS.keys() & names} == {*SERVICE_OF.values()}

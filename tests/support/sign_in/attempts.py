@@ -1,0 +1,105 @@
+"""The user's side of one sign-in: what the user types, and does with a device."""
+
+import asyncio
+import secrets
+from collections.abc import Awaitable
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple, TypeVar
+
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from factors.otp import Algorithm, Otp, code_at
+from tests.support.app_phone import DECLINE
+from tests.support.sign_in.company import Company, Person
+from watchword.methods import APP, CODE, FALLBACKS, TEXT
+from watchword.v1.challenges_pb2 import OUTCOME_HUNG_UP, OUTCOME_PRESSED
+from watchword.v1.errands_pb2 import NEXT_AGAIN, Errand
+
+ADDRESS = "198.51.100.7"
+
+T = TypeVar("T")
+
+
+class Admitted(NamedTuple):
+    """What the application learns. Some protocols say nothing but yes."""
+
+    user: str = ""
+    email: str = ""
+
+
+@dataclass
+class Attempt:
+    """`name` is as typed. `wrong` is the user's mistake: "password", "pin" or "factor". `given` has those asked for."""
+
+    company: Company
+    person: Person
+    method: str
+    name: str
+    wrong: str = ""
+    address: str = ADDRESS
+    given: set[str] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        self._earlier = self.company.challenge(self.person)
+
+    def _is_right(self, proof: str) -> bool:
+        self.given.add(proof)
+        return self.wrong != proof
+
+    def password(self) -> str:
+        account = self.person.account
+        return account.password if self._is_right("password") and account else "a wrong password"
+
+    def pin(self) -> str:
+        return self.person.pin if self._is_right("pin") else "481937"
+
+    def passcode(self) -> str:
+        """The method's code, after the PIN if the cluster requires one."""
+        return (self.pin() if self.company.org.requires_pins else "") + self._code()
+
+    def _code(self) -> str:
+        person = self.person
+        if not self._is_right("factor"):
+            letters = "".join(secrets.choice("ABCDEFGH") for _ in range(4))
+            return f"{secrets.randbelow(10**8):08}" if self.method in {CODE, TEXT} else f"WXYZ-{letters}"
+        if self.method in FALLBACKS:
+            return f"{person.fallback[:4]}-{person.fallback[4:]}"  # as it is displayed
+        if self.method == TEXT:
+            return self.company.challenge(person)[1].answer
+        person.counter += 1
+        return code_at(Otp(person.secret, Algorithm.SHA1, 6), person.counter - 1)
+
+    def signed(self, options: str) -> str:
+        own = self.person.passkey
+        return (own if self._is_right("factor") else replace(own, key=ec.generate_private_key(ec.SECP256R1()))).get(
+            options
+        )
+
+    @property
+    def is_reached(self) -> bool:
+        return self.company.challenge(self.person) not in (None, self._earlier)
+
+    async def confirm(self, number: str = "") -> None:
+        """Answer the call or the app, with the `number` that the front end shows. The wrong answer is to decline."""
+        org, is_right = self.company.org, self._is_right("factor")
+        if self.method == APP:
+            relay, app = org.role("relay"), self.person.app
+            (asked,) = (await relay.get_questions(app.visit)).questions
+            await (
+                app.approve(relay, asked, number) if is_right else relay.answer(app.visit, asked.question_id, DECLINE)
+            )
+            return
+        following, outcome = NEXT_AGAIN, OUTCOME_PRESSED if is_right else OUTCOME_HUNG_UP
+        while following == NEXT_AGAIN:
+            challenge_id, call = self.company.challenge(self.person)
+            errand = Errand(challenge_id=challenge_id.hex(), attempt=call.attempt)
+            digits = number + (self.pin() if call.pin else "") if is_right else ""
+            following = await org.role("caller").report(self.company.leases["voice"], errand, outcome, digits=digits)
+
+    async def while_held(self, request: Awaitable[T]) -> T:
+        """Answer the phone if it rings before the request is answered."""
+        waiting = asyncio.ensure_future(request)
+        while not (await asyncio.wait([waiting], timeout=0.005))[0]:
+            if self.is_reached:
+                await self.confirm()
+        return waiting.result()

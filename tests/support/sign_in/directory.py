@@ -1,0 +1,80 @@
+"""The demo's LDAP server with accounts that a test changes. They have the names that Active Directory gives them."""
+
+from dataclasses import dataclass, field
+from uuid import uuid4
+
+from connectors.ldap import Code
+from demo.directory.entries import BASE, SERVICE_ACCOUNT
+from demo.directory.server import LdapServer
+from frontends.ldap_proxy import frames
+
+DOMAIN, NETBIOS = "example.org", "CORP"
+SERVICE_PASSWORD = "the service account's password"
+_FIXED = {
+    "": {"objectClass": ["top"], "namingContexts": [BASE], "configurationNamingContext": ["cn=Configuration"]},
+    "cn=Partitions,cn=Configuration": {"objectClass": ["top"]},
+    "cn=Own,cn=Partitions,cn=Configuration": {"cn": ["Own"], "nETBIOSName": [NETBIOS], "nCName": [BASE]},
+    BASE: {"objectClass": ["domain"]},
+    SERVICE_ACCOUNT: {"objectClass": ["applicationProcess"]},
+}
+
+
+@dataclass(eq=False)
+class Account:
+    """`wrong_passwords` is what a directory's own lockout would count."""
+
+    logon: str
+    enabled: bool = True
+    id: str = field(default_factory=lambda: str(uuid4()))
+    wrong_passwords: int = 0
+
+    @property
+    def name(self) -> str:
+        """The user principal name, which synchronization gives the user."""
+        return f"{self.logon}@{DOMAIN}"
+
+    @property
+    def mail(self) -> str:
+        return f"{self.id}@mail.{DOMAIN}"
+
+    @property
+    def password(self) -> str:
+        return f"{self.id[:8]} horse"
+
+    @property
+    def distinguished_name(self) -> str:
+        return f"uid={self.logon},{BASE}"
+
+    @property
+    def entry(self) -> dict[str, list[str]]:
+        return {
+            "objectClass": ["person", "inetOrgPerson"],
+            "entryUUID": [self.id],
+            "uid": [self.logon],
+            "cn": [self.logon],
+            "userPrincipalName": [self.name],
+            "mail": [self.mail],
+            "nsAccountLock": [] if self.enabled else ["true"],
+        }
+
+
+class Directory(LdapServer):
+    """Changes to `accounts` take effect with `publish`. Every account is in the group Staff."""
+
+    def __init__(self) -> None:
+        self.accounts: list[Account] = []
+        self.publish()
+
+    def publish(self) -> None:
+        entries = {each.distinguished_name: each.entry for each in self.accounts}
+        staff = {"objectClass": ["groupOfNames"], "entryUUID": ["staff"], "cn": ["Staff"], "member": [*entries]}
+        super().__init__(_FIXED | entries | {f"cn=Staff,{BASE}": staff}, SERVICE_PASSWORD)
+
+    def _bind(self, body: bytes) -> tuple[Code, bool]:
+        _, (_, name), (_, password) = frames.elements(body)
+        account = next((each for each in self.accounts if each.distinguished_name.encode() == name), None)
+        if account is None:
+            return super()._bind(body)
+        is_right = password == account.password.encode()
+        account.wrong_passwords += not is_right
+        return (Code.SUCCESS, True) if is_right and account.enabled else (Code.INVALID_CREDENTIALS, False)

@@ -1,0 +1,264 @@
+"""Every way to sign in, driven only through its protocol.
+
+To add one, put its application into `servers.APPLICATIONS` and its driver into `PATHS`. A driver makes one attempt,
+and gives up at the first refusal.
+"""
+
+import asyncio
+import base64
+import re
+import secrets
+from collections.abc import Awaitable, Callable
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+
+import jwt
+from lxml import etree
+from pyrad.packet import AuthPacket
+
+from tests.support.ldap_proxy.proxy import Application
+from tests.support.oidc import flow
+from tests.support.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request, proven
+from tests.support.rules.front_ends import CALLING_STATION_ID, message_of
+from tests.support.saml import documents
+from tests.support.sign_in.attempts import Admitted, Attempt
+from tests.support.sign_in.browser import Tab, http_client
+from tests.support.sign_in.servers import SECRET, secret_of
+from tests.support.web.entra_service import MICROSOFT
+from tests.support.web.in_process import OTHER_SITE
+from watchword.methods import APP, BY_PHONE, CALL, FALLBACKS, PASSKEY, TEXT
+
+NAS_IDENTIFIER = 32
+STEPS_MAX = 10
+WORDS = {CALL: "phone", TEXT: "text", APP: "app"}
+DUO_WORDS = {CALL: "phone", TEXT: "sms", APP: "push"}
+PROBLEM = "//*[@id='problem']"
+
+# Sends what was typed. Returns the decision, or the next prompt.
+Dialog = Callable[[str], Awaitable[bool | str]]
+FirstPage = Callable[[Tab, Attempt], Awaitable[None]]
+
+
+async def _by_prompts(attempt: Attempt, send: Dialog, first: str, *, has_chosen: bool = True) -> Admitted | None:
+    """`has_chosen`: the first request starts the method, so the user doesn't name it at a prompt."""
+    answer = await send(first)
+    while isinstance(answer, str) and "factor" not in attempt.given:
+        if answer == "Your PIN:" and "pin" not in attempt.given:
+            answer = await send(attempt.pin())
+        elif attempt.method in BY_PHONE and not attempt.is_reached:
+            if has_chosen:
+                break
+            answer, has_chosen = await send(WORDS[attempt.method]), True
+        elif attempt.method in {CALL, APP}:
+            await attempt.confirm("".join(re.findall(r"(?<= )\d\d\b", answer)))
+            answer = await send("")
+        else:
+            answer = await send(attempt.passcode())
+    return Admitted() if answer is True else None
+
+
+async def _in_one_field(attempt: Attempt, send: Dialog) -> Admitted | None:
+    """The code of a text message comes with a second sign-in."""
+    if attempt.method == TEXT:
+        assert await send(f"{attempt.password()},{DUO_WORDS[TEXT]}") is False
+        if not attempt.is_reached:
+            return None
+    if attempt.method in {CALL, APP}:
+        answer = await attempt.while_held(send(f"{attempt.password()},{DUO_WORDS[attempt.method]}"))
+    else:
+        answer = await send(f"{attempt.password()},{attempt.passcode()}")
+    assert isinstance(answer, bool), "this application can't show a prompt"
+    return Admitted() if answer else None
+
+
+def _gateway(application: str, attempt: Attempt) -> Dialog:
+    state = None
+
+    async def send(typed: str) -> bool | str:
+        async def ask(port: int) -> AuthPacket:
+            await gateway.send(data, port)
+            return proven(packet, await gateway.receive())
+
+        nonlocal state
+        packet = access_request(attempt.name, typed, secret=SECRET, state=state)
+        packet[NAS_IDENTIFIER], packet[CALLING_STATION_ID] = [application.encode()], [attempt.address.encode()]
+        data = packet.RequestPacket()
+        with Gateway() as gateway:
+            answer = await attempt.company.send("radius", ask, may_repeat=True)
+        state = answer[STATE][0] if answer.code == CHALLENGE else None
+        return message_of(answer) if state else answer.code == ACCEPT
+
+    return send
+
+
+async def radius_ask(application: str, attempt: Attempt) -> Admitted | None:
+    return await _by_prompts(attempt, _gateway(application, attempt), attempt.password(), has_chosen=False)
+
+
+async def radius_hold(application: str, attempt: Attempt) -> Admitted | None:
+    return await _in_one_field(attempt, _gateway(application, attempt))
+
+
+async def radius_passcode(application: str, attempt: Attempt) -> Admitted | None:
+    first = attempt.pin() + WORDS[attempt.method] if attempt.method in BY_PHONE else attempt.passcode()
+    return await _by_prompts(attempt, _gateway(application, attempt), first)
+
+
+async def ldap(_application: str, attempt: Attempt) -> Admitted | None:
+    async def bind(typed: str, port: int) -> bool:
+        with closing(Application(*await asyncio.open_connection("127.0.0.1", port), 1 << 20)) as connection:
+            return {0: True, 49: False}[await connection.bind(attempt.name, typed)]
+
+    return await _in_one_field(
+        attempt, lambda typed: attempt.company.send("ldap", partial(bind, typed), may_repeat=False)
+    )
+
+
+async def plugin(application: str, attempt: Attempt) -> Admitted | None:
+    client, url, transaction = http_client(attempt.company), f"/v/{secret_of(application)}/validate", {}
+
+    async def send(typed: str) -> bool | str:
+        if transaction and not typed:
+            polled = await client.get(f"{url}/polltransaction", params=transaction)
+            if not polled.json()["result"]["value"]:
+                return False
+        form = {"user": attempt.name, "pass": typed, "client": attempt.address} | transaction
+        answer = (await client.post(f"{url}/check", data=form)).json()
+        if (decision := answer["result"]["authentication"]) != "CHALLENGE":
+            return decision == "ACCEPT"
+        transaction["transaction_id"] = answer["detail"]["transaction_id"]
+        return answer["detail"]["message"]
+
+    return await _by_prompts(attempt, send, "")
+
+
+async def with_password(tab: Tab, attempt: Attempt) -> None:
+    await tab.enter(user=attempt.name, password=attempt.password())
+
+
+async def with_passkey(tab: Tab, attempt: Attempt) -> None:
+    await tab.enter(passkey=attempt.signed(await tab.passkey_options()))
+
+
+async def with_pin(tab: Tab, attempt: Attempt) -> None:
+    await tab.press("//button[@value='pin']", user=attempt.name)
+
+
+async def _through_pages(tab: Tab, attempt: Attempt) -> None:
+    """Give what the pages ask for, until they refuse or ask for nothing more."""
+    method = attempt.method
+    field = "other" if method in FALLBACKS else "code"
+    option = f"//button[@name='way'][@value='{'FALLBACK' if method in FALLBACKS else method}']"
+    for _ in range(STEPS_MAX):
+        is_due = "factor" not in attempt.given and (method not in BY_PHONE or attempt.is_reached)
+        if tab.has(PROBLEM):
+            return
+        if tab.has(onward := "//form[@data-submit][starts-with(@action, '/')]//button"):
+            await tab.press(onward)
+        elif tab.asks("password"):
+            await tab.enter(password=attempt.password())
+        elif tab.asks("pin") and "factor" not in attempt.given:
+            await tab.enter(pin=attempt.pin())
+        elif is_due and method in {CALL, APP}:
+            await attempt.confirm(tab.text("//*[@class='number']"))
+            await tab.press("//button[.='Continue']")
+        elif is_due and method == PASSKEY and tab.asks("passkey"):
+            await with_passkey(tab, attempt)
+        elif is_due and method != PASSKEY and tab.asks(field):
+            await tab.enter(**{field: attempt.passcode()})
+        elif tab.has(option):
+            await tab.press(option)
+        else:
+            return
+    raise AssertionError(f"the pages don't end: {tab.text('//main')}")
+
+
+async def saml(application: str, attempt: Attempt, begin: FirstPage = with_password) -> Admitted | None:
+    tab, request = Tab(attempt.company, attempt.address), documents.encoded(documents.deflated(documents.request()))
+    await tab.open(f"/saml/{application}/sso", headers=OTHER_SITE, params={"SAMLRequest": request})
+    await begin(tab, attempt)
+    await _through_pages(tab, attempt)
+    response = etree.fromstring(base64.b64decode(tab.value("SAMLResponse")) or b"<none/>")
+    if (user := response.findtext(".//{*}NameID")) is None:
+        return None
+    return Admitted(user, response.findtext(".//*[@Name='email']/*", ""))
+
+
+async def oidc(application: str, attempt: Attempt, begin: FirstPage | None = with_password) -> Admitted | None:
+    """Without `begin`, the application has checked the password, and names the user in a pushed request."""
+    tab, server = Tab(attempt.company, attempt.address), http_client(attempt.company)
+    client, secret = {"client_id": application}, {"client_secret": secret_of(application)}
+    query = flow.Flow(None).question | client
+    query |= {"scope": "openid email profile", "state": secrets.token_hex(8), "login_hint": ""}
+    if begin is None:
+        pushed = await server.post("/oidc/push", data=query | secret | {"login_hint": attempt.name})
+        query = client | {"request_uri": pushed.json()["request_uri"]}
+    await tab.open("/oidc/authorize", headers=OTHER_SITE, params=query)
+    if begin is not None:
+        await begin(tab, attempt)
+    await _through_pages(tab, attempt)
+    if not (code := tab.url.params.get("code")):
+        return None
+    grant = {"grant_type": "authorization_code", "redirect_uri": flow.BACK, "code_verifier": flow.VERIFIER}
+    tokens = (await server.post("/oidc/token", data=grant | client | secret | {"code": code})).raise_for_status()
+    claims = jwt.decode(tokens.json()["id_token"], options={"verify_signature": False})
+    return Admitted(claims.get("preferred_username", ""), claims.get("email", ""))
+
+
+async def entra(_application: str, attempt: Attempt) -> Admitted | None:
+    tab = Tab(attempt.company, attempt.address)
+    form = replace(MICROSOFT, person=attempt.name).form(hint={"oid": attempt.person.account.id})
+    await tab.open("/entra/authorize", "POST", OTHER_SITE, data=form)
+    await _through_pages(tab, attempt)
+    return Admitted() if tab.value("id_token") else None
+
+
+async def portal_session(attempt: Attempt) -> Tab | None:
+    tab = Tab(attempt.company, attempt.address)
+    await tab.open("/")
+    if attempt.method != PASSKEY:
+        await tab.enter(user=attempt.name)
+    if attempt.method in FALLBACKS:
+        await tab.open("/code?use=fallback")
+    elif attempt.method in BY_PHONE:
+        await tab.open("/phone")
+        button = "//button[@name='{}']".format((WORDS | {CALL: "call"})[attempt.method])
+        for word, secret in (("password", attempt.password), ("PIN", attempt.pin)):
+            if word in tab.text("//label[@for='secret']") and not tab.has(PROBLEM):
+                await tab.press(button, secret=secret())
+    await _through_pages(tab, attempt)
+    return tab if tab.url.path == "/me" else None
+
+
+async def portal(_application: str, attempt: Attempt) -> Admitted | None:
+    return Admitted() if await portal_session(attempt) else None
+
+
+async def console(_application: str, attempt: Attempt) -> Admitted | None:
+    tab = Tab(attempt.company, attempt.address)
+    await tab.open("/console/sign-in")
+    if attempt.method != PASSKEY:
+        await tab.enter(user=attempt.name, code=attempt.passcode())
+    await _through_pages(tab, attempt)
+    return Admitted() if tab.url.path == "/console" else None
+
+
+# By application.
+PATHS = {
+    "radius-ask": radius_ask,
+    "radius-hold": radius_hold,
+    "radius-passcode": radius_passcode,
+    "ldap": ldap,
+    "plugin": plugin,
+    "saml": saml,
+    "oidc": oidc,
+    "oidc-second": partial(oidc, begin=None),
+    "entra": entra,
+    "portal": portal,
+    "console": console,
+}
+
+
+async def sign_in(path: str, attempt: Attempt) -> Admitted | None:
+    return await PATHS[path](path, attempt)
