@@ -64,6 +64,7 @@ MODULES: Final = {
     "users.groups": {"group"},
     "users.staff": {"user"},
     "users.identities": {"user"},
+    "users.passwordless": {"user", "token"},
     "users.reports": {"report", "user"},
     "users.imports": {"user", "connector"},
     "users.token_imports": {"token"},
@@ -75,6 +76,7 @@ MODULES: Final = {
     "cluster.leases": {"lease"},
     "users.verify": {"verify"},
     "cluster.settings": {"settings"},
+    "site.tighten": {"tighten"},
     "cluster.events": {"events"},
     "cluster.keys": {"key"},
     "authority.commands": {"authority"},
@@ -104,7 +106,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 
 # In the order in which help lists the commands.
 SECTIONS: Final = {
-    "Install": ("up", "setup", "join", "machine", "restart", "leave"),
+    "Install": ("up", "setup", "join", "machine", "restart", "tighten", "leave"),
     "Users": ("user", "group", "token", "pin", "unlock", "bypass", "verify", "export"),
     "Configure": ("application", "rules", "settings", "site", "secret", "directory", "mail", "phones"),
     "Monitor": ("status", "acknowledge", "alerts", "events", "report"),

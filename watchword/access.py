@@ -15,6 +15,7 @@ class AccessContext:
     - `key`: the name by which rules know the application.
     - `user_address`: the user's own IP address, if it can be trusted. Never that of a proxy or an application server.
     - `password_checked`: the user's password was correct. Only then does a rule exempt the user.
+    - `page_methods`: only for a sign-in that ends with `finish_sign_in`, the methods that the application accepts.
 
     Without it, rules match the arguments `application` and `address`, and exempt no one.
     """
@@ -22,6 +23,7 @@ class AccessContext:
     key: str = ""
     user_address: str = ""
     password_checked: bool = False
+    page_methods: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -63,6 +63,16 @@ class BrowserCalls(Calls):
         with newer_call():
             return (await self._call(lambda stubs: stubs.challenges.RecheckSignIn, request)).checked_ms or None
 
+    async def finish_sign_in(
+        self, sign_in: SignIn, proved: browsers.FinishSignInRequest
+    ) -> browsers.FinishSignInResponse:
+        """End a sign-in on a page. `proved` has the fields that `sign_in` lacks. Needs release 0.5.0."""
+        request = browsers.FinishSignInRequest()
+        request.CopyFrom(proved)
+        self._describe(request, sign_in)
+        with newer_call():
+            return await self._call(lambda stubs: stubs.challenges.FinishSignIn, request)
+
     async def request_setup_link(
         self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
     ) -> browsers.RequestSetupLinkResponse:
@@ -87,6 +97,7 @@ class BrowserCalls(Calls):
         request: browsers.RememberBrowserRequest
         | browsers.UseBrowserRequest
         | browsers.RecheckSignInRequest
+        | browsers.FinishSignInRequest
         | browsers.RequestSetupLinkRequest,
         sign_in: SignIn,
         request_id: str | None = None,

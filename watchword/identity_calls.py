@@ -65,3 +65,30 @@ class IdentityCalls(Calls):
         )
         with newer_call():
             await self._call(lambda stubs: stubs.administration.ReleaseAccount, request)
+
+    async def set_local(self, user_id: str, *, local: bool = True, request_id: str | None = None) -> None:
+        """Mark a user as one without a directory account. Ask the directory first. Needs release 0.5.0."""
+        request = identities.SetLocalRequest(
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), local=local
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.administration.SetLocal, request)
+
+    async def link_passkey(self, token_id: str, *, request_id: str | None = None) -> None:
+        """Let a passkey replace its user's directory password. Needs an operator's certificate, and release 0.5.0."""
+        request = identities.LinkPasskeyRequest(
+            request_id=self._request_id(request_id), token_id=text("token_id", token_id)
+        )
+        with newer_call():
+            await self._call(lambda stubs: stubs.administration.LinkPasskey, request)
+
+    async def select_users(self, selection: identities.UserSelection.ValueType) -> list[str]:
+        """The names of all users in a selection, in order. Needs release 0.5.0."""
+        request, found = identities.SelectUsersRequest(selection=selection), list[str]()
+        with newer_call():
+            while True:
+                page = await self._call(lambda stubs: stubs.administration.SelectUsers, request)
+                found += page.user_ids
+                if not page.next_after:
+                    return found
+                request.after = page.next_after

@@ -72,6 +72,8 @@ def describe_client(
         client.application_key = text("access.key", access.key)
         client.user_address = text("access.user_address", access.user_address)
         client.password_checked = access.password_checked
+        if access.page_methods:
+            client.page_methods.extend(authentication.Proof.Value(f"PROOF_{each}") for each in access.page_methods)
 
 
 def verification_of(response: authentication.VerifyResponse) -> Verification:

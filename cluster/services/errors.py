@@ -467,6 +467,17 @@ class ErrorKind(Enum):
         "node",
     )
     ONLY_VOTER = _precondition("no other node can lead", "let another node join first", "node", "NOT_A_VOTER")
+    LOCAL_USER = _precondition(
+        "a local user has this name",
+        "if it is the same person, run `watchword user local --remove`; otherwise rename the account",
+        "user",
+    )
+    SYNCHRONIZED_USER = _precondition(
+        "the user is synchronized from a directory, and so can't be local", "add a user with another name", "user"
+    )
+    NOT_LINKABLE = _precondition(
+        "only a passkey of a synchronized user can be linked", "`watchword user show` lists the devices", "token"
+    )
     NOT_BINDABLE = _precondition(
         "the account or the user already has another binding, or the user has not just signed in",
         "see `watchword user identity`; `watchword user unbind` releases a binding",

@@ -20,7 +20,14 @@ from cluster.state.app.commands import (
     OpenVisit,
     SetPush,
 )
-from cluster.state.browsers.commands import ForgetBrowser, ForgetOwnBrowser, RecheckSignIn, RememberBrowser, UseBrowser
+from cluster.state.browsers.commands import (
+    FinishSignIn,
+    ForgetBrowser,
+    ForgetOwnBrowser,
+    RecheckSignIn,
+    RememberBrowser,
+    UseBrowser,
+)
 from cluster.state.challenges.commands import (
     BeginByLink,
     BeginChallenge,
@@ -135,6 +142,7 @@ from cluster.state.tokens.commands import (
     DisableToken,
     EnableToken,
     ImportToken,
+    LinkPasskey,
     PutToken,
     ReleasePhones,
     ReportLost,
@@ -154,6 +162,7 @@ from cluster.state.users.commands import (
     ReportFraud,
     ReviewFraudReport,
     SetGroupMethods,
+    SetLocal,
     SetMembership,
     UnblockUser,
     UnlockUser,
@@ -194,6 +203,9 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "Administration": {
         "GetIdentity": allow(*READERS),
         "ReleaseAccount": ReleaseAccount.ACCESS,
+        "SetLocal": SetLocal.ACCESS,
+        "LinkPasskey": LinkPasskey.ACCESS,
+        "SelectUsers": allow(*READERS, Role.CONNECTOR, console=True),
         "AddUser": AddUser.ACCESS,
         "GetUser": allow(*READERS, console=True),
         "ListUsers": allow(*READERS, Role.CONNECTOR, console=True),
@@ -276,6 +288,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "Assess": Assess.ACCESS,
         "RememberBrowser": RememberBrowser.ACCESS,
         "RecheckSignIn": RecheckSignIn.ACCESS,
+        "FinishSignIn": FinishSignIn.ACCESS,
         "UseBrowser": UseBrowser.ACCESS,
         "RequestSetupLink": RequestSetupLink.ACCESS,
         "Begin": BeginChallenge.ACCESS,

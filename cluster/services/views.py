@@ -14,6 +14,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.reads import AttemptView
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.reads import TokenView
+from cluster.state.users import standing
 from cluster.state.users.fields import ALLOWED, ENABLED, FIELDS
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.local_groups import is_name
@@ -21,6 +22,7 @@ from cluster.state.users.reads import UserView, get_details
 from cluster.state.users.records import NOBODY, Method, UserDetails
 from watchword.v1 import accounts_pb2, administration_pb2, app_pb2, authentication_pb2, browsers_pb2, people_pb2
 from watchword.v1.groups_pb2 import GroupName
+from watchword.v1.identities_pb2 import Standing
 
 # The enumerations of the state have the numbers of the contract, which a test checks.
 
@@ -63,6 +65,7 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
         methods |= {Method.APP}
     user.methods.extend(map(people_pb2.Method.ValueType, sorted(methods)))
     user.paused_until_ms = challenge_reads.paused_until_ms(state, user.user_id, now_ms)
+    user.standing = Standing.ValueType(standing.of(state, user.user_id))
     user.groups.extend(group_messages(state, user.user_id))
     return user
 
@@ -109,6 +112,7 @@ def token_message(token: TokenView) -> administration_pb2.Token:
         app=app_message(token.app),
         added_by=accounts_pb2.AddedBy.ValueType(token.added_by),
         approved=token.approved,
+        linked=token.linked,
     )
 
 

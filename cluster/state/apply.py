@@ -29,7 +29,7 @@ from cluster.state.core.copy_on_write import Frozen, no_pause, sorted_items
 from cluster.state.core.errors import DamagedState, NewerCommand, NewerState
 from cluster.state.core.names import KEY, MACHINE, SERVICE, STAFF_USER, client_prefix
 from cluster.state.core.pseudonyms import Pseudonyms
-from cluster.state.core.records import REQUEST_ID_CHARACTERS_MAX, ClusterIdentity, Role
+from cluster.state.core.records import REQUEST_ID_CHARACTERS_MAX, ClusterIdentity, PageAccess, Role
 from cluster.state.core.requests import CLIENTS, REQUESTS, Generation, RequestMemory, records_of
 from cluster.state.core.results import (
     RESULT_CORRUPT,
@@ -417,6 +417,8 @@ class State:
             raise  # a problem of this machine, so other nodes have a different result
         except Exception:  # noqa: BLE001 - a defect must give the same result on every node, and no change
             return RESULT_INTERNAL, None
+        if isinstance(context.access, PageAccess):
+            result = replace(result, events=tuple(map(tallies.as_step, result.events)))
         result = staff_console.with_address(self, result, context)
         return event_details.with_address(result, command, context), transaction
 

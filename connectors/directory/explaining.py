@@ -73,6 +73,11 @@ async def explain(client: Client, configuration: Configuration, name: str) -> Ex
     return Explanation(accounts, compared.waiting is not None and not compared.put_off, error)
 
 
+async def has_account(configuration: Configuration, name: str) -> bool:
+    """Whether any account has this name, even a disabled one, or one that no item selects. Raises as `explain` does."""
+    return bool(await read_from_any(configuration.access, partial(_find, configuration, name.rpartition("\\")[2])))
+
+
 async def _find(configuration: Configuration, name: str, connection: Connection) -> list[tuple[Entry, Results]]:
     reader, mapping = await reader_of_items(connection, configuration), configuration.options.attributes
     attributes = dict.fromkeys((*mapping.user_name, *USER_NAMES[reader.options.directory.kind], *mapping.mail))

@@ -31,6 +31,8 @@ KINDS: Final = {
         "change_waits": said("Change awaits approval"),
         "change_rejected": said("Change rejected"),
         "account_bound": said("Microsoft account linked"),
+        "user_marked_local": said("Marked as a local user"),
+        "user_unmarked_local": said("No longer a local user"),
         "account_released": said("Microsoft account unlinked"),
         "sync_requested": said("Synchronization requested"),
         "connector_approved": said("Synchronization approved"),
@@ -52,6 +54,7 @@ KINDS: Final = {
     "methods": {
         "token_added": said("Device added"),
         "token_confirmed": said("Device confirmed"),
+        "passkey_linked": said("Passkey linked to the directory account"),
         "token_approved": said("Device approved"),
         "token_renamed": said("Device renamed"),
         "token_enabled": said("Device enabled"),

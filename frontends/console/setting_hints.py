@@ -75,6 +75,7 @@ HINTS: Final = {
     "passwords_by_name": said(
         "Leave it on only if one directory supplies the users and another checks their passwords."
     ),
+    "lenient_directory": said("The command “watchword tighten” shows the affected users, and turns this off."),
     "subject_by_name": said("This applies to the command line. The console always uses the permanent ID."),
     "directory_lockout_threshold": said(
         "Enter your directory’s value. Watchword’s pages try fewer passwords, so that they don’t lock accounts."

@@ -64,5 +64,7 @@ REASONS: Final[Mapping[int, str]] = {
     authentication.REASON_METHOD_NOT_POSSIBLE: said("method not possible in this application"),
     authentication.REASON_NO_LONGER_VALID: said("sign-in no longer valid"),
     authentication.REASON_GROUPS_UNKNOWN: said("groups not synchronized"),
+    authentication.REASON_USER_UNMATCHED: said("neither synchronized nor local"),
+    authentication.REASON_REQUEST_NOT_MET: said("application’s requirements not met"),
     authentication.REASON_OTHER: said("other reason"),
 }

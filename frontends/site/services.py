@@ -149,7 +149,7 @@ def _check_directories(tables: Tables) -> None:
     )
     needs_ids = any(map(_asks_first_factor, tables["applications"].values()))
     taken: dict[str, str] = {}
-    for name, each in _directories(tables).items():
+    for name, each in directories_in(tables).items():
         place = name.replace("directory-", "directories.", 1)
         checks = (is_asked or needs_ids) and each.get("check_passwords", True)
         needed: dict[str, str] = {}
@@ -187,7 +187,7 @@ def services_in(tables: Tables) -> list[str]:
     """The services that the site needs: those with a table, except that applications decide for their kinds."""
     needed = {SERVICE_OF[each["kind"]] for each in tables["applications"].values()}
     needed |= tables.keys() - {*SERVICE_OF.values(), "directory"}
-    if any(each.get("items") for each in _directories(tables).values()):
+    if any(each.get("items") for each in directories_in(tables).values()):
         needed.add("directory")
     needed |= tables.get("backups", {}).keys() & {offsite.SERVICE}
     return [each for each in SERVICE_ROLES if each in needed]
@@ -385,7 +385,7 @@ def _saml(tables: Tables) -> Tables:
     return {**tables.get("saml", {}), "clients": clients, **({"ldap": checks} if checks else {})}
 
 
-def _directories(tables: Tables) -> dict[str, Tables]:
+def directories_in(tables: Tables) -> dict[str, Tables]:
     """By the name of each directory's program, which is also the default name of its lease."""
     further = {f"directory-{name}": each for name, each in tables["directories"].items()}
     return ({"directory": tables["directory"]} if "directory" in tables else {}) | further
@@ -412,7 +412,7 @@ def base_of(table: Tables) -> str:
 def _password_checks(tables: Tables) -> list[Tables]:
     """The tables `[[ldap]]` of front ends. With `bind_as`, they don't need the account that reads the directory."""
     checks = []
-    for each in _directories(tables).values():
+    for each in directories_in(tables).values():
         if not each.get("check_passwords", True):
             continue
         account = () if each.get("bind_as") else ("bind_name", "password")
@@ -429,7 +429,7 @@ def account_checks(tables: Tables) -> list[Tables]:
     """The tables `[[ldap]]` of `SignInFlow`. It needs accounts' permanent IDs, so `bind_as` is not enough for it."""
     searching = {
         name: _only(each, each.keys() - {"bind_as"}) if each.get("items") else each
-        for name, each in _directories(tables).items()
+        for name, each in directories_in(tables).items()
     }
     return _password_checks({"directories": searching})
 
@@ -439,7 +439,7 @@ def _asks_first_factor(application: Tables) -> bool:
 
 
 def _synchronizations(tables: Tables) -> Iterator[Program]:
-    for name, each in _directories(tables).items():
+    for name, each in directories_in(tables).items():
         if each.get("items"):
             options: dict[str, Any] = {"lease": name[:64], **_only(each, directory.Options.__struct_fields__)}
             options["directory"] = _only(each, directory.DirectoryOptions.__struct_fields__)

@@ -7,6 +7,7 @@ from cluster.state.rules import requirements
 from cluster.state.sessions import portal_sign_ins
 from cluster.state.sign_in import failure_budget
 from cluster.state.site import upgrades
+from cluster.state.tokens import account_links
 from frontends.oidc.service import OidcPages
 from frontends.password.directory import Directory
 from frontends.password.tries import Pace, try_password
@@ -74,7 +75,7 @@ MUTANTS = (
     _row("passkey_not_rechecked", SignInPage.accept, "_after(answered, request)", "_finish(request, answered)", _EARNS),
     _row("directory_not_asked", Flow._by_passkey, "if account and", "if False and", _ENABLED),
     _row("deleted_account", Directory.is_enabled, "return False", "return True", _ENABLED),
-    _row("any_passkey", deciding.identify_by_passkey, "device_trust.is_trusted(token)", "True", _TRUST),
+    _row("any_passkey", account_links.is_enough, "device_trust.is_trusted(passkey)", "True", _TRUST),
     _row("any_method", Flow._by_passkey, "PASSKEY in page.question.methods", "True", _METHOD),
     _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),
     _row("outage_reveals_names", try_password, "await allowance.without_account()", "pass", _EXISTS),

@@ -93,6 +93,8 @@ async def test_machine_tighten_names_the_machines_and_closes_only_without_them(o
     await org.manage(SHARED, console=[], portal=[])
     await org.machine("inside", "console", "portal")
     await org.machine("dmz", "portal", "radius")
+    assert await org.command("tighten", "pages_without_console", "--yes") == 1
+    assert "First add console_url" in capsys.readouterr().out
     assert await org.command("machine", "tighten", "--json") == 1
     affected = [{"name": "dmz", "services": ["portal"]}]
     assert json.loads(capsys.readouterr().out) == {"changed": False, "affected": affected}

@@ -39,6 +39,7 @@ RELEASES: Final = {version: release for release, version in COMMAND_VERSIONS.ite
 SERVICES: Final = "services_at"  # in the place of a feature: services have their versions in their declarations
 # Checks that no log of the earlier version can notice, and why.
 WITHOUT_EFFECT: Final = {
+    ("PAGE_ACCESS", "core/codec.py"): "it is the version of an envelope, and none of an earlier version has the field",
     ("NEW_SITE_OPTIONS", "site/upgrades.py"): "handlers ask it only for commands of version 8, or after another check",
 }
 

@@ -284,11 +284,7 @@ async def tighten(
         if not settings.HasField("pages_without_console"):
             advice = "upgrade all nodes first"
             raise FailedPrecondition("a node runs an earlier release", reason="CLUSTER_VERSION", advice=advice)
-        affected = {
-            each.name: [service for service in each.allowed if service in ROUTES]
-            for each in found.machines
-            if found.console_shares_name and has_pages_without_console(each.allowed)
-        }
+        affected = on_console_name(found)
         if changes := settings.pages_without_console and not (affected or dry_run):
             await client.set_settings(Settings(pages_without_console=False))
     lines = [
@@ -303,6 +299,15 @@ async def tighten(
         "Only machines with the console can now serve its host name." if changes else "Nothing was changed.",
     )
     return ExitCode.REJECTED if affected and not dry_run else ExitCode.OK
+
+
+def on_console_name(found: "ListMachinesResponse") -> dict[str, list[str]]:
+    """The machines that serve the console's host name without the console, each with its web services."""
+    return {
+        each.name: [service for service in each.allowed if service in ROUTES]
+        for each in found.machines
+        if found.console_shares_name and has_pages_without_console(each.allowed)
+    }
 
 
 @command(machine, "remove")

@@ -195,23 +195,18 @@ async def tighten(
 
     For example: watchword rules tighten --dry-run
     """
-    from frontends.site.texts import repaired
-    from watchword.toml_files import settings_in
     from watchword.v1.settings_pb2 import Settings
 
     output = session.output
     async with session.client() as client:
-        settings, present = await client.get_settings(), await client.get_rules()
+        settings = await client.get_settings()
         if not settings.HasField("lenient_unknown_address"):
             advice = "upgrade all nodes first"
             raise FailedPrecondition("a node runs an earlier release", reason="CLUSTER_VERSION", advice=advice)
         if not settings.lenient_unknown_address:
             output.answer({"changed": False, "affected": []}, "There is nothing to change.")
             return ExitCode.OK
-        if present.active_revision != present.revision:
-            output.note(f"warning: this preview is for revision {present.revision}, which is not in effect yet")
-        file = repaired(settings_in(present.file)).encode()
-        affected = (await client.replace_rules(file, dry_run=True)).tightened
+        affected = await with_unknown_addresses(client, output)
         if not output.as_json:
             output.answer({}, *([each.text for each in affected] or ["No application is affected."]))
         if changes := not dry_run and confirmed("Apply network rules to unknown addresses?", yes):
@@ -219,6 +214,17 @@ async def tighten(
     verdict = "Network rules now apply to unknown addresses." if changes else "Nothing was changed."
     output.answer({"changed": changes, "affected": list(map(_warning, affected))}, verdict)
     return ExitCode.OK if changes or dry_run else ExitCode.REJECTED
+
+
+async def with_unknown_addresses(client: "Client", output: Output) -> "list[RuleWarning]":
+    """Describe the applications in which stricter rules apply once lenient_unknown_address is off."""
+    from frontends.site.texts import repaired
+    from watchword.toml_files import settings_in
+
+    present = await client.get_rules()
+    if present.active_revision != present.revision:
+        output.note(f"warning: this preview is for revision {present.revision}, which is not in effect yet")
+    return list((await client.replace_rules(repaired(settings_in(present.file)).encode(), dry_run=True)).tightened)
 
 
 @command(rules, "explain", short_names="accept")

@@ -1,7 +1,7 @@
 """`watchword directory …`: users from Active Directory or LDAP."""
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -84,19 +84,26 @@ async def plan(
 ) -> ExitCode:
     """Show what a synchronization would change.
 
-    All users are compared, and nothing is changed.
+    All users are compared, and nothing is changed. Users who would stay neither synchronized nor local are listed as
+    unmatched.
 
     Exit codes: 1 if the synchronization would need approval.
 
-    With --json: {"full", "people", "changes": [{"action", "user_id", "fields"}], "departures", "run", "problems"};
-    "run" is null if no approval is needed; "action" is add, change, disable or remove
+    With --json: {"full", "people", "changes": [{"action", "user_id", "fields"}], "departures", "run", "problems",
+    "unmatched"}; "run" is null if no approval is needed; "action" is add, change, disable or remove
     """
     from connectors.directory.run import planned
     from tools.users.directory_view import print_comparison
+    from watchword.errors import FailedPrecondition
+    from watchword.v1.identities_pb2 import USER_SELECTION_UNMATCHED
 
     async with configured(session, config, name) as configuration, client_of(configuration) as client:
         compared = await planned(client, configuration, by_names=same_people)
-    return print_comparison(session, compared, done=False)
+        unmatched = None
+        with suppress(FailedPrecondition):  # a node of an earlier release
+            adopted = {each.user_id for each in compared.changes}
+            unmatched = [each for each in await client.select_users(USER_SELECTION_UNMATCHED) if each not in adopted]
+    return print_comparison(session, compared, done=False, unmatched=unmatched)
 
 
 @command(directory, "sync")
@@ -111,7 +118,7 @@ async def sync(
 
     Exit codes: 1 if the synchronization needs approval.
 
-    With --json: as for `watchword directory plan`
+    With --json: as for `watchword directory plan`, without "unmatched"
     """
     from connectors.directory.run import synchronise
     from tools.progress import Progress

@@ -102,7 +102,9 @@ def checked_lines(checked: "Preview") -> list[str]:
     return [*lines, *problem_lines(problems_document(checked.problems), len(checked.problems))]
 
 
-def print_comparison(session: Session, compared: "Comparison", *, done: bool) -> ExitCode:
+def print_comparison(
+    session: Session, compared: "Comparison", *, done: bool, unmatched: list[str] | None = None
+) -> ExitCode:
     """Print what was changed, or would be; the exit code tells whether an approval is needed."""
     waiting = compared.waiting
     changes = [
@@ -120,6 +122,7 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
         "departures": len(compared.departures),
         "run": waiting.run if waiting else None,
         "problems": problems_document(compared.problems),
+        **({} if done else {"unmatched": unmatched}),
     }
     counts = Counter(map(_verb, compared.changes))
     summary = ", ".join(f"{action} {number}" for action, number in counts.items()) or "nothing to change"
@@ -128,6 +131,10 @@ def print_comparison(session: Session, compared: "Comparison", *, done: bool) ->
         lines += map(_change_line, compared.changes[:SHOWN_MAX])
         lines += ["  …"] if len(changes) > SHOWN_MAX else []
     lines += problem_lines(problems_document(compared.problems), len(compared.problems))
+    if unmatched:
+        lines.append(f"unmatched users, who are neither synchronized nor local: {len(unmatched)}")
+        lines += [f"  {each}" for each in unmatched[:SHOWN_MAX]] + ["  …"] * (len(unmatched) > SHOWN_MAX)
+        lines.append("delete those who have left; if one has no account: watchword user local USER")
     if waiting:
         lines.append(
             f"{compared.put_off} users who left long ago are due for removal, more than the {compared.allowed} "

@@ -59,12 +59,15 @@ def token_document(token: "administration.Token") -> dict[str, Any]:
         "app": {"push": token.app.push, "seen_ms": token.app.seen_ms} if token.HasField("app") else None,
         "added_by": name_of(AddedBy, token.added_by, "ADDED_BY_").lower() or None,
         "approved": token.approved,
+        "linked": token.linked,
     }
 
 
 def token_row(token: "administration.Token") -> tuple[str, ...]:
     document = token_document(token)
     del document["added_by"], document["approved"]
+    if document.pop("linked"):
+        document["type"] = "linked passkey"
     document["last_used_ms"] = moment(token.last_used_ms)
     document["created_ms"] = moment(token.created_ms)
     if (app := document.pop("app")) is not None:

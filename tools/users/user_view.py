@@ -12,6 +12,10 @@ if TYPE_CHECKING:
 COLUMNS = ("USER", "STATE", "TOKENS", "FAILURES", "LOCKED UNTIL", "CREATED")
 CORE = ("USER", "STATE", "TOKENS", "LOCKED UNTIL")
 CONTACT_FIELDS = ("display_name", "phone", "mail")  # `user list --wide` shows each of them that a listed user has
+STANDINGS = {
+    "local": "local user, without a directory account",
+    "unmatched": "unmatched: neither synchronized nor marked with `watchword user local`",
+}
 ATTEMPT_COLUMNS = ("ATTEMPT", "DECISION", "REASON", "TOKEN", "ASKED BY", "APPLICATION", "ADDRESS", "NOTE")
 ATTEMPT_CORE = ("ATTEMPT", "DECISION", "REASON", "APPLICATION", "ADDRESS")
 
@@ -33,6 +37,7 @@ def user_document(user: "administration.User") -> dict[str, Any]:
         "blocked_until_ms": user.block.until_ms or None,
         "paused_until_ms": user.paused_until_ms or None,
         "role": role_of(user),
+        "standing": standing_of(user),
         "scope": list(user.scope),
         "barred_phones": list(user.barred_phones),
         "person": details_document(user.person, user.source),
@@ -48,6 +53,14 @@ def state_of(user: "administration.User") -> str:
     from watchword.v1.administration_pb2 import UserState
 
     return name_of(UserState, user.state, "USER_STATE_").lower()
+
+
+def standing_of(user: "administration.User") -> str | None:
+    """Return "synchronized", "local" or "unmatched". Lists of users, and sites without a directory, have none."""
+    from watchword.client import name_of
+    from watchword.v1.identities_pb2 import Standing
+
+    return name_of(Standing, user.standing, "STANDING_").lower() or None
 
 
 def role_of(user: "administration.User") -> str | None:
@@ -75,6 +88,8 @@ def user_row(user: "administration.User") -> tuple[str, ...]:
 def detail_lines(user: "administration.User") -> list[str]:
     """Describe the user's PIN, recovery codes, bypass and contact details."""
     lines = [with_scope(f"works in the console as {role_of(user)}", user.scope)] if user.role else []
+    if line := STANDINGS.get(standing_of(user) or ""):
+        lines.append(line)
     if user.HasField("pin"):
         due = ", to be changed at the next sign-in" if user.pin.due else ""
         lines.append(f"PIN since {moment(user.pin.changed_ms)}{due}")

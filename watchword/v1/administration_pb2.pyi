@@ -17,6 +17,7 @@ from watchword.v1 import accounts_pb2 as _accounts_pb2
 from watchword.v1 import app_pb2 as _app_pb2
 from watchword.v1 import authentication_pb2 as _authentication_pb2
 from watchword.v1 import groups_pb2 as _groups_pb2
+from watchword.v1 import identities_pb2 as _identities_pb2
 from watchword.v1 import people_pb2 as _people_pb2
 import builtins as _builtins
 import sys
@@ -249,6 +250,7 @@ class User(_message.Message):
     ROLE_FIELD_NUMBER: _builtins.int
     BARRED_PHONES_FIELD_NUMBER: _builtins.int
     GROUPS_FIELD_NUMBER: _builtins.int
+    STANDING_FIELD_NUMBER: _builtins.int
     SCOPE_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     state: Global___UserState.ValueType
@@ -269,6 +271,8 @@ class User(_message.Message):
     """When the separate lockout of sign-ins without a password (VerifyRequest.without_password) expires."""
     role: Global___Role.ValueType
     """The user's console role; unspecified for most users."""
+    standing: _identities_pb2.Standing.ValueType
+    """Only from GetUser and ExplainPerson."""
     @_builtins.property
     def lockout(self) -> Global___Lockout: ...
     @_builtins.property
@@ -324,11 +328,12 @@ class User(_message.Message):
         role: Global___Role.ValueType = ...,
         barred_phones: _abc.Iterable[_builtins.str] | None = ...,
         groups: _abc.Iterable[_groups_pb2.GroupName] | None = ...,
+        standing: _identities_pb2.Standing.ValueType = ...,
         scope: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "block", b"block", "had_token", b"had_token", "lockout", b"lockout", "person", b"person", "pin", b"pin", "source", b"source"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "groups", b"groups", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_had_token", b"_had_token", "barred_phones", b"barred_phones", "block", b"block", "bypass_until_ms", b"bypass_until_ms", "created_ms", b"created_ms", "groups", b"groups", "had_token", b"had_token", "locked_without_password_until_ms", b"locked_without_password_until_ms", "lockout", b"lockout", "methods", b"methods", "paused_until_ms", b"paused_until_ms", "person", b"person", "pin", b"pin", "recovery_codes", b"recovery_codes", "role", b"role", "scope", b"scope", "source", b"source", "standing", b"standing", "state", b"state", "token_count", b"token_count", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__had_token: _TypeAlias = _typing.Literal["had_token"]  # noqa: Y015
     _WhichOneofArgType__had_token: _TypeAlias = _typing.Literal["_had_token", b"_had_token"]  # noqa: Y015
@@ -436,6 +441,7 @@ class Token(_message.Message):
     ADDED_BY_FIELD_NUMBER: _builtins.int
     APPROVED_FIELD_NUMBER: _builtins.int
     SYNCABLE_FIELD_NUMBER: _builtins.int
+    LINKED_FIELD_NUMBER: _builtins.int
     token_id: _builtins.str
     user_id: _builtins.str
     """Empty if the token is unassigned."""
@@ -465,6 +471,8 @@ class Token(_message.Message):
     """Whether it was approved with an operator's certificate, for the console and for rules."""
     syncable: _builtins.bool
     """Whether a passkey can be synced (WebAuthn's "backup eligible"). Absent for passkeys from before release 0.4.0."""
+    linked: _builtins.bool
+    """Whether a passkey is linked to its user's directory account, and so may replace that password."""
     @_builtins.property
     def app(self) -> _app_pb2.AppDevice:
         """Present only for the passkey of the Watchword app."""
@@ -491,10 +499,11 @@ class Token(_message.Message):
         added_by: _accounts_pb2.AddedBy.ValueType = ...,
         approved: _builtins.bool = ...,
         syncable: _builtins.bool | None = ...,
+        linked: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_syncable", b"_syncable", "app", b"app", "syncable", b"syncable"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_syncable", b"_syncable", "added_by", b"added_by", "algorithm", b"algorithm", "app", b"app", "approved", b"approved", "counter", b"counter", "created_ms", b"created_ms", "digits", b"digits", "drift_steps", b"drift_steps", "last_used_ms", b"last_used_ms", "name", b"name", "passkey_domain", b"passkey_domain", "period", b"period", "serial", b"serial", "state", b"state", "syncable", b"syncable", "synced", b"synced", "token_id", b"token_id", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_syncable", b"_syncable", "added_by", b"added_by", "algorithm", b"algorithm", "app", b"app", "approved", b"approved", "counter", b"counter", "created_ms", b"created_ms", "digits", b"digits", "drift_steps", b"drift_steps", "last_used_ms", b"last_used_ms", "linked", b"linked", "name", b"name", "passkey_domain", b"passkey_domain", "period", b"period", "serial", b"serial", "state", b"state", "syncable", b"syncable", "synced", b"synced", "token_id", b"token_id", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__syncable: _TypeAlias = _typing.Literal["syncable"]  # noqa: Y015
     _WhichOneofArgType__syncable: _TypeAlias = _typing.Literal["_syncable", b"_syncable"]  # noqa: Y015

@@ -84,6 +84,21 @@ class AdministrationStub:
                 request_serializer=watchword_dot_v1_dot_identities__pb2.ReleaseAccountRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_identities__pb2.ReleaseAccountResponse.FromString,
                 _registered_method=True)
+        self.SetLocal = channel.unary_unary(
+                '/watchword.v1.Administration/SetLocal',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.SetLocalRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.SetLocalResponse.FromString,
+                _registered_method=True)
+        self.LinkPasskey = channel.unary_unary(
+                '/watchword.v1.Administration/LinkPasskey',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.LinkPasskeyRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.LinkPasskeyResponse.FromString,
+                _registered_method=True)
+        self.SelectUsers = channel.unary_unary(
+                '/watchword.v1.Administration/SelectUsers',
+                request_serializer=watchword_dot_v1_dot_identities__pb2.SelectUsersRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_identities__pb2.SelectUsersResponse.FromString,
+                _registered_method=True)
         self.AddToken = channel.unary_unary(
                 '/watchword.v1.Administration/AddToken',
                 request_serializer=watchword_dot_v1_dot_administration__pb2.AddTokenRequest.SerializeToString,
@@ -298,6 +313,28 @@ class AdministrationServicer:
 
     def ReleaseAccount(self, request, context):
         """Removes that binding, so that the next sign-in creates a new one.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetLocal(self, request, context):
+        """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
+        first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def LinkPasskey(self, request, context):
+        """Lets a passkey replace the password of its user's account. FAILED_PRECONDITION with the reason NOT_LINKABLE.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SelectUsers(self, request, context):
+        """Lists the names of the users who need an operator's attention in some respect, in order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -574,6 +611,21 @@ def add_AdministrationServicer_to_server(servicer, server):
                     servicer.ReleaseAccount,
                     request_deserializer=watchword_dot_v1_dot_identities__pb2.ReleaseAccountRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_identities__pb2.ReleaseAccountResponse.SerializeToString,
+            ),
+            'SetLocal': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetLocal,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.SetLocalRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.SetLocalResponse.SerializeToString,
+            ),
+            'LinkPasskey': grpc.unary_unary_rpc_method_handler(
+                    servicer.LinkPasskey,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.LinkPasskeyRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.LinkPasskeyResponse.SerializeToString,
+            ),
+            'SelectUsers': grpc.unary_unary_rpc_method_handler(
+                    servicer.SelectUsers,
+                    request_deserializer=watchword_dot_v1_dot_identities__pb2.SelectUsersRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_identities__pb2.SelectUsersResponse.SerializeToString,
             ),
             'AddToken': grpc.unary_unary_rpc_method_handler(
                     servicer.AddToken,
@@ -974,6 +1026,87 @@ class Administration:
             '/watchword.v1.Administration/ReleaseAccount',
             watchword_dot_v1_dot_identities__pb2.ReleaseAccountRequest.SerializeToString,
             watchword_dot_v1_dot_identities__pb2.ReleaseAccountResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetLocal(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/SetLocal',
+            watchword_dot_v1_dot_identities__pb2.SetLocalRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.SetLocalResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def LinkPasskey(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/LinkPasskey',
+            watchword_dot_v1_dot_identities__pb2.LinkPasskeyRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.LinkPasskeyResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SelectUsers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Administration/SelectUsers',
+            watchword_dot_v1_dot_identities__pb2.SelectUsersRequest.SerializeToString,
+            watchword_dot_v1_dot_identities__pb2.SelectUsersResponse.FromString,
             options,
             channel_credentials,
             insecure,

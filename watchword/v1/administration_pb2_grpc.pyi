@@ -54,6 +54,14 @@ class AdministrationStub:
     """Returns the user's permanent ID, and the account at an identity provider that is bound to the user."""
     ReleaseAccount: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ReleaseAccountRequest, _identities_pb2.ReleaseAccountResponse]
     """Removes that binding, so that the next sign-in creates a new one."""
+    SetLocal: _grpc.UnaryUnaryMultiCallable[_identities_pb2.SetLocalRequest, _identities_pb2.SetLocalResponse]
+    """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
+    first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+    """
+    LinkPasskey: _grpc.UnaryUnaryMultiCallable[_identities_pb2.LinkPasskeyRequest, _identities_pb2.LinkPasskeyResponse]
+    """Lets a passkey replace the password of its user's account. FAILED_PRECONDITION with the reason NOT_LINKABLE."""
+    SelectUsers: _grpc.UnaryUnaryMultiCallable[_identities_pb2.SelectUsersRequest, _identities_pb2.SelectUsersResponse]
+    """Lists the names of the users who need an operator's attention in some respect, in order."""
     AddToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.AddTokenResponse]
     """Enrolls an authenticator. The uri in the response contains the secret, which no later response does."""
     CheckToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.CheckTokenResponse]
@@ -152,6 +160,14 @@ class AdministrationAsyncStub(AdministrationStub):
     """Returns the user's permanent ID, and the account at an identity provider that is bound to the user."""
     ReleaseAccount: _aio.UnaryUnaryMultiCallable[_identities_pb2.ReleaseAccountRequest, _identities_pb2.ReleaseAccountResponse]  # type: ignore[assignment]
     """Removes that binding, so that the next sign-in creates a new one."""
+    SetLocal: _aio.UnaryUnaryMultiCallable[_identities_pb2.SetLocalRequest, _identities_pb2.SetLocalResponse]  # type: ignore[assignment]
+    """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
+    first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+    """
+    LinkPasskey: _aio.UnaryUnaryMultiCallable[_identities_pb2.LinkPasskeyRequest, _identities_pb2.LinkPasskeyResponse]  # type: ignore[assignment]
+    """Lets a passkey replace the password of its user's account. FAILED_PRECONDITION with the reason NOT_LINKABLE."""
+    SelectUsers: _aio.UnaryUnaryMultiCallable[_identities_pb2.SelectUsersRequest, _identities_pb2.SelectUsersResponse]  # type: ignore[assignment]
+    """Lists the names of the users who need an operator's attention in some respect, in order."""
     AddToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.AddTokenResponse]  # type: ignore[assignment]
     """Enrolls an authenticator. The uri in the response contains the secret, which no later response does."""
     CheckToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.CheckTokenResponse]  # type: ignore[assignment]
@@ -301,6 +317,32 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_identities_pb2.ReleaseAccountResponse, _abc.Awaitable[_identities_pb2.ReleaseAccountResponse]]:
         """Removes that binding, so that the next sign-in creates a new one."""
+
+    @_abc_1.abstractmethod
+    def SetLocal(
+        self,
+        request: _identities_pb2.SetLocalRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.SetLocalResponse, _abc.Awaitable[_identities_pb2.SetLocalResponse]]:
+        """Marks a user as one without a directory account, or removes the mark. Nodes can't reach the directory, so ask it
+        first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
+        """
+
+    @_abc_1.abstractmethod
+    def LinkPasskey(
+        self,
+        request: _identities_pb2.LinkPasskeyRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.LinkPasskeyResponse, _abc.Awaitable[_identities_pb2.LinkPasskeyResponse]]:
+        """Lets a passkey replace the password of its user's account. FAILED_PRECONDITION with the reason NOT_LINKABLE."""
+
+    @_abc_1.abstractmethod
+    def SelectUsers(
+        self,
+        request: _identities_pb2.SelectUsersRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_identities_pb2.SelectUsersResponse, _abc.Awaitable[_identities_pb2.SelectUsersResponse]]:
+        """Lists the names of the users who need an operator's attention in some respect, in order."""
 
     @_abc_1.abstractmethod
     def AddToken(

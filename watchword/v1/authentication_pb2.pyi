@@ -150,6 +150,10 @@ class _ReasonEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Reason.ValueTy
     """The application needs groups that have not been read from the directory."""
     REASON_OTHER: _Reason.ValueType  # 62
     """Any other refusal by a front end."""
+    REASON_USER_UNMATCHED: _Reason.ValueType  # 70
+    """The user is neither synchronized nor marked as local, and so can't sign in without a password."""
+    REASON_REQUEST_NOT_MET: _Reason.ValueType  # 71
+    """The application has asked for another user or method, or needs an email address that the user lacks."""
 
 class Reason(_Reason, metaclass=_ReasonEnumTypeWrapper):
     """The reason for a decision. Only operators, the helpdesk and auditors see it; others get REASON_UNSPECIFIED."""
@@ -246,6 +250,10 @@ REASON_GROUPS_UNKNOWN: Reason.ValueType  # 61
 """The application needs groups that have not been read from the directory."""
 REASON_OTHER: Reason.ValueType  # 62
 """Any other refusal by a front end."""
+REASON_USER_UNMATCHED: Reason.ValueType  # 70
+"""The user is neither synchronized nor marked as local, and so can't sign in without a password."""
+REASON_REQUEST_NOT_MET: Reason.ValueType  # 71
+"""The application has asked for another user or method, or needs an email address that the user lacks."""
 Global___Reason: _TypeAlias = Reason  # noqa: Y015
 
 class _Advice:
@@ -331,6 +339,7 @@ class ClientInfo(_message.Message):
     APPLICATION_KEY_FIELD_NUMBER: _builtins.int
     USER_ADDRESS_FIELD_NUMBER: _builtins.int
     PASSWORD_CHECKED_FIELD_NUMBER: _builtins.int
+    PAGE_METHODS_FIELD_NUMBER: _builtins.int
     application: _builtins.str
     """The application that the user signs in to: up to 128 bytes of UTF-8."""
     address: _builtins.str
@@ -345,6 +354,12 @@ class ClientInfo(_message.Message):
     """The user's password was checked, by this front end or by an application that it trusts. Only then does a rule exempt
     the user, and only then does Challenges.Assess reveal anything about the user.
     """
+    @_builtins.property
+    def page_methods(self) -> _containers.RepeatedScalarFieldContainer[Global___Proof.ValueType]:
+        """Set only for a sign-in that ends with Challenges.FinishSignIn: the methods that the application accepts. They limit
+        those of the rule, and the console counts only the end as a successful sign-in. Ignored before command version 9.
+        """
+
     def __init__(
         self,
         *,
@@ -353,10 +368,11 @@ class ClientInfo(_message.Message):
         application_key: _builtins.str = ...,
         user_address: _builtins.str = ...,
         password_checked: _builtins.bool = ...,
+        page_methods: _abc.Iterable[Global___Proof.ValueType] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "application_key", b"application_key", "password_checked", b"password_checked", "user_address", b"user_address"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["address", b"address", "application", b"application", "application_key", b"application_key", "page_methods", b"page_methods", "password_checked", b"password_checked", "user_address", b"user_address"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -23,9 +23,10 @@ _sym_db = _symbol_database.Default()
 
 
 from watchword.v1 import authentication_pb2 as watchword_dot_v1_dot_authentication__pb2
+from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/browsers.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\"\x97\x01\n\x11RememberedBrowser\x12\x12\n\nbrowser_id\x18\x01 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12#\n\x06method\x18\x04 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x05 \x01(\x03\x12\x10\n\x08until_ms\x18\x06 \x01(\x03\"\xca\x01\n\x16RememberBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12#\n\x06method\x18\x06 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x0c\n\x04name\x18\x07 \x01(\t\"+\n\x17RememberBrowserResponse\x12\x10\n\x08until_ms\x18\x01 \x01(\x03\"\xea\x01\n\x11UseBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12$\n\x07methods\x18\x06 \x03(\x0e\x32\x13.watchword.v1.Proof\x12\x1c\n\x0fmax_age_seconds\x18\x07 \x01(\rH\x00\x88\x01\x01\x42\x12\n\x10_max_age_seconds\"y\n\x12UseBrowserResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12#\n\x06method\x18\x02 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x03 \x01(\x03\"\xb8\x01\n\x14RecheckSignInRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12#\n\x06method\x18\x05 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x11\n\tproved_ms\x18\x06 \x01(\x03\"+\n\x15RecheckSignInResponse\x12\x12\n\nchecked_ms\x18\x01 \x01(\x03\"T\n\x14\x46orgetBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x17\n\x15\x46orgetBrowserResponse\"W\n\x17\x46orgetOwnBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07session\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x1a\n\x18\x46orgetOwnBrowserResponse\"\x95\x01\n\x17RequestSetupLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x10\n\x08\x62y_email\x18\x05 \x01(\x08\"f\n\x18RequestSetupLinkResponse\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12\x13\n\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01\x12$\n\x07methods\x18\x03 \x03(\x0e\x32\x13.watchword.v1.Proofb\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1bwatchword/v1/browsers.proto\x12\x0cwatchword.v1\x1a!watchword/v1/authentication.proto\x1a\x1dwatchword/v1/identities.proto\"\x97\x01\n\x11RememberedBrowser\x12\x12\n\nbrowser_id\x18\x01 \x01(\t\x12\x13\n\x0b\x61pplication\x18\x02 \x01(\t\x12\x0c\n\x04name\x18\x03 \x01(\t\x12#\n\x06method\x18\x04 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x05 \x01(\x03\x12\x10\n\x08until_ms\x18\x06 \x01(\x03\"\xca\x01\n\x16RememberBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12#\n\x06method\x18\x06 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x0c\n\x04name\x18\x07 \x01(\t\"+\n\x17RememberBrowserResponse\x12\x10\n\x08until_ms\x18\x01 \x01(\x03\"\xea\x01\n\x11UseBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x13\n\x06secret\x18\x05 \x01(\x0c\x42\x03\x80\x01\x01\x12$\n\x07methods\x18\x06 \x03(\x0e\x32\x13.watchword.v1.Proof\x12\x1c\n\x0fmax_age_seconds\x18\x07 \x01(\rH\x00\x88\x01\x01\x42\x12\n\x10_max_age_seconds\"y\n\x12UseBrowserResponse\x12(\n\x08\x64\x65\x63ision\x18\x01 \x01(\x0e\x32\x16.watchword.v1.Decision\x12#\n\x06method\x18\x02 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x14\n\x0csigned_in_ms\x18\x03 \x01(\x03\"\xb8\x01\n\x14RecheckSignInRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12#\n\x06method\x18\x05 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x11\n\tproved_ms\x18\x06 \x01(\x03\"+\n\x15RecheckSignInResponse\x12\x12\n\nchecked_ms\x18\x01 \x01(\x03\"G\n\x0cWantedClaims\x12\x0e\n\x06groups\x18\x01 \x03(\t\x12\x13\n\x0bneeds_email\x18\x02 \x01(\x08\x12\x12\n\x05\x65mail\x18\x03 \x01(\tB\x03\x80\x01\x01\"\xd1\x03\n\x13\x46inishSignInRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12#\n\x06method\x18\x05 \x01(\x0e\x32\x13.watchword.v1.Proof\x12\x11\n\tproved_ms\x18\x06 \x01(\x03\x12\x12\n\nsign_in_id\x18\x07 \x01(\x0c\x12\x12\n\nremembered\x18\x08 \x01(\x08\x12\'\n\x05\x66irst\x18\t \x01(\x0e\x32\x18.watchword.v1.FirstProof\x12\x14\n\x0cpermanent_id\x18\n \x01(\t\x12\x14\n\x0c\x64irectory_id\x18\x0b \x01(\t\x12\x12\n\npasskey_id\x18\x0c \x01(\t\x12\x14\n\x0cpasswordless\x18\r \x01(\x08\x12\x31\n\raccount_check\x18\x0e \x01(\x0e\x32\x1a.watchword.v1.AccountCheck\x12*\n\x06\x63laims\x18\x0f \x01(\x0b\x32\x1a.watchword.v1.WantedClaims\x12\x12\n\nunsuitable\x18\x10 \x01(\x08\"h\n\x14\x46inishSignInResponse\x12\x10\n\x08\x61\x63\x63\x65pted\x18\x01 \x01(\x08\x12\r\n\x05\x63\x61use\x18\x02 \x01(\t\x12/\n\x06\x63laims\x18\x03 \x01(\x0b\x32\x1f.watchword.v1.GetClaimsResponse\"T\n\x14\x46orgetBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x17\n\x15\x46orgetBrowserResponse\"W\n\x17\x46orgetOwnBrowserRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07session\x18\x02 \x01(\x0c\x42\x03\x80\x01\x01\x12\x12\n\nbrowser_id\x18\x03 \x01(\t\"\x1a\n\x18\x46orgetOwnBrowserResponse\"\x95\x01\n\x17RequestSetupLinkRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x14\n\x07user_id\x18\x02 \x01(\tB\x03\x80\x01\x01\x12(\n\x06\x63lient\x18\x03 \x01(\x0b\x32\x18.watchword.v1.ClientInfo\x12\x14\n\x0cneeds_factor\x18\x04 \x01(\x08\x12\x10\n\x08\x62y_email\x18\x05 \x01(\x08\"f\n\x18RequestSetupLinkResponse\x12\x0f\n\x07granted\x18\x01 \x01(\x08\x12\x13\n\x06secret\x18\x02 \x01(\tB\x03\x80\x01\x01\x12$\n\x07methods\x18\x03 \x03(\x0e\x32\x13.watchword.v1.Proof*q\n\nFirstProof\x12\x1b\n\x17\x46IRST_PROOF_UNSPECIFIED\x10\x00\x12\x18\n\x14\x46IRST_PROOF_PASSWORD\x10\x01\x12\x17\n\x13\x46IRST_PROOF_PASSKEY\x10\x02\x12\x13\n\x0f\x46IRST_PROOF_PIN\x10\x03*\x80\x01\n\x0c\x41\x63\x63ountCheck\x12\x1d\n\x19\x41\x43\x43OUNT_CHECK_UNSPECIFIED\x10\x00\x12\x18\n\x14\x41\x43\x43OUNT_CHECK_PASSED\x10\x01\x12\x1a\n\x16\x41\x43\x43OUNT_CHECK_DISABLED\x10\x02\x12\x1b\n\x17\x41\x43\x43OUNT_CHECK_NO_ANSWER\x10\x03\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,6 +43,10 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_USEBROWSERREQUEST'].fields_by_name['secret']._serialized_options = b'\200\001\001'
   _globals['_RECHECKSIGNINREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_RECHECKSIGNINREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
+  _globals['_WANTEDCLAIMS'].fields_by_name['email']._loaded_options = None
+  _globals['_WANTEDCLAIMS'].fields_by_name['email']._serialized_options = b'\200\001\001'
+  _globals['_FINISHSIGNINREQUEST'].fields_by_name['user_id']._loaded_options = None
+  _globals['_FINISHSIGNINREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_FORGETBROWSERREQUEST'].fields_by_name['user_id']._loaded_options = None
   _globals['_FORGETBROWSERREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_FORGETOWNBROWSERREQUEST'].fields_by_name['session']._loaded_options = None
@@ -50,30 +55,40 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REQUESTSETUPLINKREQUEST'].fields_by_name['user_id']._serialized_options = b'\200\001\001'
   _globals['_REQUESTSETUPLINKRESPONSE'].fields_by_name['secret']._loaded_options = None
   _globals['_REQUESTSETUPLINKRESPONSE'].fields_by_name['secret']._serialized_options = b'\200\001\001'
-  _globals['_REMEMBEREDBROWSER']._serialized_start=81
-  _globals['_REMEMBEREDBROWSER']._serialized_end=232
-  _globals['_REMEMBERBROWSERREQUEST']._serialized_start=235
-  _globals['_REMEMBERBROWSERREQUEST']._serialized_end=437
-  _globals['_REMEMBERBROWSERRESPONSE']._serialized_start=439
-  _globals['_REMEMBERBROWSERRESPONSE']._serialized_end=482
-  _globals['_USEBROWSERREQUEST']._serialized_start=485
-  _globals['_USEBROWSERREQUEST']._serialized_end=719
-  _globals['_USEBROWSERRESPONSE']._serialized_start=721
-  _globals['_USEBROWSERRESPONSE']._serialized_end=842
-  _globals['_RECHECKSIGNINREQUEST']._serialized_start=845
-  _globals['_RECHECKSIGNINREQUEST']._serialized_end=1029
-  _globals['_RECHECKSIGNINRESPONSE']._serialized_start=1031
-  _globals['_RECHECKSIGNINRESPONSE']._serialized_end=1074
-  _globals['_FORGETBROWSERREQUEST']._serialized_start=1076
-  _globals['_FORGETBROWSERREQUEST']._serialized_end=1160
-  _globals['_FORGETBROWSERRESPONSE']._serialized_start=1162
-  _globals['_FORGETBROWSERRESPONSE']._serialized_end=1185
-  _globals['_FORGETOWNBROWSERREQUEST']._serialized_start=1187
-  _globals['_FORGETOWNBROWSERREQUEST']._serialized_end=1274
-  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_start=1276
-  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_end=1302
-  _globals['_REQUESTSETUPLINKREQUEST']._serialized_start=1305
-  _globals['_REQUESTSETUPLINKREQUEST']._serialized_end=1454
-  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_start=1456
-  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_end=1558
+  _globals['_FIRSTPROOF']._serialized_start=2238
+  _globals['_FIRSTPROOF']._serialized_end=2351
+  _globals['_ACCOUNTCHECK']._serialized_start=2354
+  _globals['_ACCOUNTCHECK']._serialized_end=2482
+  _globals['_REMEMBEREDBROWSER']._serialized_start=112
+  _globals['_REMEMBEREDBROWSER']._serialized_end=263
+  _globals['_REMEMBERBROWSERREQUEST']._serialized_start=266
+  _globals['_REMEMBERBROWSERREQUEST']._serialized_end=468
+  _globals['_REMEMBERBROWSERRESPONSE']._serialized_start=470
+  _globals['_REMEMBERBROWSERRESPONSE']._serialized_end=513
+  _globals['_USEBROWSERREQUEST']._serialized_start=516
+  _globals['_USEBROWSERREQUEST']._serialized_end=750
+  _globals['_USEBROWSERRESPONSE']._serialized_start=752
+  _globals['_USEBROWSERRESPONSE']._serialized_end=873
+  _globals['_RECHECKSIGNINREQUEST']._serialized_start=876
+  _globals['_RECHECKSIGNINREQUEST']._serialized_end=1060
+  _globals['_RECHECKSIGNINRESPONSE']._serialized_start=1062
+  _globals['_RECHECKSIGNINRESPONSE']._serialized_end=1105
+  _globals['_WANTEDCLAIMS']._serialized_start=1107
+  _globals['_WANTEDCLAIMS']._serialized_end=1178
+  _globals['_FINISHSIGNINREQUEST']._serialized_start=1181
+  _globals['_FINISHSIGNINREQUEST']._serialized_end=1646
+  _globals['_FINISHSIGNINRESPONSE']._serialized_start=1648
+  _globals['_FINISHSIGNINRESPONSE']._serialized_end=1752
+  _globals['_FORGETBROWSERREQUEST']._serialized_start=1754
+  _globals['_FORGETBROWSERREQUEST']._serialized_end=1838
+  _globals['_FORGETBROWSERRESPONSE']._serialized_start=1840
+  _globals['_FORGETBROWSERRESPONSE']._serialized_end=1863
+  _globals['_FORGETOWNBROWSERREQUEST']._serialized_start=1865
+  _globals['_FORGETOWNBROWSERREQUEST']._serialized_end=1952
+  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_start=1954
+  _globals['_FORGETOWNBROWSERRESPONSE']._serialized_end=1980
+  _globals['_REQUESTSETUPLINKREQUEST']._serialized_start=1983
+  _globals['_REQUESTSETUPLINKREQUEST']._serialized_end=2132
+  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_start=2134
+  _globals['_REQUESTSETUPLINKRESPONSE']._serialized_end=2236
 # @@protoc_insertion_point(module_scope)

@@ -10,7 +10,9 @@ from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from watchword.v1 import authentication_pb2 as _authentication_pb2
+from watchword.v1 import identities_pb2 as _identities_pb2
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -21,6 +23,56 @@ else:
     from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class _FirstProof:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _FirstProofEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_FirstProof.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    FIRST_PROOF_UNSPECIFIED: _FirstProof.ValueType  # 0
+    """The page has asked only for the second factor."""
+    FIRST_PROOF_PASSWORD: _FirstProof.ValueType  # 1
+    FIRST_PROOF_PASSKEY: _FirstProof.ValueType  # 2
+    """A passkey alone. For a synchronized user, it must be linked to the account."""
+    FIRST_PROOF_PIN: _FirstProof.ValueType  # 3
+    """The PIN in the passcode. It is never enough for a synchronized user."""
+
+class FirstProof(_FirstProof, metaclass=_FirstProofEnumTypeWrapper):
+    """The first factor that a page has asked for itself."""
+
+FIRST_PROOF_UNSPECIFIED: FirstProof.ValueType  # 0
+"""The page has asked only for the second factor."""
+FIRST_PROOF_PASSWORD: FirstProof.ValueType  # 1
+FIRST_PROOF_PASSKEY: FirstProof.ValueType  # 2
+"""A passkey alone. For a synchronized user, it must be linked to the account."""
+FIRST_PROOF_PIN: FirstProof.ValueType  # 3
+"""The PIN in the passcode. It is never enough for a synchronized user."""
+Global___FirstProof: _TypeAlias = FirstProof  # noqa: Y015
+
+class _AccountCheck:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _AccountCheckEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_AccountCheck.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    ACCOUNT_CHECK_UNSPECIFIED: _AccountCheck.ValueType  # 0
+    ACCOUNT_CHECK_PASSED: _AccountCheck.ValueType  # 1
+    """It is enabled, or no account has the name."""
+    ACCOUNT_CHECK_DISABLED: _AccountCheck.ValueType  # 2
+    """It is disabled or has expired, or no account has the ID."""
+    ACCOUNT_CHECK_NO_ANSWER: _AccountCheck.ValueType  # 3
+
+class AccountCheck(_AccountCheck, metaclass=_AccountCheckEnumTypeWrapper):
+    """What the directory says about the account `directory_id`, or without that ID, about one with the user's name."""
+
+ACCOUNT_CHECK_UNSPECIFIED: AccountCheck.ValueType  # 0
+ACCOUNT_CHECK_PASSED: AccountCheck.ValueType  # 1
+"""It is enabled, or no account has the name."""
+ACCOUNT_CHECK_DISABLED: AccountCheck.ValueType  # 2
+"""It is disabled or has expired, or no account has the ID."""
+ACCOUNT_CHECK_NO_ANSWER: AccountCheck.ValueType  # 3
+Global___AccountCheck: _TypeAlias = AccountCheck  # noqa: Y015
 
 @_typing.final
 class RememberedBrowser(_message.Message):
@@ -255,6 +307,144 @@ class RecheckSignInResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___RecheckSignInResponse: _TypeAlias = RecheckSignInResponse  # noqa: Y015
+
+@_typing.final
+class WantedClaims(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    GROUPS_FIELD_NUMBER: _builtins.int
+    NEEDS_EMAIL_FIELD_NUMBER: _builtins.int
+    EMAIL_FIELD_NUMBER: _builtins.int
+    needs_email: _builtins.bool
+    """Refuse a user without an email address that may be sent, or with another one than `email`, if that is set."""
+    email: _builtins.str
+    @_builtins.property
+    def groups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """As in GetClaimsRequest."""
+
+    def __init__(
+        self,
+        *,
+        groups: _abc.Iterable[_builtins.str] | None = ...,
+        needs_email: _builtins.bool = ...,
+        email: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["email", b"email", "groups", b"groups", "needs_email", b"needs_email"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___WantedClaims: _TypeAlias = WantedClaims  # noqa: Y015
+
+@_typing.final
+class FinishSignInRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    NEEDS_FACTOR_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    PROVED_MS_FIELD_NUMBER: _builtins.int
+    SIGN_IN_ID_FIELD_NUMBER: _builtins.int
+    REMEMBERED_FIELD_NUMBER: _builtins.int
+    FIRST_FIELD_NUMBER: _builtins.int
+    PERMANENT_ID_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    PASSKEY_ID_FIELD_NUMBER: _builtins.int
+    PASSWORDLESS_FIELD_NUMBER: _builtins.int
+    ACCOUNT_CHECK_FIELD_NUMBER: _builtins.int
+    CLAIMS_FIELD_NUMBER: _builtins.int
+    UNSUITABLE_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    """Use a new one for each call, also if a form arrives twice."""
+    user_id: _builtins.str
+    needs_factor: _builtins.bool
+    """These three are as in RecheckSignInRequest. `method` is unspecified after an exemption by a rule."""
+    method: _authentication_pb2.Proof.ValueType
+    proved_ms: _builtins.int
+    sign_in_id: _builtins.bytes
+    """8 bytes that identify the sign-in, so that a repeated form is recorded once."""
+    remembered: _builtins.bool
+    """UseBrowser has accepted the user, and has returned `method`."""
+    first: Global___FirstProof.ValueType
+    permanent_id: _builtins.str
+    """The user's IDs at the beginning of the sign-in. `first` needs both, and `claims` the permanent one."""
+    directory_id: _builtins.str
+    passkey_id: _builtins.str
+    """The token id of the passkey that was accepted. After a password, it is linked to the account."""
+    passwordless: _builtins.bool
+    """The application lets synchronized users leave out the password."""
+    account_check: Global___AccountCheck.ValueType
+    """Needed if `first` is a passkey or a PIN, unless the user is local."""
+    unsuitable: _builtins.bool
+    """The sign-in doesn't meet the application's request, such as for a certain user. This records the refusal."""
+    @_builtins.property
+    def client(self) -> _authentication_pb2.ClientInfo: ...
+    @_builtins.property
+    def claims(self) -> Global___WantedClaims:
+        """Absent if the application gets none."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        client: _authentication_pb2.ClientInfo | None = ...,
+        needs_factor: _builtins.bool = ...,
+        method: _authentication_pb2.Proof.ValueType = ...,
+        proved_ms: _builtins.int = ...,
+        sign_in_id: _builtins.bytes = ...,
+        remembered: _builtins.bool = ...,
+        first: Global___FirstProof.ValueType = ...,
+        permanent_id: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
+        passkey_id: _builtins.str = ...,
+        passwordless: _builtins.bool = ...,
+        account_check: Global___AccountCheck.ValueType = ...,
+        claims: Global___WantedClaims | None = ...,
+        unsuitable: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims", "client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account_check", b"account_check", "claims", b"claims", "client", b"client", "directory_id", b"directory_id", "first", b"first", "method", b"method", "needs_factor", b"needs_factor", "passkey_id", b"passkey_id", "passwordless", b"passwordless", "permanent_id", b"permanent_id", "proved_ms", b"proved_ms", "remembered", b"remembered", "request_id", b"request_id", "sign_in_id", b"sign_in_id", "unsuitable", b"unsuitable", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FinishSignInRequest: _TypeAlias = FinishSignInRequest  # noqa: Y015
+
+@_typing.final
+class FinishSignInResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    ACCEPTED_FIELD_NUMBER: _builtins.int
+    CAUSE_FIELD_NUMBER: _builtins.int
+    CLAIMS_FIELD_NUMBER: _builtins.int
+    accepted: _builtins.bool
+    """Issue the token or assertion only if this is true."""
+    cause: _builtins.str
+    """Otherwise a word for the cause, such as "no_longer_valid". After "ask_directory", nothing has been recorded: call
+    again with `account_check`.
+    """
+    @_builtins.property
+    def claims(self) -> _identities_pb2.GetClaimsResponse:
+        """If they were wanted. After "groups_unknown", it has only these groups."""
+
+    def __init__(
+        self,
+        *,
+        accepted: _builtins.bool = ...,
+        cause: _builtins.str = ...,
+        claims: _identities_pb2.GetClaimsResponse | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["claims", b"claims"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "cause", b"cause", "claims", b"claims"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___FinishSignInResponse: _TypeAlias = FinishSignInResponse  # noqa: Y015
 
 @_typing.final
 class ForgetBrowserRequest(_message.Message):

@@ -55,6 +55,11 @@ class ChallengesStub:
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInResponse.FromString,
                 _registered_method=True)
+        self.FinishSignIn = channel.unary_unary(
+                '/watchword.v1.Challenges/FinishSignIn',
+                request_serializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.FromString,
+                _registered_method=True)
         self.RequestSetupLink = channel.unary_unary(
                 '/watchword.v1.Challenges/RequestSetupLink',
                 request_serializer=watchword_dot_v1_dot_browsers__pb2.RequestSetupLinkRequest.SerializeToString,
@@ -116,6 +121,14 @@ class ChallengesServicer:
     def RecheckSignIn(self, request, context):
         """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
         method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def FinishSignIn(self, request, context):
+        """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
+        RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -194,6 +207,11 @@ def add_ChallengesServicer_to_server(servicer, server):
                     servicer.RecheckSignIn,
                     request_deserializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_browsers__pb2.RecheckSignInResponse.SerializeToString,
+            ),
+            'FinishSignIn': grpc.unary_unary_rpc_method_handler(
+                    servicer.FinishSignIn,
+                    request_deserializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.SerializeToString,
             ),
             'RequestSetupLink': grpc.unary_unary_rpc_method_handler(
                     servicer.RequestSetupLink,
@@ -334,6 +352,33 @@ class Challenges:
             '/watchword.v1.Challenges/RecheckSignIn',
             watchword_dot_v1_dot_browsers__pb2.RecheckSignInRequest.SerializeToString,
             watchword_dot_v1_dot_browsers__pb2.RecheckSignInResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def FinishSignIn(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Challenges/FinishSignIn',
+            watchword_dot_v1_dot_browsers__pb2.FinishSignInRequest.SerializeToString,
+            watchword_dot_v1_dot_browsers__pb2.FinishSignInResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -58,6 +58,10 @@ class ChallengesStub:
     """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
     method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
     """
+    FinishSignIn: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.FinishSignInRequest, _browsers_pb2.FinishSignInResponse]
+    """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
+    RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
+    """
     RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
     """Gives a user the setup link that Assess has offered."""
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
@@ -100,6 +104,10 @@ class ChallengesAsyncStub(ChallengesStub):
     RecheckSignIn: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RecheckSignInRequest, _browsers_pb2.RecheckSignInResponse]  # type: ignore[assignment]
     """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
     method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
+    """
+    FinishSignIn: _aio.UnaryUnaryMultiCallable[_browsers_pb2.FinishSignInRequest, _browsers_pb2.FinishSignInResponse]  # type: ignore[assignment]
+    """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
+    RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
     """
     RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
     """Gives a user the setup link that Assess has offered."""
@@ -164,6 +172,16 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_browsers_pb2.RecheckSignInResponse, _abc.Awaitable[_browsers_pb2.RecheckSignInResponse]]:
         """Tells whether a second factor of the last ten minutes still stands: the user may sign in, the present rules allow the
         method, and nothing was revoked since. It verifies no factor itself. Call it before you issue a token.
+        """
+
+    @_abc_1.abstractmethod
+    def FinishSignIn(
+        self,
+        request: _browsers_pb2.FinishSignInRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_browsers_pb2.FinishSignInResponse, _abc.Awaitable[_browsers_pb2.FinishSignInResponse]]:
+        """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
+        RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
         """
 
     @_abc_1.abstractmethod

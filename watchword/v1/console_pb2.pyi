@@ -481,6 +481,7 @@ class StaffSignInResponse(_message.Message):
     CONFIRMED_FIELD_NUMBER: _builtins.int
     ADVICE_FIELD_NUMBER: _builtins.int
     NOT_APPROVED_FIELD_NUMBER: _builtins.int
+    LOCAL_FIELD_NUMBER: _builtins.int
     decision: _authentication_pb2.Decision.ValueType
     no_role: _builtins.bool
     """After a rejection: the proof was valid, but the user has no role."""
@@ -499,6 +500,8 @@ class StaffSignInResponse(_message.Message):
     """ADVICE_CHANGE_PIN: the PIN has expired, or was not chosen by the user."""
     not_approved: _builtins.bool
     """After a rejection: the proof was valid, but an operator must approve the device first. See AddedBy."""
+    local: _builtins.bool
+    """The user is marked as local, and so has no directory password."""
     def __init__(
         self,
         *,
@@ -512,10 +515,11 @@ class StaffSignInResponse(_message.Message):
         confirmed: _builtins.bool = ...,
         advice: _authentication_pb2.Advice.ValueType = ...,
         not_approved: _builtins.bool = ...,
+        local: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["advice", b"advice", "confirmed", b"confirmed", "decision", b"decision", "method", b"method", "no_role", b"no_role", "not_approved", b"not_approved", "role", b"role", "session", b"session", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["advice", b"advice", "confirmed", b"confirmed", "decision", b"decision", "local", b"local", "method", b"method", "no_role", b"no_role", "not_approved", b"not_approved", "role", b"role", "session", b"session", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -219,6 +219,7 @@ class IdentifyByPasskeyResponse(_message.Message):
     ACCEPTED_FIELD_NUMBER: _builtins.int
     SUFFICIENT_FIELD_NUMBER: _builtins.int
     PROVED_MS_FIELD_NUMBER: _builtins.int
+    TOKEN_ID_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     """Empty after a rejection, like all other fields."""
     directory_id: _builtins.str
@@ -226,9 +227,11 @@ class IdentifyByPasskeyResponse(_message.Message):
     accepted: _builtins.bool
     """The access rules accept the passkey as a second factor here."""
     sufficient: _builtins.bool
-    """It is accepted, and was added in a way that lets it stand for both factors."""
+    """It is accepted, and may stand for both factors: see FinishSignInRequest."""
     proved_ms: _builtins.int
     """For RecheckSignInRequest."""
+    token_id: _builtins.str
+    """For FinishSignInRequest."""
     def __init__(
         self,
         *,
@@ -237,10 +240,11 @@ class IdentifyByPasskeyResponse(_message.Message):
         accepted: _builtins.bool = ...,
         sufficient: _builtins.bool = ...,
         proved_ms: _builtins.int = ...,
+        token_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "directory_id", b"directory_id", "proved_ms", b"proved_ms", "sufficient", b"sufficient", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "directory_id", b"directory_id", "proved_ms", b"proved_ms", "sufficient", b"sufficient", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

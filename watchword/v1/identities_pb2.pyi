@@ -9,6 +9,7 @@ from collections import abc as _abc
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 import builtins as _builtins
 import sys
 import typing as _typing
@@ -19,6 +20,55 @@ else:
     from typing_extensions import TypeAlias as _TypeAlias, Never as _Never
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class _Standing:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _StandingEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Standing.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    STANDING_UNSPECIFIED: _Standing.ValueType  # 0
+    """The site has no directory."""
+    STANDING_SYNCHRONIZED: _Standing.ValueType  # 1
+    STANDING_LOCAL: _Standing.ValueType  # 2
+    """An operator has marked the user as one without an account."""
+    STANDING_UNMATCHED: _Standing.ValueType  # 3
+
+class Standing(_Standing, metaclass=_StandingEnumTypeWrapper):
+    """How a user relates to the directory."""
+
+STANDING_UNSPECIFIED: Standing.ValueType  # 0
+"""The site has no directory."""
+STANDING_SYNCHRONIZED: Standing.ValueType  # 1
+STANDING_LOCAL: Standing.ValueType  # 2
+"""An operator has marked the user as one without an account."""
+STANDING_UNMATCHED: Standing.ValueType  # 3
+Global___Standing: _TypeAlias = Standing  # noqa: Y015
+
+class _UserSelection:
+    ValueType = _typing.NewType("ValueType", _builtins.int)
+    V: _TypeAlias = ValueType  # noqa: Y015
+
+class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSelection.ValueType], _builtins.type):
+    DESCRIPTOR: _descriptor.EnumDescriptor
+    USER_SELECTION_UNSPECIFIED: _UserSelection.ValueType  # 0
+    USER_SELECTION_UNMATCHED: _UserSelection.ValueType  # 1
+    USER_SELECTION_UNMATCHED_PASSWORDLESS: _UserSelection.ValueType  # 2
+    """Unmatched users who have a passkey or a PIN."""
+    USER_SELECTION_UNLINKED_PASSKEY: _UserSelection.ValueType  # 3
+    """Synchronized users with a passkey that is not linked to their account."""
+    USER_SELECTION_SYNCHRONIZED_WITH_PIN: _UserSelection.ValueType  # 4
+
+class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
+
+USER_SELECTION_UNSPECIFIED: UserSelection.ValueType  # 0
+USER_SELECTION_UNMATCHED: UserSelection.ValueType  # 1
+USER_SELECTION_UNMATCHED_PASSWORDLESS: UserSelection.ValueType  # 2
+"""Unmatched users who have a passkey or a PIN."""
+USER_SELECTION_UNLINKED_PASSKEY: UserSelection.ValueType  # 3
+"""Synchronized users with a passkey that is not linked to their account."""
+USER_SELECTION_SYNCHRONIZED_WITH_PIN: UserSelection.ValueType  # 4
+Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final
 class FindAccountRequest(_message.Message):
@@ -337,3 +387,129 @@ class ReleaseAccountResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___ReleaseAccountResponse: _TypeAlias = ReleaseAccountResponse  # noqa: Y015
+
+@_typing.final
+class SetLocalRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    LOCAL_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    local: _builtins.bool
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        local: _builtins.bool = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["local", b"local", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetLocalRequest: _TypeAlias = SetLocalRequest  # noqa: Y015
+
+@_typing.final
+class SetLocalResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SetLocalResponse: _TypeAlias = SetLocalResponse  # noqa: Y015
+
+@_typing.final
+class LinkPasskeyRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    TOKEN_ID_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    token_id: _builtins.str
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        token_id: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "token_id", b"token_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LinkPasskeyRequest: _TypeAlias = LinkPasskeyRequest  # noqa: Y015
+
+@_typing.final
+class LinkPasskeyResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LinkPasskeyResponse: _TypeAlias = LinkPasskeyResponse  # noqa: Y015
+
+@_typing.final
+class SelectUsersRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SELECTION_FIELD_NUMBER: _builtins.int
+    AFTER_FIELD_NUMBER: _builtins.int
+    selection: Global___UserSelection.ValueType
+    after: _builtins.str
+    """From the previous response."""
+    def __init__(
+        self,
+        *,
+        selection: Global___UserSelection.ValueType = ...,
+        after: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after", b"after", "selection", b"selection"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SelectUsersRequest: _TypeAlias = SelectUsersRequest  # noqa: Y015
+
+@_typing.final
+class SelectUsersResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_IDS_FIELD_NUMBER: _builtins.int
+    NEXT_AFTER_FIELD_NUMBER: _builtins.int
+    next_after: _builtins.str
+    """Empty on the last page."""
+    @_builtins.property
+    def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """A page may be empty, and still not be the last one."""
+
+    def __init__(
+        self,
+        *,
+        user_ids: _abc.Iterable[_builtins.str] | None = ...,
+        next_after: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["next_after", b"next_after", "user_ids", b"user_ids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SelectUsersResponse: _TypeAlias = SelectUsersResponse  # noqa: Y015

@@ -201,6 +201,8 @@ class OpenSessionResponse(_message.Message):
     METHOD_FIELD_NUMBER: _builtins.int
     CONFIRMED_FIELD_NUMBER: _builtins.int
     ADVICE_FIELD_NUMBER: _builtins.int
+    LOCAL_FIELD_NUMBER: _builtins.int
+    NEEDS_PASSWORD_FIELD_NUMBER: _builtins.int
     decision: _authentication_pb2.Decision.ValueType
     session: _builtins.bytes
     """The following fields are set only after an acceptance. The session is a secret: store it encrypted."""
@@ -214,6 +216,10 @@ class OpenSessionResponse(_message.Message):
     """
     advice: _authentication_pb2.Advice.ValueType
     """ADVICE_CHANGE_PIN: the PIN has expired, or was not chosen by the user."""
+    local: _builtins.bool
+    """The user is marked as local, and so has no directory password."""
+    needs_password: _builtins.bool
+    """Ask for the directory's password even if the session is confirmed: nothing that the user gave replaces it."""
     def __init__(
         self,
         *,
@@ -224,10 +230,12 @@ class OpenSessionResponse(_message.Message):
         method: _authentication_pb2.Proof.ValueType = ...,
         confirmed: _builtins.bool = ...,
         advice: _authentication_pb2.Advice.ValueType = ...,
+        local: _builtins.bool = ...,
+        needs_password: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["advice", b"advice", "confirmed", b"confirmed", "decision", b"decision", "method", b"method", "session", b"session", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["advice", b"advice", "confirmed", b"confirmed", "decision", b"decision", "local", b"local", "method", b"method", "needs_password", b"needs_password", "session", b"session", "until_ms", b"until_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -19,7 +19,7 @@ from cluster.services.audit.event_source import EventRecord
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.names import STAFF_USER
-from cluster.state.core.results import ACCEPTANCES, Event, Reason, decision_of
+from cluster.state.core.results import ACCEPTANCES, Event, Reason, StepEvent, decision_of
 from cluster.state.sign_in import tallies
 
 FORMAT: Final = 1
@@ -199,6 +199,7 @@ def lines_of(
             request_id=event.request_id,
             number=number,
             of=len(events),
+            step=isinstance(event, StepEvent),
             changed=getattr(event, "changed", ()),
             rule=_without_name(getattr(event, "rule", ""), event.user_id),
             revision=getattr(event, "revision", 0),

@@ -7,23 +7,36 @@ from typing import Any, Final, TypeAlias
 
 from grpc import aio
 
+from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
-from cluster.state.browsers.commands import RecheckSignIn, RememberBrowser, UseBrowser
+from cluster.services.users.identities import checked_groups, claims_message
+from cluster.state.browsers import finishing
+from cluster.state.browsers.commands import (
+    AccountCheck,
+    FinishSignIn,
+    FirstProof,
+    RecheckSignIn,
+    RememberBrowser,
+    UseBrowser,
+    WantedClaims,
+)
 from cluster.state.browsers.forgetting import remembered
-from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX
+from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX, SIGN_IN_ID_BYTES
 from cluster.state.core import expiring
 from cluster.state.core.results import Reason
 from cluster.state.rules import enforcement
 from cluster.state.sessions import links
 from cluster.state.sessions.commands import RequestSetupLink
 from cluster.state.sessions.records import Proof
+from cluster.state.users.identities import PERMANENT_ID_BYTES
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import browsers_pb2 as messages
 from watchword.v1 import challenges_pb2_grpc
+from watchword.v1.identities_pb2 import GetClaimsResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -85,6 +98,23 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         stands = result.reason is Reason.ACCEPTED
         return messages.RecheckSignInResponse(checked_ms=self._gateway.state.position.stamp_ms if stands else 0)
 
+    async def FinishSignIn(
+        self, request: messages.FinishSignInRequest, context: Context
+    ) -> messages.FinishSignInResponse:
+        """The claims are read after the command, since results are remembered. A later entry may have changed them."""
+        command = _finish_command(request)
+        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        state, cause = self._gateway.state, command.ANSWER.of(result)
+        if command.claims is None or cause not in {"", finishing.GROUPS_UNKNOWN}:
+            return messages.FinishSignInResponse(accepted=result.reason is Reason.ACCEPTED, cause=cause)
+        if not finishing.is_same_user(state, command):
+            return messages.FinishSignInResponse(cause=finishing.ENDED)
+        claims = claims_message(state, command.user_id, command.claims.groups)
+        if cause or claims.unknown_groups:
+            unknown = GetClaimsResponse(unknown_groups=claims.unknown_groups)
+            return messages.FinishSignInResponse(cause=finishing.GROUPS_UNKNOWN, claims=unknown)
+        return messages.FinishSignInResponse(accepted=True, claims=claims)
+
     async def RequestSetupLink(
         self, request: messages.RequestSetupLinkRequest, context: Context
     ) -> messages.RequestSetupLinkResponse:
@@ -102,6 +132,31 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
             secret=links.text_of(key[: expiring.MINUTE_BYTES] + drawn),
             methods=(authentication.Proof.ValueType(each) for each in sorted(METHODS) if not rule or rule.allows(each)),
         )
+
+
+def _finish_command(request: messages.FinishSignInRequest) -> FinishSignIn:
+    for name, values in (("method", Proof), ("first", FirstProof), ("account_check", AccountCheck)):
+        if getattr(request, name) not in list(values):
+            raise invalid(name, f"must be a value of {values.__name__}")
+    email = fields.bounded("claims.email", request.claims.email, limits.USER_TEXT_BYTES_MAX)
+    claims = WantedClaims(checked_groups(request.claims.groups), request.claims.needs_email, email)
+    return FinishSignIn(
+        fields.user_id(request.user_id),
+        Proof(request.method),
+        request.proved_ms,
+        *client_info(request.client),
+        request.needs_factor,
+        sign_in_id=fields.exactly("sign_in_id", request.sign_in_id, SIGN_IN_ID_BYTES),
+        remembered=request.remembered,
+        first=FirstProof(request.first),
+        permanent_id=fields.bounded("permanent_id", request.permanent_id, 2 * PERMANENT_ID_BYTES),
+        directory_id=fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
+        passkey_id=request.passkey_id and fields.token_id(request.passkey_id),
+        passwordless=request.passwordless,
+        account_check=AccountCheck(request.account_check),
+        claims=claims if request.HasField("claims") else None,
+        unsuitable=request.unsuitable,
+    )
 
 
 def _methods(values: Sequence[int]) -> tuple[Proof, ...]:

@@ -16,7 +16,7 @@ from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
 from cluster.state.core import codec, features
 from cluster.state.core.commands import Barrier, Command
-from cluster.state.core.records import NO_ACCESS, AccessContext
+from cluster.state.core.records import NO_ACCESS, AccessContext, without_page
 from cluster.state.core.results import Result
 from cluster.state.members.versions import needed_version
 
@@ -78,8 +78,15 @@ class StateGateway:
             client=client,
             generated=generated,
             version=needed_version(command),
-            access=access if self.state.identity.command_version >= features.ACCESS_RULES else NO_ACCESS,
+            access=self.understood(access),
         )
+
+    def understood(self, access: AccessContext) -> AccessContext:
+        """The part of a sign-in's context that all nodes know."""
+        version = self.state.identity.command_version
+        if version >= features.PAGE_ACCESS:
+            return access
+        return without_page(access) if version >= features.ACCESS_RULES else NO_ACCESS
 
     def begin(
         self,

@@ -40,7 +40,7 @@ async def assessed(
     """Answer from this node's state if a second factor is needed. Any other outcome is decided in the log."""
     if len(request.other_names) > requirements.OTHER_NAMES_MAX:
         raise invalid("other_names", f"must be at most {requirements.OTHER_NAMES_MAX} names")
-    access = access_of(request.client)
+    access = gateway.understood(access_of(request.client))
     command = Assess(
         fields.user_id(request.user_id),
         *client_info(request.client),

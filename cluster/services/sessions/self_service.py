@@ -57,6 +57,7 @@ from cluster.state.settings.records import OwnRules
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import RECOVERY_CODES
 from cluster.state.staff.commands import ProveCallerByCode, ProveCallerByPasskey
+from cluster.state.tokens import account_links
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.commands import add_token_random_bytes
 from cluster.state.users.records import USER_DETAILS, Method
@@ -113,7 +114,10 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             return messages.OpenSessionResponse(
                 decision=authentication.DECISION_REJECT, advice=authentication.ADVICE_TRY_AGAIN
             )
-        return messages.OpenSessionResponse(**self._opening.described(result, session, request.request_id))
+        return messages.OpenSessionResponse(
+            **self._opening.described(result, session, request.request_id),
+            needs_password=account_links.needs_password(self._gateway.state, session),
+        )
 
     async def _open(self, request: messages.OpenSessionRequest, context: Context) -> Result:
         """Open a session with one of the proofs that only a portal accepts: a challenge or a link."""

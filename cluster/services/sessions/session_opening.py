@@ -16,6 +16,7 @@ from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OpenByCode, OpenByPasskey
 from cluster.state.sessions.records import SESSIONS, Session
 from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey
+from cluster.state.users.resolver import is_local
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.console_pb2 import StaffSignInRequest
 from watchword.v1.self_service_pb2 import OpenSessionRequest, ProveCallerRequest
@@ -71,5 +72,6 @@ class SessionOpening:
             "user_id": session.user_id,
             "method": session.proof,
             "confirmed": session.confirmed,
+            "local": is_local(self._gateway.state, session.user_id.encode()),
             "advice": advice_of(result),
         }

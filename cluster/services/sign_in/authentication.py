@@ -20,9 +20,10 @@ from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, withou
 from cluster.services.sign_in.streams import VerifyStreams
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
-from cluster.state.core.records import NO_ACCESS, AccessContext, Role
+from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role
 from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.first_factor.commands import IdentifyByPasskey
+from cluster.state.rules.records import METHODS
 from cluster.state.sign_in import commands
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation, Verify, VerifyApart, VerifyPasskey
 from cluster.state.sign_in.continuations import continuation_of, find_continuation
@@ -76,7 +77,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         answer = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
         command = IdentifyByPasskey(answer.token_id, answer.challenge, *client_info(request.client))
         result = await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
-        return identified(self._gateway.state, result)
+        return identified(self._gateway.state, result, answer.token_id)
 
     async def VerifyMsChap(
         self, request: messages.VerifyMsChapRequest, context: Context
@@ -202,13 +203,15 @@ def client_info(client: messages.ClientInfo) -> tuple[str, str]:
 def access_of(client: messages.ClientInfo) -> AccessContext:
     """Validate and return what access rules match. Raises CallError (INVALID_ARGUMENT)."""
     key, address, password = client.application_key, client.user_address, client.password_checked
-    if not (key or address or password):
+    if not (key or address or password or client.page_methods):
         return NO_ACCESS
-    return AccessContext(
-        fields.bounded("client.application_key", key, limits.APPLICATION_BYTES_MAX),
-        fields.bounded("client.user_address", address, limits.ADDRESS_BYTES_MAX),
-        password,
-    )
+    key = fields.bounded("client.application_key", key, limits.APPLICATION_BYTES_MAX)
+    address = fields.bounded("client.user_address", address, limits.ADDRESS_BYTES_MAX)
+    if not client.page_methods:
+        return AccessContext(key, address, password)
+    if not (methods := METHODS.intersection(client.page_methods)):
+        raise invalid("client.page_methods", "must have a method for the second factor")
+    return PageAccess(key, address, password, tuple(sorted(methods)))
 
 
 def origin_of(request_id: str, context: Context, access: AccessContext = NO_ACCESS) -> Origin:

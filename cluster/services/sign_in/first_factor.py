@@ -69,7 +69,7 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         return messages.RecheckFirstFactorResponse(stands=stands)
 
 
-def identified(state: State, result: Result) -> messages.IdentifyByPasskeyResponse:
+def identified(state: State, result: Result, token_id: str) -> messages.IdentifyByPasskeyResponse:
     if (found := IdentifyByPasskey.ANSWER.of(result)) is None:
         return messages.IdentifyByPasskeyResponse()
     proved_ms, (worth, user_id) = found
@@ -79,4 +79,5 @@ def identified(state: State, result: Result) -> messages.IdentifyByPasskeyRespon
         accepted=worth >= PasskeyWorth.SECOND_FACTOR,
         sufficient=worth is PasskeyWorth.BOTH_FACTORS,
         proved_ms=proved_ms,
+        token_id=token_id,
     )

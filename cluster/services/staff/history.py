@@ -99,7 +99,7 @@ def sign_ins_among(
     """Return the events that `tallies` counts as sign-ins, with this method if one is given."""
     found = []
     for event in events:
-        is_counted = event.reason not in ("", Reason.CANCELLED.name)
+        is_counted = event.reason not in ("", Reason.CANCELLED.name) and not event.step
         if is_counted and (
             not method or (event.decision, _method(state, event).name) == (Decision.ACCEPT.name, method)
         ):

@@ -39,6 +39,7 @@ from cluster.state.users.records import (
     BLOCKS,
     FORMER_USERS,
     GROUP_METHODS,
+    LOCAL_USERS,
     NOBODY,
     USER_DETAILS,
     USERS,
@@ -334,7 +335,7 @@ class UserIndex:
 
     def _kind_of(self, state: State, key: bytes, details: UserDetails) -> tuple[int, str]:
         """Return the flags of the allowed phone methods, and the groups as in `_User`. The result is cached."""
-        stored = state.packed(MEMBERSHIPS, key)
+        stored = None if state.packed(LOCAL_USERS, key) else state.packed(MEMBERSHIPS, key)
         kind = (details.method, details.allowed, details.group, details.other_groups, details.source, stored)
         if (known := self._kinds.get(kind)) is None:
             methods = methods_of(state, details)
@@ -539,6 +540,7 @@ _OWNERS: Final[Mapping[Table[Any], Callable[[Mapping[bytes, bytes], Mapping[byte
     ATTEMPTS: _keys,
     PINS: _keys,
     MEMBERSHIPS: _keys,
+    LOCAL_USERS: _keys,
     RECOVERY_CODES: _keys,
     ADDED_WITH: _keys,
     TOKENS: _of_tokens,

@@ -1,27 +1,35 @@
 """The calls for permanent IDs, claims and bound accounts, as parts of Authentication and Administration."""
 
-from typing import Any, TypeAlias
+from collections.abc import Sequence
+from itertools import islice
+from typing import Any, Final, TypeAlias
 
 from grpc import aio
 
+from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX, client_prefix
 from cluster.state.rules.sourced_groups import Membership, SourcedGroup
+from cluster.state.tokens.commands import LinkPasskey
 from cluster.state.users import claims, identities
-from cluster.state.users.commands import BindAccount, ReleaseAccount
-from cluster.state.users.reads import get_details
+from cluster.state.users.commands import BindAccount, ReleaseAccount, SetLocal
+from cluster.state.users.reads import USERS_SCANNED_MAX, get_details
 from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, BINDINGS, BOUND_USERS, USERS
+from cluster.state.users.selections import SELECTIONS
 from watchword.v1 import administration_pb2_grpc, authentication_pb2_grpc
 from watchword.v1 import identities_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
 Context: TypeAlias = aio.ServicerContext[Any, Any]
+
+_SELECTIONS: Final = {messages.UserSelection.Value(f"USER_SELECTION_{name}"): each for name, each in SELECTIONS.items()}
 
 
 class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
@@ -55,23 +63,13 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
 
     async def GetClaims(self, request: messages.GetClaimsRequest, context: Context) -> messages.GetClaimsResponse:
         user_id = fields.user_id(request.user_id)
-        fields.bounded("groups", ";".join(request.groups), SOURCED_GROUPS_BYTES_MAX)
-        if not all(map(SOURCED_GROUP.fullmatch, request.groups)):
-            raise invalid("groups", "must name each group with its source, such as directory:Berlin")
+        groups = checked_groups(request.groups)
         state = await self._gateway.fresh(context)
         refuse_newer(state, features.CLAIMS)
         client = current_caller().identity.removeprefix(client_prefix(state.identity.cluster_id))
         if not claims.may_be_read(state, user_id, client, state.position.stamp_ms):
             return messages.GetClaimsResponse()
-        found = {each: claims.membership(state, SourcedGroup.of(each), user_id) for each in request.groups}
-        return messages.GetClaimsResponse(
-            signed_in=True,
-            permanent_id=identities.permanent_id(state, user_id).hex(),
-            name=get_details(state, user_id).display_name,
-            email=claims.email_of(state, user_id),
-            groups=[each for each, member in found.items() if member is Membership.YES],
-            unknown_groups=[each for each, member in found.items() if member is Membership.UNKNOWN],
-        )
+        return claims_message(state, user_id, groups)
 
     async def GetAcrRules(
         self, _request: messages.GetAcrRulesRequest, context: Context
@@ -103,3 +101,44 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         command = ReleaseAccount(fields.user_id(request.user_id))
         await self._gateway.change(command, request.request_id, context)
         return messages.ReleaseAccountResponse()
+
+    async def SetLocal(self, request: messages.SetLocalRequest, context: Context) -> messages.SetLocalResponse:
+        await self._gateway.change(
+            SetLocal(fields.user_id(request.user_id), request.local), request.request_id, context
+        )
+        return messages.SetLocalResponse()
+
+    async def LinkPasskey(self, request: messages.LinkPasskeyRequest, context: Context) -> messages.LinkPasskeyResponse:
+        await self._gateway.change(LinkPasskey(fields.token_id(request.token_id)), request.request_id, context)
+        return messages.LinkPasskeyResponse()
+
+    async def SelectUsers(self, request: messages.SelectUsersRequest, context: Context) -> messages.SelectUsersResponse:
+        if (is_selected := _SELECTIONS.get(request.selection)) is None:
+            raise invalid("selection", "must be a value of UserSelection")
+        after = fields.bounded("after", request.after, limits.USER_ID_BYTES_MAX).encode()
+        state = await self._gateway.fresh(context)
+        keys = list(islice(state.keys_from(USERS, after + b"\0"), USERS_SCANNED_MAX))
+        return messages.SelectUsersResponse(
+            user_ids=[key.decode() for key in keys if is_selected(state, key)],
+            next_after=keys[-1].decode() if len(keys) == USERS_SCANNED_MAX else "",
+        )
+
+
+def checked_groups(groups: Sequence[str]) -> tuple[str, ...]:
+    """Raises CallError (INVALID_ARGUMENT)."""
+    fields.bounded("groups", ";".join(groups), SOURCED_GROUPS_BYTES_MAX)
+    if not all(map(SOURCED_GROUP.fullmatch, groups)):
+        raise invalid("groups", "must name each group with its source, such as directory:Berlin")
+    return tuple(groups)
+
+
+def claims_message(state: State, user_id: str, groups: Sequence[str]) -> messages.GetClaimsResponse:
+    found = {each: claims.membership(state, SourcedGroup.of(each), user_id) for each in groups}
+    return messages.GetClaimsResponse(
+        signed_in=True,
+        permanent_id=identities.permanent_id(state, user_id).hex(),
+        name=get_details(state, user_id).display_name,
+        email=claims.email_of(state, user_id),
+        groups=[each for each, member in found.items() if member is Membership.YES],
+        unknown_groups=[each for each, member in found.items() if member is Membership.UNKNOWN],
+    )

@@ -1,8 +1,10 @@
 """The commands of remembered browsers, with the roles that may propose them."""
 
+from enum import IntEnum
+
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, allow
-from cluster.state.core.records import Role
+from cluster.state.core.records import Record, Role
 from cluster.state.sessions.records import Proof
 
 
@@ -53,6 +55,50 @@ class RecheckSignIn(Command, frozen=True):
     application: str = ""
     address: str = ""
     needs_factor: bool = False
+
+
+class FirstProof(IntEnum):
+    """The first factor that a page has asked for itself. The numbers match the gRPC API."""
+
+    NONE = 0
+    PASSWORD = 1
+    PASSKEY = 2
+    PIN = 3
+
+
+class AccountCheck(IntEnum):
+    """What the directory has said about an account whose password was not given. The numbers match the gRPC API."""
+
+    NOT_ASKED = 0
+    PASSED = 1
+    DISABLED = 2
+    NO_ANSWER = 3
+
+
+class WantedClaims(Record, frozen=True):
+    groups: tuple[str, ...] = ()
+    needs_email: bool = False
+    email: str = ""
+
+
+class FinishSignIn(RecheckSignIn, frozen=True):
+    """Decides a sign-in on a page, and records its outcome. browsers.proto describes the fields."""
+
+    KIND = 940
+    SINCE = 9
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+    ANSWER = answers.TEXT  # the cause of a refusal
+    COST = 5
+    sign_in_id: bytes = b""
+    remembered: bool = False
+    first: FirstProof = FirstProof.NONE
+    permanent_id: str = ""
+    directory_id: str = ""
+    passkey_id: str = ""
+    passwordless: bool = False
+    account_check: AccountCheck = AccountCheck.NOT_ASKED
+    claims: WantedClaims | None = None
+    unsuitable: bool = False
 
 
 class ForgetBrowser(Command, frozen=True):

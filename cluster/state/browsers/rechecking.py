@@ -29,12 +29,12 @@ def recheck_sign_in(transaction: Transaction, command: RecheckSignIn, context: C
         and user.enabled
         and not blocks.is_blocked(transaction, key, context.now_ms)
         and not enforcement.refusal(verdict.rule, command.method)
-        and _is_on_record(transaction, command, verdict.rule, user.created_ms, context.now_ms)
+        and is_on_record(transaction, command, verdict.rule, user.created_ms, context.now_ms)
     )
     return Result(Code.OK, Reason.ACCEPTED if stands else Reason.EXPIRED)
 
 
-def _is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, created_ms: int, now_ms: int) -> bool:
+def is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, created_ms: int, now_ms: int) -> bool:
     """Whether the sign-in is among the user's recent attempts, and nothing was revoked after it."""
     key, earliest_ms = command.user_id.encode(), now_ms - RECHECK_WITHIN_MS
     # After a restore with an earlier clock, these times may lie in the future.
@@ -44,7 +44,7 @@ def _is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, creat
     recent = [each for each in reads.read(ATTEMPTS, key) or () if max(earliest_ms, revoked_ms) <= each.at_ms <= now_ms]
     for each in recent:
         # A change of the PIN is a sign-in and a revocation at once, whichever method came before it.
-        is_meant = _method_of(reads, each) is command.method or each.at_ms == revoked_ms
+        is_meant = method_of(reads, each) is command.method or each.at_ms == revoked_ms
         counts = each.reason in ACCEPTANCES and devices.counts(reads, rule, key, each.token_id)
         if is_meant and counts and each.application == command.application:
             return True
@@ -53,6 +53,6 @@ def _is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, creat
     return len(recent) == ATTEMPTS_KEPT and revoked_ms < max(earliest_ms, command.proved_ms) and is_usable
 
 
-def _method_of(reads: Reads, attempt: Attempt) -> Proof:
+def method_of(reads: Reads, attempt: Attempt) -> Proof:
     is_fallback = attempt.token_id in {RECOVERY_CODE, BYPASS}
     return proof_of(reads, attempt.token_id) if is_fallback else method_used(reads, attempt)

@@ -14,6 +14,8 @@ RECHECK_WITHIN_MS: Final = 10 * 60 * 1000  # longer than any page is valid after
 # A recovery code or a bypass works once, so a sign-in with one is never remembered.
 METHODS: Final = frozenset({Proof.CODE, Proof.PASSKEY, Proof.PHONE_CALL, Proof.TEXT_MESSAGE, Proof.APP})
 _ID_BYTES: Final = 8
+SIGN_IN_ID_BYTES: Final = 8
+FINISHED_KEPT: Final = 4  # of one user
 
 
 class Browser(Record, frozen=True):
@@ -45,3 +47,4 @@ class Browsers(Record, frozen=True):
 
 BROWSERS: Final = Table("browsers", Browsers, of_user=True)  # by user id
 REVOKED: Final = Table("revoked_sign_ins", int, of_user=True)  # by user id: no earlier sign-in may be completed
+FINISHED: Final = Table("finished_sign_ins", tuple[bytes, ...], of_user=True)  # by user id: the latest sign-ins' ids

@@ -9,7 +9,7 @@ from hmac import compare_digest
 
 from msgspec.structs import replace
 
-from cluster.state.browsers.commands import RememberBrowser, UseBrowser
+from cluster.state.browsers.commands import FinishSignIn, RememberBrowser, UseBrowser
 from cluster.state.browsers.forgetting import remembered
 from cluster.state.browsers.records import (
     BROWSERS,
@@ -101,6 +101,16 @@ def use_browser(transaction: Transaction, command: UseBrowser, context: Context)
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)
     events = enforcement.events_of(event, verdict, browser.proof)
     return Result(Code.OK, Reason.ACCEPTED, command.ANSWER.encode((browser.proof, browser.signed_in_ms)), events=events)
+
+
+def has_browser(reads: Reads, command: FinishSignIn, context: Context) -> bool:
+    """Whether the user still has a browser that counts here, and that was remembered after the command's method."""
+    verdict, application, required = requirements.required_for(reads, command, context)
+    return any(
+        (each.key, each.proof) == (application, command.method)
+        and _is_allowed(reads, each, verdict, required, context.now_ms)
+        for each in remembered(reads, command.user_id, context.now_ms)
+    )
 
 
 def _find(browsers: tuple[Browser, ...], digest: bytes, application: str) -> Browser | None:

@@ -20,6 +20,7 @@ from cluster.state.core.results import ChangeEvent, Event, Reason
 from cluster.state.core.store import Store, Transaction
 from cluster.state.rules import enforcement
 from cluster.state.rules.deciding import NO_VERDICT, Verdict
+from cluster.state.sign_in import tallies
 from cluster.state.users.records import Method
 from factors.challenge import Event as ChallengeEvent
 from factors.challenge import Outcome, State, step
@@ -56,7 +57,8 @@ def decision_event(reads: Reads, challenge: Challenge, context: Context, challen
         event_of(challenge, "challenge_ended", context, challenge_id),
         verdict_of(reads, challenge, context),
     )
-    return event if verdict.rule is None else enforcement.with_rule(event, verdict.rule, verdict.revision)
+    event = event if verdict.rule is None else enforcement.with_rule(event, verdict.rule, verdict.revision)
+    return tallies.as_step(event) if challenge.on_page else event
 
 
 # Codes that are typed while a challenge is open

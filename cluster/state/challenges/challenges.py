@@ -60,7 +60,7 @@ from cluster.state.clients.records import LEASES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
-from cluster.state.core.records import NO_ACCESS, AccessContext, Role
+from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role, without_page
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
@@ -517,7 +517,8 @@ def _started(
         reply=is_text and wanted.reply and (code is None or code.reply),
         for_pin=wanted.for_pin,
         apart=wanted.apart,
-        place=wanted.place,
+        place=without_page(wanted.place),
+        on_page=isinstance(wanted.place, PageAccess),
     )
     if code is not None:
         challenge = replace(challenge, until_ms=code.until_ms)

@@ -94,6 +94,7 @@ class Challenge(Record, frozen=True):
     for_pin: bool = False  # it began with a link instead of a PIN, so it can only be used to set a PIN
     apart: bool = False  # a portal began it without a PIN that the cluster checked, so it has limits of its own
     place: AccessContext = NO_ACCESS  # what access rules match; they are checked again when the user confirms
+    on_page: bool = False  # its sign-in ends with FinishSignIn
 
     @property
     def phone(self) -> Phone:
@@ -150,7 +151,7 @@ class Country(Record, frozen=True):
     closed_ms: int = 0  # when it was closed automatically
 
 
-CHALLENGES: Final = Table("challenges", Challenge, later_fields=2)  # by id
+CHALLENGES: Final = Table("challenges", Challenge, later_fields=3)  # by id
 USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, of_user=True)  # by user id
 REACHED: Final = Table("reached", Reached)  # by hour and user, number or country
 COUNTRIES: Final = Table("countries", Country)  # the countries that were opened, by code

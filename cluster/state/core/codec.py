@@ -25,7 +25,9 @@ from cluster.state.core.records import (
     NO_ACCESS,
     REQUEST_IDS_KEPT_MS_MIN,
     AccessContext,
+    PageAccess,
     Record,
+    without_page,
 )
 
 EXTENDED_KIND: Final = 126
@@ -47,6 +49,7 @@ class Envelope(Record, frozen=True):
     contents: bytes
     generated: bytes = b""  # made by the service for this attempt, so not part of the request's digest
     access: AccessContext = NO_ACCESS  # left out if it is empty, so that earlier releases can read the envelope
+    methods: tuple[int, ...] = ()  # of a PageAccess, to which `unpack` restores them
 
 
 class Head(Record, frozen=True):
@@ -85,6 +88,9 @@ def pack(
     kind, contents = int(command.KIND), _encoder.encode(command)
     if kind > HEAD_KIND:
         kind, contents = EXTENDED_KIND, kind.to_bytes(_KIND_BYTES, "big") + contents
+    if isinstance(access, PageAccess):
+        head = (max(since, features.PAGE_ACCESS), kind, request_id, client)
+        return _encoder.encode((*head, contents, generated, without_page(access), access.methods))
     if access == NO_ACCESS:
         return _encoder.encode((since, kind, request_id, client, contents, generated))
     return _encoder.encode(
@@ -103,6 +109,13 @@ def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
         return None
     if envelope.version < features.EXTENDED_ENVELOPES and envelope.access is not NO_ACCESS:
         return None  # as in earlier releases
+    if envelope.methods:
+        if envelope.version < features.PAGE_ACCESS:
+            return None
+        access = envelope.access
+        envelope = replace(
+            envelope, access=PageAccess(access.key, access.user_address, access.password, envelope.methods)
+        )
     if envelope.kind < EXTENDED_KIND:
         return envelope
     kind = int.from_bytes(envelope.contents[:_KIND_BYTES], "big")

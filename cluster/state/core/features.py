@@ -71,4 +71,7 @@ URGENT_MAIL: Final = 8  # awaited emails and security notifications are sent fir
 # Version 9, release 0.5.0
 COMPLETE_UNLOCK: Final = 9  # Unlock also clears the password tries from unknown addresses
 FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /64 network
+LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password it was used; adoptions are recorded
+PAGE_ACCESS: Final = 9  # the envelope of a sign-in on a page has the application's methods
+PHISHABLE_PASSKEYS: Final = 9  # a passkey records whether a proof that can be phished has added it
 SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know

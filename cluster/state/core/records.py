@@ -63,4 +63,17 @@ class AccessContext(Record, frozen=True):
     password: bool = False  # whether the front end says that a password was checked
 
 
+class PageAccess(AccessContext, frozen=True):
+    """The context of a sign-in that ends with FinishSignIn. `methods` are the Proofs that the application accepts.
+
+    It is never stored, since records have the fields of AccessContext.
+    """
+
+    methods: tuple[int, ...] = ()
+
+
+def without_page(access: AccessContext) -> AccessContext:
+    return AccessContext(access.key, access.user_address, access.password)
+
+
 NO_ACCESS: Final = AccessContext()

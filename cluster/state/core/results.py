@@ -82,6 +82,8 @@ class Reason(IntEnum):
     NO_LONGER_VALID = 60
     GROUPS_UNKNOWN = 61
     OTHER = 62
+    USER_UNMATCHED = 70
+    REQUEST_NOT_MET = 71
 
 
 # The reasons for which the decision is ACCEPT.
@@ -139,6 +141,10 @@ class CountedEvent(ChangeEvent, frozen=True):
     count: int = 1
 
 
+class StepEvent(RuleEvent, frozen=True):
+    """An accepted factor or an exemption that doesn't end its sign-in, because FinishSignIn follows."""
+
+
 class FieldsEvent(Event, frozen=True):
     """An event with the names of the fields that were changed, since command version 7."""
 
@@ -189,6 +195,10 @@ EVENT_KINDS: Final = (
     "user_renamed",
     "account_bound",
     "account_released",
+    "user_marked_local",
+    "user_unmarked_local",
+    "passkey_linked",
+    "sign_in_accepted",
     "mail_sent",
     "mail_repeated",
     "mail_failed",

@@ -13,9 +13,9 @@ from cluster.state.first_factor.records import Source
 from cluster.state.rules import enforcement
 from cluster.state.settings.records import SETTINGS, OathPin
 from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
-from cluster.state.tokens import device_trust, passkeys
+from cluster.state.tokens import account_links, passkeys
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import identities, resolver
+from cluster.state.users import identities, resolver, standing
 
 
 @handles(ReservePasswordTry)
@@ -46,7 +46,7 @@ def identify_by_passkey(transaction: Transaction, command: IdentifyByPasskey, co
     result = passkeys.verify_passkey(transaction, asked, context)
     token, found = transaction.read(TOKENS, command.token_id.encode()), None
     if token is not None and result.reason is Reason.ACCEPTED:
-        worth = PasskeyWorth.BOTH_FACTORS if device_trust.is_trusted(token) else PasskeyWorth.SECOND_FACTOR
+        worth = PasskeyWorth.BOTH_FACTORS if account_links.is_enough(transaction, token) else PasskeyWorth.SECOND_FACTOR
         found = worth, token.user_id
     elif token is not None and result.reason in enforcement.REFUSALS:
         facts = msgspec.msgpack.decode(context.generated, type=PasskeyFacts)
@@ -63,4 +63,5 @@ def stands(reads: Reads, user_id: str, permanent_id: str, directory_id: str, *, 
         identities.permanent_id(reads, user_id).hex() == permanent_id
         and resolver.bound_account(reads, user_id) == directory_id
         and (not by_pin or settings.oath_pin == OathPin.REQUIRED)
+        and not (by_pin and standing.needs_mark(reads, user_id))
     )

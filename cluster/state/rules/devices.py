@@ -19,7 +19,8 @@ def counts(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> bool:
         return True
     if (token := reads.read(TOKENS, token_id.encode())) is not None:
         return enforcement.counts_for(rule, token)
-    return all(map(rule.allows, provenance.of(reads, key, token_id)))
+    rule = enforcement.as_written(rule)
+    return rule is None or all(map(rule.allows, provenance.of(reads, key, token_id)))
 
 
 def refused_methods(reads: Reads, rule: Rule | None, key: bytes) -> set[Proof]:

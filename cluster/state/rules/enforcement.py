@@ -5,15 +5,17 @@ A handler calls `verdict_for` before it looks at a code, so that a refusal is no
 
 from typing import Final
 
+from msgspec.structs import asdict, replace
+
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE
-from cluster.state.core.records import AccessContext, Role
+from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import Code, Event, Reason, Refused, RuleEvent
 from cluster.state.core.store import SINGLE
 from cluster.state.rules import memberships, named_users
 from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, folded, packed_address
-from cluster.state.rules.records import CONSOLE, OWN_APPLICATIONS, PORTAL, Action, Rule
+from cluster.state.rules.records import CONSOLE, METHODS, OWN_APPLICATIONS, PORTAL, Action, NarrowedRule, Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
@@ -36,7 +38,7 @@ def place_of(command: Command, access: AccessContext, *, at_portal: bool = False
     if not application:  # a program that was written before keys existed
         application, address = getattr(command, "application", ""), address or getattr(command, "address", "")
     application = folded(application)
-    return AccessContext("" if application in OWN_APPLICATIONS else application, address, access.password)
+    return replace(access, key="" if application in OWN_APPLICATIONS else application, user_address=address)
 
 
 def service_of(reads: Reads, application: str) -> str:
@@ -52,7 +54,7 @@ def verdict_for(reads: Reads, command: Command, user_id: str, context: Context, 
     """
     index = context.access_rules
     if not index.rules:
-        return NO_VERDICT
+        return _narrowed(NO_VERDICT, context.access)
     place = place_of(command, context.access, at_portal=at_portal)
     if context.client_short.startswith(SERVICE) and place.key not in OWN_APPLICATIONS:
         services = context.client_short.removeprefix(SERVICE).split("+")
@@ -65,7 +67,27 @@ def verdict_at(reads: Reads, index: RuleIndex, place: AccessContext, user_id: st
     """Decide a sign-in at a place that `place_of` has returned."""
     address = packed_address(place.user_address) if place.user_address else b""
     lenient = bool(index.with_networks) and not address and is_lenient(reads)
-    return decide(index, place.key, facts_of(reads, index, user_id, now_ms), address, now_ms, lenient=lenient)
+    verdict = decide(index, place.key, facts_of(reads, index, user_id, now_ms), address, now_ms, lenient=lenient)
+    return _narrowed(verdict, place)
+
+
+def _narrowed(verdict: Verdict, access: AccessContext) -> Verdict:
+    """Combine the application's methods with the rule. If no rule matches, the result has no name."""
+    if not isinstance(access, PageAccess):
+        return verdict
+    rule = verdict.rule or Rule("")
+    allowed = tuple(sorted(rule.methods or METHODS))
+    methods = tuple(each for each in allowed if each in access.methods)
+    if methods == allowed:
+        return verdict
+    # Empty methods would allow all, and a link is no second factor.
+    fields = asdict(replace(rule, methods=methods or (Proof.LINK,)))
+    return verdict._replace(rule=NarrowedRule(**fields, written=verdict.rule))
+
+
+def as_written(rule: Rule | None) -> Rule | None:
+    """The rule without the application's methods."""
+    return rule.written if isinstance(rule, NarrowedRule) else rule
 
 
 def facts_of(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> UserFacts:
@@ -96,6 +118,8 @@ def counts_for(rule: Rule | None, token: Token) -> bool:
     """Whether the rule accepts how this token was added: see `tokens.provenance` and `Token.unvouched`."""
     if rule is None or not rule.methods or token.approved:
         return True
+    if isinstance(rule, NarrowedRule):
+        return counts_for(rule.written, token) and not (rule.is_passkeys_only and token.phishable)
     return all(map(rule.allows, token.added_with)) and (not rule.is_passkeys_only or not token.unvouched)
 
 
@@ -109,7 +133,8 @@ def rules_for(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> list
 
 def note_of(verdict: Verdict) -> str:
     """The text by which a user's recent attempts name the rule."""
-    return "" if verdict.rule is None else f"{verdict.rule.name} (revision {verdict.revision})"
+    rule = as_written(verdict.rule)
+    return "" if rule is None else f"{rule.name} (revision {verdict.revision})"
 
 
 def events_of(event: Event, verdict: Verdict, method: Proof = Proof.NONE) -> tuple[Event, ...]:
@@ -117,7 +142,8 @@ def events_of(event: Event, verdict: Verdict, method: Proof = Proof.NONE) -> tup
 
     `method` is the one that the user has used or chosen, if it is known.
     """
-    first = event if verdict.rule is None else with_rule(event, verdict.rule, verdict.revision)
+    rule = as_written(verdict.rule)
+    first = event if rule is None else with_rule(event, rule, verdict.revision)
     if not verdict.reported:
         return (first,)
     return (first, *(reported(event, verdict, rule, _would(rule, method)) for rule in verdict.reported[:REPORTED_MAX]))

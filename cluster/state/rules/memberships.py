@@ -31,6 +31,7 @@ from cluster.state.site.records import NEEDS
 from cluster.state.users import group_methods
 from cluster.state.users.fields import POSSIBLY
 from cluster.state.users.records import NOBODY, USER_DETAILS, UserDetails
+from cluster.state.users.resolver import is_local
 
 
 def groups_of(reads: Reads, key: bytes) -> list[str]:
@@ -49,6 +50,8 @@ def with_sources(reads: Reads, key: bytes, details: UserDetails) -> list[tuple[s
 
 def _stored(reads: Reads, key: bytes, details: UserDetails) -> Iterator[tuple[str, str]]:
     """Yield pairs of a lease and a group. For a user from one directory, the groups of another don't count."""
+    if is_local(reads, key):
+        return
     for lease, groups in reads.read(MEMBERSHIPS, key) or ():
         if details.source in ("", lease) or reads.packed(DIRECTORY_REPORTS, details.source.encode()) is None:
             yield from ((lease, each) for each in groups)
@@ -57,6 +60,8 @@ def _stored(reads: Reads, key: bytes, details: UserDetails) -> Iterator[tuple[st
 def unknown_for(reads: Reads, index: RuleIndex, key: bytes, now_ms: int) -> int:
     """The rules that name a group which has not been read for this user yet. It may include rules without groups."""
     if command_version_of(reads) < features.EXTENDED_RULES:
+        return 0
+    if is_local(reads, key):
         return 0
     packed = ((lease, reads.packed(DIRECTORY_REPORTS, lease)) for lease in reads.keys(DIRECTORY_REPORTS))
     reports = {lease.decode(): _unread(index, each) for lease, each in packed if each}

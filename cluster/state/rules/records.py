@@ -78,6 +78,12 @@ class Rule(Record, frozen=True):
         return set(self.methods) - {Proof.RECOVERY_CODE, Proof.BYPASS} == {Proof.PASSKEY}
 
 
+class NarrowedRule(Rule, frozen=True):
+    """A rule with only the methods that the application accepts too. `written` is None if no rule matches."""
+
+    written: Rule | None = None
+
+
 class RuleList(Record, frozen=True):
     """A revision of the list. `file` is the text that the operator wrote, and `rules` are its packed Rules.
 

@@ -13,6 +13,7 @@ from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS, GroupRep
 from cluster.state.users import group_methods
 from cluster.state.users.fields import POSSIBLY
 from cluster.state.users.records import NOBODY, USER_DETAILS
+from cluster.state.users.resolver import is_local
 
 LOCAL: Final = "local"
 
@@ -54,6 +55,8 @@ class SourcedGroup(NamedTuple):
         details = reads.read(USER_DETAILS, user_id.encode()) or NOBODY
         if self.source == LOCAL:
             names = tuple(map(folded, group_methods.groups_of(details)))
+        elif is_local(reads, user_id.encode()):
+            return Membership.NO
         elif not is_directory(reads, self.source):
             return Membership.UNKNOWN  # it may be a misspelling of the user's directory
         elif details.source != self.source and is_directory(reads, details.source):

@@ -46,7 +46,7 @@ from cluster.state.sign_in import authentication, failure_budget, pins, working_
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.staff import console as staff_console
 from cluster.state.staff.records import WAITING_CHANGES
-from cluster.state.tokens import device_trust, passkeys, provenance
+from cluster.state.tokens import account_links, device_trust, passkeys, provenance
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import resolver
 from cluster.state.users.records import Method
@@ -76,10 +76,13 @@ def open_by_passkey(transaction: Transaction, command: OpenByPasskey, context: C
     confirmed = device_trust.counts_as_two(token)
     is_earlier = context.command_version >= features.DEVICE_TRUST and confirmed and not device_trust.is_trusted(token)
     result = _opened(transaction, token.user_id, result, context, confirmed=confirmed, by_earlier_passkey=is_earlier)
+    key = command.ANSWER.of(result)
+    session = sessions.session_of(transaction, key, context.now_ms)
     if token.unvouched and not token.approved:
-        key = command.ANSWER.of(result)
-        session = sessions.session_of(transaction, key, context.now_ms)
-        transaction.write(SESSIONS, key, replace(session, by_unvouched_passkey=True))
+        session = replace(session, by_unvouched_passkey=True)
+    if context.command_version >= features.LINKED_PASSKEYS:
+        session = replace(session, passkey=command.token_id)
+    transaction.write(SESSIONS, key, session)
     return result
 
 
@@ -224,12 +227,17 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
     password_ms = context.now_ms if is_proof else own.password_ms
     sessions.write_access(transaction, user_id, replace(own, passwords=left, password_ms=password_ms))
     if is_right and session is not None:
+        if context.command_version >= features.LINKED_PASSKEYS:
+            session = replace(session, account=directory_id)
         sessions.confirm(transaction, command.session, session)
+        return Result(Code.OK, events=account_links.link(transaction, session.passkey, session.account, context))
     return Result(Code.OK)
 
 
 def _is_other_account(transaction: Transaction, user_id: str, directory_id: str) -> bool:
     """Whether the account has only the user's name. A page without a service account doesn't know its ID."""
+    if resolver.is_local(transaction, user_id.encode()):
+        return True
     settings = transaction.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
     is_compared = bool(directory_id) and not settings.passwords_by_name

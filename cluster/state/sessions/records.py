@@ -62,6 +62,8 @@ class Session(Record, frozen=True):
     added_with: Proofs = ()  # of the device that opened it: see `tokens.provenance`
     announced: bool = False  # of a link: the user was notified of its first method, which covers the whole enrollment
     address: str = ""  # in the console: the IP address from which it was opened
+    passkey: str = ""  # in a portal: the token id of the passkey that opened it
+    account: str = ""  # the directory account whose password was given in it
 
 
 class Link(Record, frozen=True):
@@ -100,7 +102,7 @@ class OwnAccess(Record, frozen=True):
 
 
 SESSIONS: Final = Table(
-    "sessions", Session, later_fields=7, in_order=True
+    "sessions", Session, later_fields=9, in_order=True
 )  # in portals and the console, by `expiring.key_of`
 LINKS: Final = Table("links", Link, later_fields=1, in_order=True)  # to the portal, by `expiring.key_of`
 SPENT: Final = Table("spent", bool, in_order=True)  # challenges that were answered: by `expiring.key_of`

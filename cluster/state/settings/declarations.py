@@ -68,6 +68,7 @@ class Declaration(NamedTuple):
     risk: str  # if the default is unsafe, what it allows; `initial` is then the safe value
     needs_certificate: bool  # it decides who gets into the console or the cluster, so the console cannot change it
     remedy: str  # the command that previews and removes the risk, if there is a better one than `settings set`
+    affects: str  # with `risk`: who notices the safe value, for `watchword tighten`
 
 
 _declared: Final[list[Declaration]] = []
@@ -85,11 +86,12 @@ def _declare(
     risk: str = "",
     needs_certificate: bool = False,
     remedy: str = "",
+    affects: str = "",
 ) -> V:
     """Record the declaration of the next field of `Settings`, and return the field's default."""
     first = default if initial is None else initial
     _declared.append(
-        Declaration(default, allowed, group, label, meaning, since, first, risk, needs_certificate, remedy)
+        Declaration(default, allowed, group, label, meaning, since, first, risk, needs_certificate, remedy, affects)
     )
     return default
 
@@ -530,6 +532,7 @@ class Settings(Record, frozen=True):
         " from 0.2.0 or earlier.",
         since=7,
         initial=0,
+        affects="Users need a second proof, such as a password, before they make changes in the portal.",
         risk=said("a single guessed or stolen code is enough to add a device in the portal"),
         needs_certificate=True,
     )
@@ -544,6 +547,7 @@ class Settings(Record, frozen=True):
         " that was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=0,
+        affects="Users need a passkey at applications that ask for a phishing-resistant acr.",
         risk=said("OpenID Connect tokens may call a code or a call phishing-resistant"),
     )
     frontends_exempt: int = _declare(
@@ -556,6 +560,7 @@ class Settings(Record, frozen=True):
         " `exemptions`. It is on in a cluster that was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=0,
+        affects="RADIUS servers that you run by hand need the role exemptions for exempt_networks.",
         risk=said("every front end can exempt users by network (only those with the role exemptions should)"),
     )
     failure_budget_hour: int = _declare(
@@ -569,6 +574,7 @@ class Settings(Record, frozen=True):
         " was upgraded from 0.2.0 or earlier.",
         since=7,
         initial=100,
+        affects="After many failures at an application, codes without a password work only from familiar addresses.",
         risk=said("codes can be guessed for any number of users without a password"),
         needs_certificate=True,
     )
@@ -582,6 +588,7 @@ class Settings(Record, frozen=True):
         " asking. It is on in a cluster that was upgraded from release 0.2.0.",
         since=7,
         initial=0,
+        affects="Scripts that import users must name the columns whose headings are not recognized.",
         risk=said("imports set phone numbers and email addresses from columns that they guess"),
     )
     preferred_location: str = _declare(
@@ -603,6 +610,7 @@ class Settings(Record, frozen=True):
         " on in a cluster that was upgraded from 0.3.0 or earlier.",
         since=8,
         initial=0,
+        affects="Users whose IP address is unknown must satisfy every rule that they could match.",
         risk=said("users can avoid a rule for their network by hiding their IP address"),
         needs_certificate=True,
         remedy="rules tighten",
@@ -630,6 +638,7 @@ class Settings(Record, frozen=True):
         " that exist. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
         since=8,
         initial=0,
+        affects="Machines without the console can't be given pages until the site has a console_url.",
         risk=said("without console_url, a machine that is given only the portal can take over staff sessions"),
         needs_certificate=True,
         remedy="machine tighten",
@@ -656,6 +665,7 @@ class Settings(Record, frozen=True):
         " another checks their passwords. It is on in a cluster that was upgraded from 0.3.0 or earlier.",
         since=8,
         initial=0,
+        affects="Users are refused if one directory synchronizes them and another checks their passwords.",
         risk=said(
             "in the portal and the console, the password of a new account with a user’s name counts for that user"
         ),
@@ -671,7 +681,23 @@ class Settings(Record, frozen=True):
         " was upgraded from 0.3.0 or earlier.",
         since=8,
         initial=0,
+        affects="Scripts that add OpenID Connect applications need --subject name to keep names in sub.",
         risk=said("new OpenID Connect applications may take a user for a former one with the same name"),
+    )
+    lenient_directory: int = _declare(
+        1,
+        SWITCH,
+        Group.SECURITY,
+        said("Less strict checks of directory accounts, as before release 0.5"),
+        meaning="Whether unlinked passkeys, PINs in the portal, and the passkeys and PINs of unmatched users"
+        " [replace the directory password](first-factor.md#when-the-password-may-be-left-out). It is on in a cluster"
+        " that was upgraded from 0.4.0 or earlier.",
+        since=9,
+        initial=0,
+        affects="Only linked passkeys and local users sign in without the directory password.",
+        risk=said("a PIN or a passkey can replace a directory password that was never entered"),
+        needs_certificate=True,
+        remedy="tighten",
     )
 
     @property

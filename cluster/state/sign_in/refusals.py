@@ -55,6 +55,8 @@ _CAUSES: Final = {
     Reason.METHOD_NOT_POSSIBLE: ("method_not_possible", "no_code"),
     Reason.NO_LONGER_VALID: ("no_longer_valid",),
     Reason.GROUPS_UNKNOWN: ("groups_unknown",),
+    Reason.USER_UNMATCHED: ("user_unmatched",),
+    Reason.REQUEST_NOT_MET: ("request_not_met", "no_email_address"),
     Reason.NO_TOKEN: ("no_factor",),
     Reason.LOCKED: ("locked",),
     Reason.DISABLED: ("disabled",),

@@ -9,10 +9,12 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
+from msgspec.structs import asdict
+
 from cluster.state.challenges.records import HOUR_MS
 from cluster.state.core import features
 from cluster.state.core.context import Reads
-from cluster.state.core.results import ACCEPTANCES, BYPASS, Event, Reason
+from cluster.state.core.results import ACCEPTANCES, BYPASS, Event, Reason, StepEvent
 from cluster.state.core.store import Store, Table, Transaction
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.proofs import proof_of
@@ -27,7 +29,9 @@ FORGOTTEN_MAX: Final = 64  # with each log entry
 _HOUR_BYTES: Final = 4
 # A code that was typed instead ends a call as CANCELLED, and is counted itself.
 _UNCOUNTED: Final = frozenset({Reason.NONE, Reason.CANCELLED})
-KINDS: Final = frozenset({"verify", "exempted", "challenge_refused", "challenge_ended"})
+FINISHED: Final = "sign_in_accepted"
+_STEPS: Final = frozenset({"verify", "exempted", "challenge_refused", "challenge_ended"})
+KINDS: Final = _STEPS | {FINISHED}
 
 
 Counted: TypeAlias = Counter[tuple[Reason, Proof, str]]  # by reason, proof and application
@@ -52,12 +56,18 @@ def method_of(reads: Reads, kind: str, token_id: str) -> Proof:
     return Proof.NONE if kind == "exempted" and token_id != BYPASS else proof_of(reads, token_id)
 
 
+def as_step(event: Event) -> Event:
+    """Mark an acceptance as one that is not counted, because FinishSignIn has yet to decide its sign-in."""
+    return StepEvent(**asdict(event)) if event.kind in _STEPS and event.reason in ACCEPTANCES else event
+
+
 def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
     """Count the sign-ins among the events of one command."""
     for event in events:
         if (
             event.kind in KINDS
             and event.reason not in _UNCOUNTED
+            and not isinstance(event, StepEvent)
             and (event.user_id or version >= features.MONTH_OF_TALLIES)
         ):
             if event.reason not in ACCEPTANCES:

@@ -9,11 +9,12 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE, Code, Refused, Result
+from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules import devices
 from cluster.state.rules.records import Rule
+from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.staff.commands import ApproveDevices, DecideChange
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
 from cluster.state.tokens import device_trust, provenance
@@ -30,6 +31,7 @@ def unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str
     staff, user = reads.read(STAFF, key), reads.read(USERS, key)
     if user is None:
         return []
+    was_refused = any(each.reason == Reason.RULE_METHOD for each in reads.read(ATTEMPTS, key) or ())
     token_ids = [
         token_id
         for token_id in user.token_ids
@@ -38,6 +40,7 @@ def unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str
         and not token.approved
         and (
             token.unvouched
+            or (token.phishable and was_refused)  # the state doesn't know the applications' methods
             or devices.needs_approval(reads, rules, key, token_id)
             or (
                 staff is not None

@@ -144,3 +144,12 @@ class ReleasePhones(Command, frozen=True):
     SINCE = 7
     ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, key=True, effect=Effect.FACTORS)
     user_id: str
+
+
+class LinkPasskey(Command, frozen=True):
+    """Links a passkey to its user's directory account, for a user who has no password to type."""
+
+    KIND = 942
+    SINCE = 9
+    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
+    token_id: str

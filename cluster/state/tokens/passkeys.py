@@ -25,12 +25,12 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement
 from cluster.state.sessions import own_rights, sessions
 from cluster.state.sessions.commands import AddPasskey
-from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES, Proof, Proofs
+from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES, Proof, Proofs, Session
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, Attempt
-from cluster.state.tokens import device_trust, provenance
+from cluster.state.tokens import account_links, device_trust, provenance
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, DeletePasskeys
 from cluster.state.tokens.lifecycle import give, remove_token
 from cluster.state.tokens.records import PASSKEYS, TOKENS, AddedBy, Token, TokenStatus, TokenType
@@ -161,13 +161,24 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     made = made._replace(
         unvouched=not is_vouched and any(rule.is_passkeys_only for rule in rules),
         added_with=provenance.of_session(transaction, session),
+        phishable=context.command_version >= features.PHISHABLE_PASSKEYS and _is_phishable(transaction, session),
     )
     token_id = add(transaction, session.user_id, made, added_by, context)
     user = transaction.read(USERS, session.user_id.encode())
     assert user is not None, "the passkey was given to this user"
     handle = handle_of(transaction, session.user_id, user)
     transaction.write(USERS, session.user_id.encode(), replace(user, handle=handle))
-    return own_rights.added(transaction, session.user_id, token_id, "token_added", context, command.session)
+    result = own_rights.added(transaction, session.user_id, token_id, "token_added", context, command.session)
+    return replace(
+        result, events=(*result.events, *account_links.link(transaction, token_id, session.account, context))
+    )
+
+
+def _is_phishable(reads: Reads, session: Session) -> bool:
+    """Whether the session rests on anything but a link from staff, or a passkey that is not phishable itself."""
+    if (passkey := reads.read(TOKENS, session.passkey.encode())) is not None:
+        return passkey.phishable and not passkey.approved
+    return session.proof is not Proof.LINK or session.self_enrolled
 
 
 class Made(NamedTuple):
@@ -179,6 +190,7 @@ class Made(NamedTuple):
     name: str
     unvouched: bool = False
     added_with: Proofs = ()
+    phishable: bool = False
 
 
 def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, context: Context) -> str:
@@ -202,6 +214,7 @@ def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, c
         synced=made.synced,
         unvouched=made.unvouched,
         added_with=made.added_with,
+        phishable=made.phishable,
         syncable=_SYNCABLE.get(context.generated) if context.command_version >= features.SYNCABLE_PASSKEYS else None,
     )
     give(transaction, user_id, token_id, token, context, added_by)

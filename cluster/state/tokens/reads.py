@@ -36,6 +36,7 @@ class TokenView:
     added_by: AddedBy = AddedBy.UNKNOWN
     approved: bool = False
     syncable: bool | None = None
+    linked: bool = False
 
 
 def list_tokens(state: State, user_id: str) -> tuple[TokenView, ...] | None:
@@ -96,6 +97,7 @@ def get_token(state: State, token_id: str) -> TokenView | None:
         token.added_by,
         token.approved,
         token.syncable,
+        linked=bool(token.account),
     )
 
 

@@ -79,13 +79,17 @@ class Token(Record, frozen=True):
     unvouched: bool = False
     added_with: Proofs = ()  # see `provenance`
     syncable: bool | None = None  # of a passkey: WebAuthn's "backup eligible"; unknown before command version 8
+    account: str = ""  # of a passkey: the directory account with whose password it was used; see `account_links`
+    # A passkey that was added with a proof that can be phished, since command version 9. An application that accepts
+    # only passkeys refuses it.
+    phishable: bool = False
 
     @property
     def otp(self) -> Otp:
         return Otp(self.secret, self.algorithm, self.digits)
 
 
-TOKENS: Final = Table("tokens", Token, later_fields=11)  # by token id
+TOKENS: Final = Table("tokens", Token, later_fields=13)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 DELETED_TOKENS: Final = Table("deleted_tokens", bool)  # by a hash of the secret: see `deleted_tokens`
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys

@@ -178,3 +178,13 @@ class ReleaseAccount(Command, frozen=True):
     SINCE = 7
     ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.ACCOUNT)
     user_id: str
+
+
+class SetLocal(Command, frozen=True):
+    """Marks a user as one without a directory account, or removes the mark. The caller has asked the directory."""
+
+    KIND = 941
+    SINCE = 9
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=True, effect=Effect.FACTORS)
+    user_id: str
+    local: bool

@@ -26,6 +26,7 @@ from cluster.state.sessions import links
 from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
+from cluster.state.tokens import account_links
 from cluster.state.users import identities, resolver
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
 from cluster.state.users.commands import InitialPin, MoveUser, Presence, PutUser
@@ -34,7 +35,16 @@ from cluster.state.users.fields import (
     FIELDS,
     parser_of,
 )
-from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS, Method, User, UserDetails
+from cluster.state.users.records import (
+    ADOPTED,
+    NOBODY,
+    SOURCE_ID_CHARACTERS_MAX,
+    USER_DETAILS,
+    USERS,
+    Method,
+    User,
+    UserDetails,
+)
 
 _SOURCE_ID: Final = re.compile(r"[\x21-\x7e]*")
 _initial_pin: Final = msgspec.msgpack.Decoder(InitialPin)
@@ -47,7 +57,7 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
     """Add, change or remove one user.
 
     FAILED_PRECONDITION: `lease_lost`; `source`, if another connector or none manages the user; `source_id`, if the user
-    belongs to a different entry of the source; `mails_max`.
+    belongs to a different entry of the source; `local_user`; `mails_max`.
     """
     key = command.user_id.encode()
     values = _values_of(command, key, context.command_version)
@@ -73,7 +83,17 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
         return _added(transaction, command, context, values)
     if command.presence is Presence.NEW:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
+    if command.lease and command.source_id and not resolver.bound_account(transaction, command.user_id):
+        _adopt(transaction, key, context)
     return _changed(transaction, command, context, values, user, before)
+
+
+def _adopt(transaction: Transaction, key: bytes, context: Context) -> None:
+    """Give an existing user a directory account. Only the name matches, so the devices may be another person's."""
+    if resolver.is_local(transaction, key):
+        raise Refused(Code.FAILED_PRECONDITION, "local_user")
+    if context.command_version >= features.LINKED_PASSKEYS:
+        transaction.write(ADOPTED, key, True)
 
 
 @handles(MoveUser)
@@ -86,6 +106,7 @@ def move_user(transaction: Transaction, command: MoveUser, context: Context) -> 
     if (before.source, before.source_id) != (command.lease, command.former_source_id):
         return put_user(transaction, command, context)
     _write(transaction, key, replace(before, source_id=command.source_id))
+    account_links.follow_move(transaction, command.user_id, command.former_source_id, command.source_id)
     result = put_user(transaction, command, context)
     if context.command_version < features.EVENT_DETAILS and result.events:
         return result

@@ -161,6 +161,8 @@ FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=True, terms
 PERMANENT_IDS: Final = Table(
     "permanent_ids", bytes, of_user=True
 )  # of users who were renamed, by user id: see `identities`
+LOCAL_USERS: Final = Table("local_users", bool, of_user=True)  # by user id: see `standing`
+ADOPTED: Final = Table("adopted_users", bool, of_user=True)  # by user id: existed before a directory had the user
 BINDINGS: Final = Table("bindings", Binding, of_user=True)  # by user id
 BOUND_USERS: Final = Table("bound_users", str)  # the user ids of all bindings, by account
 

@@ -12,7 +12,7 @@ from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
-from cluster.state.users.records import FORMER_NAMES, FORMER_USERS, NOBODY, USER_DETAILS, USERS
+from cluster.state.users.records import FORMER_NAMES, FORMER_USERS, LOCAL_USERS, NOBODY, USER_DETAILS, USERS
 from cluster.state.users.spellings import may_be_same, split_name
 
 FORMER_NAMES_MAX: Final = 8  # of one user
@@ -57,6 +57,11 @@ def bound_account(reads: Reads, user_id: str) -> str:
     """The permanent ID of the account from which a connector synchronizes the user; empty if there is none."""
     details = reads.read(USER_DETAILS, user_id.encode()) or NOBODY
     return details.source_id if details.source else ""
+
+
+def is_local(reads: Reads, key: bytes) -> bool:
+    """Whether an operator has marked the user as one without a directory account: see `standing`."""
+    return reads.packed(LOCAL_USERS, key) is not None
 
 
 def spelled_like(reads: Reads, name: str) -> list[str]:
@@ -130,5 +135,7 @@ def _directory_id(reads: Reads, user_id: str) -> str:
 
 
 def _is_other_account(reads: Reads, user_id: str, directory_id: str) -> bool:
-    """Whether the user is known to be another directory account. That needs both IDs."""
+    """Whether the user is known not to be this directory account: the user is local, or has another ID."""
+    if directory_id and is_local(reads, user_id.encode()):
+        return True
     return bool(directory_id) and _directory_id(reads, user_id) not in ("", directory_id)

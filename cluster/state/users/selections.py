@@ -1,0 +1,37 @@
+"""The selections of users that `watchword tighten`, `directory plan` and the console list, by their gRPC names."""
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from cluster.state.core.context import Reads
+from cluster.state.sign_in import working_factors
+from cluster.state.sign_in.records import PINS
+from cluster.state.users import standing
+from cluster.state.users.resolver import bound_account
+
+
+def _is_unmatched(reads: Reads, key: bytes) -> bool:
+    return standing.of(reads, key.decode()) is standing.Standing.UNMATCHED
+
+
+def _is_unmatched_passwordless(reads: Reads, key: bytes) -> bool:
+    return _is_unmatched(reads, key) and (
+        reads.packed(PINS, key) is not None or working_factors.has_passkey(reads, key)
+    )
+
+
+def _has_unlinked_passkey(reads: Reads, key: bytes) -> bool:
+    account = bound_account(reads, key.decode())
+    return bool(account) and any(each.account != account for each in working_factors.passkeys(reads, key))
+
+
+def _is_synchronized_with_pin(reads: Reads, key: bytes) -> bool:
+    return reads.packed(PINS, key) is not None and bool(bound_account(reads, key.decode()))
+
+
+SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
+    "UNMATCHED": _is_unmatched,
+    "UNMATCHED_PASSWORDLESS": _is_unmatched_passwordless,
+    "UNLINKED_PASSKEY": _has_unlinked_passkey,
+    "SYNCHRONIZED_WITH_PIN": _is_synchronized_with_pin,
+}
