@@ -125,6 +125,12 @@ class PeopleCalls(Calls):
         request = people.PutConnectorRequest(request_id=self._request_id(request_id), lease=lease, memory=memory)
         await self._call(lambda stubs: stubs.people.PutConnector, request)
 
+    async def report_lockout_policy(self, lease: people.HeldLease, policy: people.LockoutPolicy | None) -> None:
+        """Store the lockout policy of the connector's directory. None means that it is unknown."""
+        request = people.ReportLockoutPolicyRequest(request_id=self._request_id(None), lease=lease, policy=policy)
+        with newer_call():
+            await self._call(lambda stubs: stubs.people.ReportLockoutPolicy, request)
+
     async def approve_connector(self, name: str, run: str, *, request_id: str | None = None) -> None:
         """Let a connector continue a run that it paused until an operator approves it."""
         request = people.ApproveConnectorRequest(

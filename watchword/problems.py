@@ -24,6 +24,9 @@ NO_QUORUM: Final = "no_quorum"
 NODE_AWAY: Final = "node_away"
 UNKNOWN: Final = "problems_unknown"
 MACHINE_PROBLEMS_MAX: Final = 32  # in an agent's report
+# How front ends and directory connectors report that the service account is refused. Earlier releases say the same.
+BIND_NAME_REFUSED: Final = "it refuses ldap.bind_name, or its password"
+ACCOUNT_REFUSED: Final = "refuses the account"
 ARCHIVE_LAGS_MS: Final = 10 * 60_000
 
 
@@ -125,9 +128,12 @@ def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
     for client in {each.client for each in reports}:
         own = {each.server: each for each in reversed(reports) if each.client == client}
         cause = "; ".join(f"{server}: {own[server].problem}" for server in sorted(own))
-        text = f"client {client} can't use {cause}; check that server and the network"
+        level, advice = warning, "check that server and the network"
+        if BIND_NAME_REFUSED in cause:
+            level, advice = critical, "correct the password with `watchword secret set`, and unlock that account"
+        text = f"client {client} can't use {cause}; {advice}"
         since_ms = max(each.since_ms for each in own.values())  # so that an acknowledgment covers no further server
-        yield warning("server_failed", text, subject=client, since_ms=since_ms, cause=cause)
+        yield level("server_failed", text, subject=client, since_ms=since_ms, cause=cause)
 
 
 def of_node(node: NodeStatus) -> Iterator[SiteProblem]:

@@ -54,7 +54,12 @@ from cluster.state.clients.commands import (
 from cluster.state.core.commands import Access, allow
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import Role
-from cluster.state.first_factor.commands import IdentifyByPasskey, ReleasePasswordTry, ReservePasswordTry
+from cluster.state.first_factor.commands import (
+    IdentifyByPasskey,
+    ReleasePasswordTry,
+    ReportLockoutPolicy,
+    ReservePasswordTry,
+)
 from cluster.state.mail.commands import FinishMail, RetryMail, TakeMail
 from cluster.state.members.commands import (
     AcceptClock,
@@ -281,6 +286,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RetryMail": RetryMail.ACCESS,
         "GetConnector": allow(*LEASES, console=True),
         "PutConnector": PutConnector.ACCESS,
+        "ReportLockoutPolicy": ReportLockoutPolicy.ACCESS,
         "RequestSync": RequestSync.ACCESS,
         "ApproveConnector": ApproveConnector.ACCESS,
     },

@@ -46,6 +46,7 @@ from cluster.state.core.results import (
 )
 from cluster.state.core.store import IDENTITY, REQUEST_KEY, Store, Table, Transaction
 from cluster.state.core.vocabulary import Vocabulary
+from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.handlers import CURRENT
 from cluster.state.loading import load_store
 from cluster.state.members import membership
@@ -69,7 +70,9 @@ R = TypeVar("R")
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 # Connectors and nodes rewrite these tables all the time, and do so again after a restore.
-_ROUTINE: Final = frozenset(each.name for each in (LEASES, CONNECTORS, DIRECTORY_REPORTS, COMPARISON, COMPARED))
+_ROUTINE: Final = frozenset(
+    each.name for each in (LEASES, CONNECTORS, DIRECTORY_REPORTS, LOCKOUT_POLICIES, COMPARISON, COMPARED)
+)
 
 
 class At(Protocol):

@@ -16,6 +16,7 @@ SID = "objectSid"
 PRIMARY_GROUP = "primaryGroupID"
 GROUP_TYPE = "groupType"
 CHANGED = "uSNChanged"
+OWN_POLICY = "msDS-ResultantPSO"  # a user's fine-grained password policy
 ATTRIBUTES = (ID, SID, PRIMARY_GROUP, "userAccountControl", "accountExpires")
 USERS = "(objectCategory=person)(objectClass=user)"
 GROUPS = "(objectClass=group)"
@@ -60,7 +61,7 @@ def _last_number(sid: bytes) -> int:
 
 
 def is_global(group: LdapEntry) -> bool:
-    return bool((_number(group, GROUP_TYPE) or 0) & GLOBAL_GROUP)
+    return bool((number_in(group, GROUP_TYPE) or 0) & GLOBAL_GROUP)
 
 
 def stranger(member: str, domains: Collection[str]) -> str:
@@ -95,7 +96,7 @@ def entry_of(entry: LdapEntry, now_s: float, *, is_catalog: bool = False) -> Ent
 
 def _is_enabled(entry: LdapEntry, now_s: float, is_catalog: bool) -> bool | None:
     """Every user has both attributes, so a missing one is hidden. Only a global catalog has no `accountExpires`."""
-    control, expires = _number(entry, "userAccountControl"), _number(entry, "accountExpires")
+    control, expires = number_in(entry, "userAccountControl"), number_in(entry, "accountExpires")
     if control and control & ACCOUNT_DISABLE:
         return False
     if expires and expires != NEVER and expires / 10**7 - SECONDS_1601_TO_1970 <= now_s:
@@ -103,7 +104,7 @@ def _is_enabled(entry: LdapEntry, now_s: float, is_catalog: bool) -> bool | None
     return None if control is None or (expires is None and not is_catalog) else True
 
 
-def _number(entry: LdapEntry, name: str) -> int | None:
+def number_in(entry: LdapEntry, name: str) -> int | None:
     """The number; None if the attribute is missing, is not readable for this account, or has more than 64 bits."""
     text = entry.text(name)
     return int(text) if _NUMBER.fullmatch(text) else None

@@ -9,6 +9,7 @@ from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap import Code, InvalidFilter, LdapError, Scope, Session, connected
 from connectors.ldap_entries import LdapEntry
 from connectors.outgoing import NoServerAnswered
+from watchword.problems import ACCOUNT_REFUSED
 
 TEMPORARY = frozenset({Code.BUSY, Code.UNAVAILABLE})
 
@@ -72,7 +73,7 @@ def _refusals(server: str, what: str) -> Iterator[None]:
             raise
         if error.code == Code.INVALID_CREDENTIALS or error.policy is not None:
             raise DirectoryRefused(
-                f"{server} refuses the account",
+                f"{server} {ACCOUNT_REFUSED}",
                 advice="correct bind_name and password (each space and quotation mark in its file counts), or unlock "
                 "the account in the directory",
             ) from None

@@ -101,7 +101,7 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
     """The attributes to read: those in the configuration, and those that this kind of directory needs."""
     mapping = options.attributes
     if options.directory.kind == "active-directory":
-        own = [*active_directory.ATTRIBUTES, active_directory.CHANGED]
+        own = [*active_directory.ATTRIBUTES, active_directory.CHANGED, active_directory.OWN_POLICY]
     else:
         own = [LDAP_ID, "uid", BY_UID, BY_NUMBER, *account_marks.ATTRIBUTES]
     names = [*own, *mapping.user_name, *mapping.phones, *mapping.mail, *mapping.language, *mapping.display_name]

@@ -16,6 +16,7 @@ from connectors.directory.cluster import apply, known_users
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.hidden_members import certain_users, possible_ids
+from connectors.directory.lockout_policy import read_policy
 from connectors.directory.plan import Action, Change, plan, replaced_users, still_enabled
 from connectors.directory.reading import (
     Reader,
@@ -40,8 +41,9 @@ from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.lease import under_lease
 from watchword.client import Client
-from watchword.errors import WatchwordError
-from watchword.v1.people_pb2 import HeldLease
+from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.identity_calls import CLUSTER_VERSION
+from watchword.v1.people_pb2 import HeldLease, LockoutPolicy
 
 DAY_MS = 86_400_000
 PROGRESS_EVERY_S = 5.0  # how often a long run records its progress
@@ -61,6 +63,7 @@ class Comparison:
     mark: str = ""
     waiting: Waiting | None = None  # set if an approval is needed
     put_off: int = 0  # the number of changes that wait for the approval while the others are applied
+    policy: LockoutPolicy | None = None  # only a full comparison reads it
 
     @property
     def departures(self) -> tuple[str, ...]:
@@ -91,7 +94,8 @@ async def compare(
     if full:
         configuration.access.servers.reset()
     since = memory.mark if not full and can_read_changes(options) else None
-    reader, mark, found, examined = await read_from_any(configuration.access, partial(_read, configuration, since))
+    read = partial(_read, configuration, since)
+    reader, mark, found, examined, policy = await read_from_any(configuration.access, read)
     problems = [*reader.problems] if examined is None else []
     if reader.possible or hides_changes(options, found):
         mark = ""  # the next run compares all users
@@ -127,21 +131,22 @@ async def compare(
         problems += missing_attributes(found, options.attributes)
     problems += replaced_users(changes)
     problems += (*desired.problems, *(still_enabled(desired.people, known) if examined is None else ()))
-    return Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark)
+    return Comparison(changes, tuple(problems), len(desired.people), allowed, examined is None, mark, policy=policy)
 
 
 async def _read(
     configuration: Configuration, since: str | None, connection: Connection
-) -> tuple[Reader, str, Selection, frozenset[str] | None]:
-    """The reader, the new mark, the selected entries, and the ids of the changed entries (None: all were read)."""
+) -> tuple[Reader, str, Selection, frozenset[str] | None, LockoutPolicy | None]:
+    """The reader, the new mark, the selected entries, the ids of the changed ones (None: all), and the policy."""
     reader = await reader_of_items(connection, configuration)
     mark = await reader.mark()
     if since is not None:
         # If this is refused, for example because there are too many changes, all users are read instead.
         with suppress(DirectoryRefused):
             if (changed := await reader.changed(since)) is not None:
-                return reader, mark, changed.found, changed.examined
-    return reader, mark, await reader.all_entries(), None
+                return reader, mark, changed.found, changed.examined, None
+    found = await reader.all_entries()
+    return reader, mark, found, None, await read_policy(connection, reader, found)
 
 
 async def planned(client: Client, configuration: Configuration, *, by_names: bool = False) -> Comparison:
@@ -196,9 +201,11 @@ class Run:
             if waiting is not None:
                 compared = _without_late(compared, waiting)
                 if not compared.put_off:
+                    await self._report_policy(compared)
                     await self._remember(msgspec.structs.replace(memory, waiting=waiting, error="", refusals=0))
                     return compared
             refused = await self._apply(compared.changes, memory)
+            await self._report_policy(compared)  # afterward, since it covers only the users who exist
         except WatchwordError as error:
             refusals = memory.refusals + 1 if isinstance(error, DirectoryRefused) else 0
             await self._remember(msgspec.structs.replace(memory, error=str(error)[:ERROR_MAX], refusals=refusals))
@@ -222,6 +229,15 @@ class Run:
         if added or any(each.former_user_id or each.former_id for each in first):
             await follow_groups(self._client, self._configuration, self._lease, [each.user_id for each in added])
         return refused + await apply(self._client, self._lease, added, partial(progress, len(first)))
+
+    async def _report_policy(self, compared: Comparison) -> None:
+        if not compared.full:
+            return
+        try:
+            await self._client.report_lockout_policy(self._lease, compared.policy)
+        except FailedPrecondition as error:
+            if error.reason != CLUSTER_VERSION:
+                raise
 
     def _after(self, memory: Memory, compared: Comparison) -> Memory:
         memory = msgspec.structs.replace(

@@ -49,6 +49,7 @@ KINDS: Final = {
         "sign_in_reported": said("Fraud reported"),
         "fraud_report_reviewed": said("Fraud report reviewed"),
         "failure_budget_exhausted": said("Limit of failed sign-ins reached"),
+        "password_spraying": said("Incorrect passwords for many users"),
         "mail_retried": said("Email sent again"),
     },
     "methods": {

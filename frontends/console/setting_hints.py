@@ -77,6 +77,10 @@ HINTS: Final = {
     ),
     "lenient_directory": said("The command “watchword tighten” shows the affected users, and turns this off."),
     "subject_by_name": said("This applies to the command line. The console always uses the permanent ID."),
+    "follow_directory_lockout": said(
+        "Each domain’s own threshold and observation window apply, if they are known. En"
+        "tering a threshold turns this off."
+    ),
     "directory_lockout_threshold": said(
         "Enter your directory’s value. Watchword’s pages try fewer passwords, so that they don’t lock accounts."
     ),

@@ -165,6 +165,16 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("The user reported a sign-in as fraud."),
         said("The password may be compromised, so have it changed."),
     ),
+    "NO_PASSWORD_TRIES": Plain(
+        said("No password tries left until %(until)s."),
+        said(
+            "The sign-in pages refuse even the correct password, so that the directory doesn’t lock the account. "
+            "Unlocking restores the tries."
+        ),
+    ),
+    "REFUSED": Plain(
+        said("A sign-in was refused: %(detail)s."), said("An operator can find details in the service’s log.")
+    ),
 }
 PHONE_WRONG: Final = said("The directory or an operator can correct it.")
 # More specific wording for problems that have a detail, keyed by the kind or by the kind and the detail.
@@ -271,6 +281,52 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
     "NO_CONNECTOR push": Plain(
         said("Push notifications are currently unavailable."),
         said("Approval requests still appear when the user opens the app."),
+    ),
+    "NO_PASSWORD_TRIES unfamiliar": Plain(
+        said("No password tries left until %(until)s, except from familiar IP addresses."),
+        said("Elsewhere, the user can verify the second factor first. Unlocking restores the tries."),
+    ),
+    "REFUSED WRONG_PASSWORD": Plain(
+        said("Incorrect passwords: %(count)s."),
+        said("If the user has forgotten the password, reset it in the directory."),
+    ),
+    "REFUSED PASSWORD_EXPIRED": Plain(
+        said("The password has expired or must be changed."), said("The user can change it on a work computer.")
+    ),
+    "REFUSED ACCOUNT_DISABLED": Plain(
+        said("The directory account is disabled or has expired."),
+        said("If the user still works here, enable it in the directory."),
+    ),
+    "REFUSED ACCOUNT_LOCKED": Plain(
+        said("The directory has locked the account."),
+        said("Unlock it in the directory, or wait until the lockout ends there."),
+    ),
+    "REFUSED ACCOUNT_RESTRICTED": Plain(
+        said("The directory restricts the account."),
+        said("Check its logon hours, allowed computers and groups in the directory."),
+    ),
+    "REFUSED ACCOUNT_NOT_MATCHED": Plain(
+        said("No directory account matches this user."),
+        said("Ask the user to enter the name with its domain. An operator can check that the account is synchronized."),
+    ),
+    "REFUSED DIRECTORY_UNAVAILABLE": Plain(
+        said("The directory did not answer."), said("Ask the user to try again. If that fails, contact an operator.")
+    ),
+    "REFUSED PASSWORD_NEEDED": Plain(
+        said("The passkey or PIN does not replace the password here."),
+        said("Ask the user to sign in with the password. If the user has none, contact an operator."),
+    ),
+    "REFUSED METHOD_NOT_POSSIBLE": Plain(
+        said("The application can’t ask for the user’s second factor."),
+        said("The user may have to enter a code together with the password, or needs another method."),
+    ),
+    "REFUSED NO_LONGER_VALID": Plain(
+        said("The sign-in took too long, or the account changed meanwhile."),
+        said("Ask the user to start again from the application."),
+    ),
+    "REFUSED GROUPS_UNKNOWN": Plain(
+        said("The application needs groups that have not been synchronized."),
+        said("Ask an operator to check the directory synchronization."),
     ),
 }
 LINK_OPENED: Final = Plain(

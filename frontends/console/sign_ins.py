@@ -86,4 +86,6 @@ def _is_accepted(row: console.SignInRow) -> bool:
 
 def _details(row: console.SignInRow) -> str:
     label = METHODS.get(row.method) if _is_accepted(row) else REASONS.get(row.reason)
-    return translated(label) if label else ""
+    text = translated(label) if label else ""
+    attempts = translated(said("attempts: %(number)s")) % {"number": row.count}
+    return f"{text} ({attempts})" if row.count > 1 else text

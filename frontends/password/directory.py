@@ -30,12 +30,13 @@ from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, proble
 from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
 from frontends.names import spelt
 from frontends.password.access import LdapAccess
-from frontends.password.connections import Connections
+from frontends.password.connections import AccountRefused, Connections
 from frontends.password.domains import split_domain
 from frontends.password.options import LdapOptions
 from frontends.password.refusals import is_barred, refusal_of
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
+from watchword.problems import BIND_NAME_REFUSED
 
 BIND_S = 10.0  # for the answer to a user's password, unless `timeout_s` is longer
 # After so many unanswered passwords in a row, and with no other server left, pages send none for a while.
@@ -329,11 +330,12 @@ class Directory:
     async def _service_session(self, server: str) -> AsyncIterator[Session]:
         try:
             async with self._connections.bound(server) as session:
+                for each in [each for each, why in self._servers.problems.items() if why == BIND_NAME_REFUSED]:
+                    self._servers.answered(each)
                 yield session
-        except LdapError as error:
-            if error.code != Code.INVALID_CREDENTIALS and error.policy is None:
-                raise
-            self._servers.failed(server, "it refuses ldap.bind_name, or its password")
+        except AccountRefused:
+            for each in (*self._servers.in_order(), server):  # none is asked during the pause, and this one goes last
+                self._servers.failed(each, BIND_NAME_REFUSED)
             raise NoDecision("the directory refuses ldap.bind_name, or its password") from None
 
     async def _session(self, server: str) -> Session:

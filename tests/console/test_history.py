@@ -29,9 +29,11 @@ from frontends.console import change_labels, charts, trail_search
 from frontends.console.clock import Clock
 from tests.support.console.desk import RULES, Desk, desk, text_of  # noqa: F401 - a fixture
 from tests.support.node.trails import open_trail
+from tests.support.rules.directory import Connector
 from tests.support.rules.organization import DAY_MS, WRONG
 from watchword import errors
 from watchword.v1 import console_pb2 as console
+from watchword.v1.first_factor_pb2 import RefusedSignIn
 
 
 @pytest.fixture
@@ -83,6 +85,28 @@ async def follow(desk: Desk, page: httpx.Response, label: str) -> httpx.Response
 
 async def sign_in_again(desk: Desk) -> None:
     await desk.post("/passkey", passkey=await desk.cluster.signed(desk.passkey, "console"))
+
+
+async def test_wrong_passwords_and_the_wait_are_shown_everywhere(desk: Desk, trail: Trail, capsys: Any) -> None:
+    cluster = desk.cluster
+    await (await Connector.of(cluster)).put("ben", "1")
+    await cluster.add("ben")
+    await cluster.frontend.reserve_password_try("ben", "1", request_id="1")
+    wrong = RefusedSignIn(cause="wrong_password", user_id="ben", application="wiki", address="192.0.2.7", count=3)
+    await cluster.frontend.record_refusals([wrong])
+    page, row = await desk.get("/person?user=ben"), "wiki 192.0.2.7 failed incorrect password (attempts: 3)"
+    assert await cluster.command("user", "show", "ben") == 0
+    printed = capsys.readouterr().out
+    for text in (text_of(page), " ".join(printed.split())):
+        assert re.search("No password tries left until .*Incorrect passwords: 3.*wiki, from 192.0.2.7", text)
+    assert "watchword user unlock ben" in printed
+    assert "WRONG_PASSWORD (3)" in printed
+    assert row in text_of(page)
+    assert row in rows_of(await desk.get("/sign-ins?user=ben&answer=refused"))[0]
+    assert "Failed 3 " in text_of(await desk.get("?days=1"))
+    assert 'value="unlock"' in page.text
+    await desk.send(page, "/person/do", do="unlock")
+    assert "No password tries" not in text_of(await desk.get("/person?user=ben"))
 
 
 async def test_figures_lead_to_their_rows_and_sign_ins_are_found(desk: Desk, trail: Trail) -> None:

@@ -11,7 +11,8 @@ from tests.support.rules.examples import WEEK, rule
 from tests.support.rules.organization import DAY_MS, PHONE
 from watchword.access import AccessContext
 from watchword.browser_calls import SignIn
-from watchword.v1.people_pb2 import METHOD_PHONE_CALL
+from watchword.v1.people_pb2 import METHOD_PHONE_CALL, LockoutPolicy
+from watchword.v1.self_service_pb2 import Link
 from watchword.v1.settings_pb2 import Settings
 
 HOUR_MS = DAY_MS // 24
@@ -19,11 +20,13 @@ HOUR_MS = DAY_MS // 24
 
 @pytest.fixture(autouse=True)
 async def anna(org):
-    await (await Connector.of(org)).put("anna", "1")
+    connector = await Connector.of(org)
+    await connector.put("anna", "1")
     await org.add_passkey(await org.session_by_link("anna"))
     await org.add("anna")
     await org.operator.set_settings(Settings(directory_lockout_threshold=5, failure_budget_hour=0))
     await org.frontend.verify("anna", org.code("anna"), address=HOME)
+    return connector
 
 
 async def reserve(org, address, passkey=""):
@@ -114,3 +117,49 @@ async def test_a_sign_in_without_a_second_factor_makes_its_address_familiar(org,
         assert await org.frontend.remember_browser(at_home, bytes(32), "CODE")
         assert await org.frontend.use_browser(away, bytes(32), ["CODE"])
     assert await reserve(org, CAFE), "the owner was kept out"
+
+
+async def test_the_address_of_an_enrollment_is_familiar(org, anna):
+    await anna.put("ben", "2")
+    link = Link(secret=(await org.operator.show_link("ben")).secret, browser=bytes(16))
+    await org.role("portal").open_session(link=link, access=AccessContext("portal", HOME))
+    assert [await tries_of_ben(org, each) for each in (CAFE, HOME)] == [2, 2]
+
+
+async def tries_of_ben(org, address):
+    ask = org.frontend.reserve_password_try
+    return sum([(await ask("ben", "2", request_id=uuid4().hex, user_address=address)).allowed for _ in range(6)])
+
+
+async def follow(org, connector, *policies):
+    await org.operator.set_settings(Settings(follow_directory_lockout=True))
+    for each in policies:
+        await org.role("connector").report_lockout_policy(connector.lease, each)
+
+
+@pytest.mark.parametrize(
+    ("policy", "parts", "minutes"),
+    [
+        (LockoutPolicy(threshold=8, window_ms=HOUR_MS // 2), [3, 3, 1], 31),
+        (LockoutPolicy(threshold=1, window_ms=2 * HOUR_MS), [1, 0, 0], 121),
+        (LockoutPolicy(), [5, 4, 1], 15),
+        (LockoutPolicy(exceptions=["1"]), [2, 1, 1], 60),
+        (None, [2, 1, 1], 60),
+    ],
+)
+async def test_the_allowance_follows_the_domains_latest_policy(org, anna, policy, parts, minutes):
+    await follow(org, anna, LockoutPolicy(threshold=50), policy)
+    assert [await tries(org, CAFE), await tries(org, HOME), await tries(org, CAFE, "anna")] == parts, LET_IN
+    org.node.now_ms += minutes * 60_000 - 1
+    assert not await reserve(org, CAFE), LET_IN
+    org.node.now_ms += 1
+    assert await reserve(org, CAFE)
+
+
+async def test_the_settings_apply_to_later_users_and_once_a_threshold_is_set(org, anna):
+    await follow(org, anna, LockoutPolicy())
+    org.node.now_ms += 1
+    await anna.put("ben", "2")
+    assert await tries_of_ben(org, CAFE) == 2, LET_IN
+    await org.operator.set_settings(Settings(directory_lockout_threshold=3))
+    assert await tries(org, CAFE) == 1, LET_IN

@@ -6,13 +6,16 @@ from contextlib import asynccontextmanager, closing
 import pytest
 import sansldap
 
-from frontends.errors import BindUnanswered
-from frontends.password import directory
+from connectors.reporting import current_report
+from frontends.errors import BindUnanswered, NoDecision
+from frontends.password import connections, directory
 from frontends.password.access import LdapAccess
 from frontends.password.options import LdapOptions
 from frontends.password.results import RefusedPassword, RightPassword
 from tests.support.directory.scripted_ldap import answering, scripted_server
 from tests.support.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, OpenLdap
+from watchword.problems import of_cluster, severity_of
+from watchword.v1.cluster_pb2 import GetStatusResponse
 
 EXPIRATION = (
     "attributetype ( 2.16.840.1.113719.1.301.4.37.1 NAME 'krbPasswordExpiration' SYNTAX 1.3.6.1.4.1.1466.115.121.1.24 )"
@@ -75,3 +78,33 @@ async def test_a_password_that_freeipa_has_marked_is_expired_although_it_binds(t
         assert await checking.check("u2020", PASSWORD) == RefusedPassword("password_expired")
         assert await checking.check("u2020", "guess") == RefusedPassword("wrong_password")
         assert await checking.check("u2999", PASSWORD) == RightPassword("u2999")
+
+
+async def test_a_refused_service_account_is_critical_and_is_tried_ever_more_rarely(monkeypatch):
+    def script(codec, request):
+        asked.append(minute)
+        answering(bind=49 if minute < 100 else 0)(codec, request)
+
+    def severities():
+        status = GetStatusResponse(
+            quorum=True, failed_servers=[each for each in current_report() if each.server in urls]
+        )
+        return [severity_of(each) for each in of_cluster({"node": status})]
+
+    asked, minute = [], 0
+    monkeypatch.setattr(connections, "monotonic", lambda: minute * 60)
+    monkeypatch.setattr(connections, "FIRST_BIND_S", 60)
+    monkeypatch.setattr(connections, "REUSED_S", 0)
+    async with scripted_server(script) as first, scripted_server(script) as second:
+        urls = first, second
+        options = LdapOptions(urls, bind_name="cn=service", base="dc=example", allow_plain=True, timeout_s=30)
+        checking = directory.Directory(options, LdapAccess(password=SERVICE_PASSWORD))
+        while minute < 124:
+            found = await asyncio.gather(*(checking.check("alice", PASSWORD) for _ in range(3)), return_exceptions=True)
+            assert {type(each) for each in found} == {NoDecision}, "too many binds"
+            minute += 1
+        assert asked == [0, 1, 3, 7, 15, 31, 62, 93], "too many binds"
+        assert severities() == ["critical"]
+        for _ in range(2):
+            assert await checking.check("alice", PASSWORD) == RefusedPassword("not_in_directory")
+        assert severities() == []

@@ -7,7 +7,10 @@ from structlog.testing import CapturingLogger
 
 from cluster.state.core.results import Reason
 from cluster.state.sign_in import refusals, spraying, tallies
+from cluster.state.sign_in.problems import Kind, Remedy, explain
 from cluster.state.sign_in.records import ATTEMPTS, REFUSALS_KEPT
+from frontends.console.sign_in_problems import WITH_DETAIL
+from frontends.console.words import REASONS
 from frontends.sign_in import refusals as recording
 from tests.support.first_factor.wiki import CAFE, HOME
 from tests.support.rules.directory import Connector
@@ -136,3 +139,34 @@ async def test_the_recorder_is_bounded_and_outlives_errors(monkeypatch, reason, 
             note(recorder, name)
         assert await batches.get() == [2, 2]
     assert [each.kwargs["count"] for each in log.calls] == lost * 2
+
+
+def problems(org):
+    return explain(org.node.state, "anna", org.node.now_ms, str).problems
+
+
+async def test_the_helpdesk_sees_why_until_when_and_what_ends_it(org):
+    await (await Connector.of(org)).put("anna", "1")
+    await org.add("anna")
+    await org.frontend.verify("anna", org.code("anna"), address=HOME)
+    for count, (address, detail) in enumerate(((CAFE, "unfamiliar"), (HOME, "")), 1):
+        await org.frontend.reserve_password_try("anna", "1", request_id=address, user_address=address)
+        await refuse(org, "anna", addresses=[address])
+        await refuse(org, "anna", why="no_tries_left")
+        wait, wrong = problems(org)
+        assert (wait.kind, wait.detail, wait.until_ms) == (Kind.NO_PASSWORD_TRIES, detail, org.node.now_ms + HOUR_MS)
+        assert (wrong.detail, wrong.times, wrong.at.address) == ("WRONG_PASSWORD", count, address)
+    assert Remedy.UNLOCK in wait.remedies
+    await org.operator.unlock_user("anna")
+    assert problems(org) == (wrong,)
+    await org.verify("anna", "wiki")
+    assert problems(org) == ()
+
+
+async def test_every_cause_is_explained_for_a_day(org):
+    await org.add("anna")
+    for cause, reason in refusals.REASON_OF.items():
+        await refuse(org, "anna", why=cause)
+        assert reason in REASONS
+        assert len(problems(org)) == (f"REFUSED {reason.name}" in WITH_DETAIL), cause
+        org.node.now_ms += DAY_MS + 1

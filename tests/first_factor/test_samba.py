@@ -5,6 +5,7 @@ from contextlib import AsyncExitStack, closing
 
 import pytest
 
+from cluster.state.first_factor.policies import WITHOUT_LOCKOUT, limit_of
 from frontends.password.access import LdapAccess
 from frontends.password.directory import Directory
 from frontends.password.options import LdapOptions
@@ -83,3 +84,30 @@ async def test_the_state_of_the_account_counts_before_the_next_synchronization(d
         domain.change(modification(ANNA, attribute, usual))
     domain.change(modification(COMPATIBLE, "member"))  # hides the state from the service account
     assert says(await wiki.passkey(device), pages.NO_ANSWER)
+
+
+async def test_the_connector_reads_the_policy_and_finds_accounts_with_their_own(domain, org, tmp_path):
+    async def limit_after(change):
+        domain.change(change)
+        await connector.sync()
+        return limit_of(org.node.state, USER.encode())
+
+    connector = Connector(org, tmp_path, samba.READER_PASSWORD, active_directory(domain))
+    await org.operator.set_settings(Settings(follow_directory_lockout=True))
+    by_settings = limit_of(org.node.state, b"nobody")
+    assert await limit_after(modification(samba.BASE, "lockOutObservationWindow", "-6000000000")) == (4, 11 * 60_000)
+    assert await limit_after(modification(samba.BASE, "lockoutThreshold", "0")) == WITHOUT_LOCKOUT
+    values = {
+        **dict.fromkeys(("PasswordSettingsPrecedence", "PasswordHistoryLength", "MinimumPasswordLength"), 1),
+        **dict.fromkeys(("PasswordReversibleEncryptionEnabled", "PasswordComplexityEnabled"), "FALSE"),
+        **dict.fromkeys(("MaximumPasswordAge", "LockoutObservationWindow", "LockoutDuration"), -(10**13)),
+        "MinimumPasswordAge": 0,
+        "LockoutThreshold": 3,
+        "PSOAppliesTo": f"CN=Domain Users,CN=Users,{samba.BASE}",
+    }
+    strict = f"dn: CN=Strict,CN=Password Settings Container,CN=System,{samba.BASE}\nchangetype: add\n"
+    strict += "objectClass: msDS-PasswordSettings\n" + "".join(
+        f"msDS-{name}: {each}\n" for name, each in values.items()
+    )
+    assert await limit_after(strict) == by_settings
+    assert await limit_after(modification(COMPATIBLE, "member")) == by_settings, "the policy is hidden, and not gone"

@@ -1,14 +1,16 @@
 """Mutants for the guards of the complete sign-in, of the allowance of password tries, and of new options."""
 
+from cluster.services.sign_in.refusals import _user_of
 from cluster.services.site import site
 from cluster.state.browsers import remembering
-from cluster.state.first_factor import allowance, deciding
+from cluster.state.first_factor import allowance, deciding, policies
 from cluster.state.rules import requirements
 from cluster.state.sessions import portal_sign_ins
-from cluster.state.sign_in import failure_budget
+from cluster.state.sign_in import attempts, failure_budget, refusals, spraying
 from cluster.state.site import upgrades
 from cluster.state.tokens import account_links
 from frontends.oidc.service import OidcPages
+from frontends.password.connections import Connections
 from frontends.password.directory import Directory
 from frontends.password.tries import Pace, try_password
 from frontends.portal.password import _Allowance
@@ -25,6 +27,8 @@ _GUARDS = {
     "flow": "a complete sign-in rests on two proofs of one user",
     "allowance": "strangers can neither lock a directory account nor keep out its owner",
     "protocols": "a result follows the application and the user as they are now",
+    "refusals": "refusals are recorded within limits, and without unknown names",
+    "binds": "a refused service account is not tried at each sign-in",
     "site": "no machine gets an option that it doesn't know",
 }
 
@@ -56,6 +60,13 @@ _SEQUENCE = "allowance", "no_sequence_of_tries_reaches_the_threshold"
 _MISTAKES = "allowance", "only_an_accepted_password_ends_the_users_earlier_mistakes"
 _PORTAL = "allowance", "the_portal_shares_the_allowance_under_any_name"
 _FAMILIAR = "allowance", "a_sign_in_without_a_second_factor_makes_its_address_familiar"
+_POLICY = "allowance", "the_allowance_follows_the_domains_latest_policy"
+_LATER = "allowance", "the_settings_apply_to_later_users_and_once_a_threshold_is_set"
+_UNKNOWN = "refusals", "unknown_names_are_only_counted"
+_FLOOD = "refusals", "a_flood_displaces_nothing_and_is_still_counted"
+_HOURLY = "refusals", "each_reason_has_its_own_hourly_limit_of_events"
+_SPRAYING = "refusals", "spraying_causes_one_alert_a_day"
+_SERVICE = "binds", "a_refused_service_account_is_critical_and_is_tried_ever_more_rarely"
 _WAIT = "site", "new_options_wait_for_every_machine"
 
 # fmt: off
@@ -88,11 +99,11 @@ MUTANTS = (
     _row("keeps_its_redirect", OidcPages._finish, "client.may_redirect_to(wanted.redirect_uri)", "True", _OPEN),
     _row("claims_of_the_next_user", claims.claims_of, "!= found.permanent_id", "is None", _CLAIMS),
     _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
-    _row("reaches_threshold", allowance.reserve, "threshold - 1", "threshold", _SEQUENCE),
-    _row("trickle", allowance.reserve, "tries[-1]", "tries[0]", _SEQUENCE),
+    _row("reaches_threshold", policies.limit_of, "lockout_threshold - 1", "lockout_threshold", _SEQUENCE),
+    _row("trickle", allowance._counting, "tries[-1]", "tries[0]", _SEQUENCE),
     _row("expired_resets", allowance.release, "if accepted else", "if True else", _MISTAKES),
-    _row("strangers_take_all", allowance.reserve, ">= for_unknown", ">= most", _PARTS),
-    _row("no_try_for_passkey", allowance.reserve, "most -= 1", "pass", _PARTS),
+    _row("strangers_take_all", allowance._has_try, ">= for_unknown", ">= most", _PARTS),
+    _row("no_try_for_passkey", allowance._has_try, "most -= 1", "pass", _PARTS),
     _row("strangers_forgiven", allowance._of_strangers, "each.source is Source.UNKNOWN", "False", _MISTAKES),
     _row("others_passkey", deciding.reserve_password_try, "or command.passkey_user not", "or user_id not", _PARTS),
     _row("familiar_needs_budget", failure_budget.note_address, ">= features.FAMILIAR_ADDRESSES", "< 0", _PARTS),
@@ -100,6 +111,14 @@ MUTANTS = (
     _row("tries_per_spelling", allowance.holder_of, "names = owners", "names = [user_id]", _PORTAL),
     _row("skip_not_familiar", requirements.assess, "failure_budget.note_browser", "", _FAMILIAR, "kept out"),
     _row("cookie_not_familiar", remembering.use_browser, "failure_budget.note_browser", "", _FAMILIAR, "kept out"),
+    _row("own_policy_ignored", policies._policy_of, "in policy.exceptions", "in ()", _POLICY),
+    _row("policy_for_later_users", policies._policy_of, "user.created_ms > policy.at_ms", "False", _LATER),
+    _row("typed_name_in_log", _user_of, "found.match is Match.USER", "True", _UNKNOWN, "a typed name was kept"),
+    _row("flood_displaces", refusals._added, "max(reasons, key=reasons.count)", "reasons[0]", _FLOOD, "not on record"),
+    _row("flood_of_events", refusals._within_limit, "if not left", "if False", _HOURLY, "has no limit"),
+    _row("typos_are_spraying", attempts.remember, "spraying.clear", "", _SPRAYING, "a false alert"),
+    _row("spraying_repeats", spraying.count, "< QUIET_MS", "< 0", _SPRAYING, "a false alert"),
+    _row("service_retried", Connections._check_pause, "raise AccountRefused", "pass", _SERVICE, "too many binds"),
     _row("old_agent_ignored", upgrades.outdated, "if release.startswith", "if False and release.startswith", _WAIT),
     _row("options_not_checked", changes.activate, "await check_new_options(client, text)", "pass", _WAIT),
 )

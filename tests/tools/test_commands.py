@@ -450,7 +450,7 @@ def test_a_locked_user_is_shown_as_locked_and_is_not_said_to_be_unblocked(watchw
         "UnlockUser": [administration.UnlockUserResponse()],
     }
     lines = watchword("user", "show", "dora")[1].splitlines()
-    assert ("locked" in lines[0].lower(), lines[3].split("\t")[:2]) == (True, ["dora", "locked"])
+    assert ("locked" in lines[0].lower(), lines[4].split("\t")[:2]) == (True, ["dora", "locked"])
     assert watchword("user", "unblock", "dora")[1].startswith("dora is not blocked, but is locked")
     assert watchword("user", "unlock", "dora")[1] == "unlocked dora\n"
 

@@ -124,8 +124,11 @@ def attempt_document(attempt: "administration.Attempt") -> dict[str, Any]:
         "application": attempt.client.application or None,
         "address": attempt.client.address or None,
         "note": attempt.note or None,
+        "count": attempt.count or 1,
     }
 
 
 def attempt_row(attempt: dict[str, Any]) -> tuple[str, ...]:
-    return tuple(str(value or "") for value in (moment(attempt["at_ms"]), *list(attempt.values())[1:]))
+    at_ms, decision, reason, *details, count = attempt.values()
+    counted = f"{reason} ({count:,})" if count > 1 else reason
+    return tuple(str(value or "") for value in (moment(at_ms), decision, counted, *details))

@@ -225,19 +225,28 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
 
 
 async def _problem_lines(client: "Client", user: str) -> list[str]:
-    """Return the console's sentence about the user's main sign-in problem; nothing if the cluster can't provide it."""
+    """Return the console's explanation of the user's sign-in problems; nothing if the cluster can't provide it."""
+    import shlex
+    import textwrap
     from datetime import UTC, datetime
 
     from frontends.console.clock import Clock
-    from frontends.console.sign_in_problems import title_of
+    from frontends.console.sign_in_problems import text_of, title_of
+    from watchword.v1.console_pb2 import REMEDY_UNBLOCK, REMEDY_UNLOCK
 
     try:
         problems = (await client.explain_person(user)).hindrances
     except WatchwordError:
         return []
     now = datetime.now(UTC).astimezone()
-    titles = (title_of(each, Clock(now.tzinfo or UTC, now), "a device").striptags() for each in problems)
-    return [next(titles, "No sign-in problems found."), ""]
+    clock, commands = Clock(now.tzinfo or UTC, now), {REMEDY_UNLOCK: "unlock", REMEDY_UNBLOCK: "unblock"}
+    lines = [] if problems else ["No sign-in problems found."]
+    for each in problems:
+        title, text = (say(each, clock, "a device").striptags() for say in (title_of, text_of))
+        verbs = [commands[remedy] for remedy in each.remedies if remedy in commands]
+        lines += [title, *(f"  {line}" for line in textwrap.wrap(text, 78))]
+        lines += [f"  To end this now, run: watchword user {verb} {shlex.quote(user)}" for verb in verbs]
+    return [*lines, ""]
 
 
 @command(users, "list", has_table=True)

@@ -181,6 +181,12 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_RULE_DENIED: _HindranceKind.ValueType  # 60
     """An access rule denied the sign-in, or did not allow its method. `detail` has the rule's name and revision."""
     HINDRANCE_KIND_RULE_METHOD: _HindranceKind.ValueType  # 61
+    HINDRANCE_KIND_NO_PASSWORD_TRIES: _HindranceKind.ValueType  # 70
+    """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses."""
+    HINDRANCE_KIND_REFUSED: _HindranceKind.ValueType  # 71
+    """A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
+    "ACCOUNT_RESTRICTED (outside_logon_hours)".
+    """
     HINDRANCE_KIND_NOT_SEEN: _HindranceKind.ValueType  # 48
     """No other problem was found, and no attempt has arrived for some time (`since_ms` is the latest; 0 if there was
     none). The problem lies before the second factor: in the password, the VPN, or the connection to the cluster.
@@ -288,6 +294,12 @@ HINDRANCE_KIND_REPORTED: HindranceKind.ValueType  # 49
 HINDRANCE_KIND_RULE_DENIED: HindranceKind.ValueType  # 60
 """An access rule denied the sign-in, or did not allow its method. `detail` has the rule's name and revision."""
 HINDRANCE_KIND_RULE_METHOD: HindranceKind.ValueType  # 61
+HINDRANCE_KIND_NO_PASSWORD_TRIES: HindranceKind.ValueType  # 70
+"""The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses."""
+HINDRANCE_KIND_REFUSED: HindranceKind.ValueType  # 71
+"""A front end refused the sign-in. `detail` is the reason's name, with the exact cause if there is one, as in
+"ACCOUNT_RESTRICTED (outside_logon_hours)".
+"""
 HINDRANCE_KIND_NOT_SEEN: HindranceKind.ValueType  # 48
 """No other problem was found, and no attempt has arrived for some time (`since_ms` is the latest; 0 if there was
 none). The problem lies before the second factor: in the password, the VPN, or the connection to the cluster.

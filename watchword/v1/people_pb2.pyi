@@ -921,6 +921,82 @@ class PutConnectorResponse(_message.Message):
 Global___PutConnectorResponse: _TypeAlias = PutConnectorResponse  # noqa: Y015
 
 @_typing.final
+class LockoutPolicy(_message.Message):
+    """When a directory locks the accounts of the users that its connector has added so far."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    THRESHOLD_FIELD_NUMBER: _builtins.int
+    WINDOW_MS_FIELD_NUMBER: _builtins.int
+    EXCEPTIONS_FIELD_NUMBER: _builtins.int
+    threshold: _builtins.int
+    """The number of wrong passwords that lock an account; 0 if none does."""
+    window_ms: _builtins.int
+    """How long wrong passwords count after the latest one. At most 99,999 minutes."""
+    @_builtins.property
+    def exceptions(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The permanent IDs of the accounts that may have another policy. At most 1,000."""
+
+    def __init__(
+        self,
+        *,
+        threshold: _builtins.int = ...,
+        window_ms: _builtins.int = ...,
+        exceptions: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["exceptions", b"exceptions", "threshold", b"threshold", "window_ms", b"window_ms"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___LockoutPolicy: _TypeAlias = LockoutPolicy  # noqa: Y015
+
+@_typing.final
+class ReportLockoutPolicyRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    LEASE_FIELD_NUMBER: _builtins.int
+    POLICY_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    @_builtins.property
+    def lease(self) -> Global___HeldLease: ...
+    @_builtins.property
+    def policy(self) -> Global___LockoutPolicy:
+        """Absent if the policy is unknown."""
+
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        lease: Global___HeldLease | None = ...,
+        policy: Global___LockoutPolicy | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease", "policy", b"policy"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease", "policy", b"policy", "request_id", b"request_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportLockoutPolicyRequest: _TypeAlias = ReportLockoutPolicyRequest  # noqa: Y015
+
+@_typing.final
+class ReportLockoutPolicyResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    def __init__(
+        self,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ReportLockoutPolicyResponse: _TypeAlias = ReportLockoutPolicyResponse  # noqa: Y015
+
+@_typing.final
 class ApproveConnectorRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

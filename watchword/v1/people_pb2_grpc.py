@@ -80,6 +80,11 @@ class PeopleStub:
                 request_serializer=watchword_dot_v1_dot_people__pb2.PutConnectorRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_people__pb2.PutConnectorResponse.FromString,
                 _registered_method=True)
+        self.ReportLockoutPolicy = channel.unary_unary(
+                '/watchword.v1.People/ReportLockoutPolicy',
+                request_serializer=watchword_dot_v1_dot_people__pb2.ReportLockoutPolicyRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_people__pb2.ReportLockoutPolicyResponse.FromString,
+                _registered_method=True)
         self.ApproveConnector = channel.unary_unary(
                 '/watchword.v1.People/ApproveConnector',
                 request_serializer=watchword_dot_v1_dot_people__pb2.ApproveConnectorRequest.SerializeToString,
@@ -160,6 +165,13 @@ class PeopleServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ReportLockoutPolicy(self, request, context):
+        """Stores the lockout policy of a directory connector's domain, for the setting follow_directory_lockout.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ApproveConnector(self, request, context):
         """Lets a connector continue a run that it paused until an operator approves it.
         """
@@ -221,6 +233,11 @@ def add_PeopleServicer_to_server(servicer, server):
                     servicer.PutConnector,
                     request_deserializer=watchword_dot_v1_dot_people__pb2.PutConnectorRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_people__pb2.PutConnectorResponse.SerializeToString,
+            ),
+            'ReportLockoutPolicy': grpc.unary_unary_rpc_method_handler(
+                    servicer.ReportLockoutPolicy,
+                    request_deserializer=watchword_dot_v1_dot_people__pb2.ReportLockoutPolicyRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_people__pb2.ReportLockoutPolicyResponse.SerializeToString,
             ),
             'ApproveConnector': grpc.unary_unary_rpc_method_handler(
                     servicer.ApproveConnector,
@@ -476,6 +493,33 @@ class People:
             '/watchword.v1.People/PutConnector',
             watchword_dot_v1_dot_people__pb2.PutConnectorRequest.SerializeToString,
             watchword_dot_v1_dot_people__pb2.PutConnectorResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ReportLockoutPolicy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.People/ReportLockoutPolicy',
+            watchword_dot_v1_dot_people__pb2.ReportLockoutPolicyRequest.SerializeToString,
+            watchword_dot_v1_dot_people__pb2.ReportLockoutPolicyResponse.FromString,
             options,
             channel_credentials,
             insecure,

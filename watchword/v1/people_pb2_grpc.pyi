@@ -57,6 +57,8 @@ class PeopleStub:
     GetConnector: _grpc.UnaryUnaryMultiCallable[_people_pb2.GetConnectorRequest, _people_pb2.GetConnectorResponse]
     """Returns the state that a connector stored in its last run, on any machine."""
     PutConnector: _grpc.UnaryUnaryMultiCallable[_people_pb2.PutConnectorRequest, _people_pb2.PutConnectorResponse]
+    ReportLockoutPolicy: _grpc.UnaryUnaryMultiCallable[_people_pb2.ReportLockoutPolicyRequest, _people_pb2.ReportLockoutPolicyResponse]
+    """Stores the lockout policy of a directory connector's domain, for the setting follow_directory_lockout."""
     ApproveConnector: _grpc.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]
     """Lets a connector continue a run that it paused until an operator approves it."""
     RequestSync: _grpc.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]
@@ -87,6 +89,8 @@ class PeopleAsyncStub(PeopleStub):
     GetConnector: _aio.UnaryUnaryMultiCallable[_people_pb2.GetConnectorRequest, _people_pb2.GetConnectorResponse]  # type: ignore[assignment]
     """Returns the state that a connector stored in its last run, on any machine."""
     PutConnector: _aio.UnaryUnaryMultiCallable[_people_pb2.PutConnectorRequest, _people_pb2.PutConnectorResponse]  # type: ignore[assignment]
+    ReportLockoutPolicy: _aio.UnaryUnaryMultiCallable[_people_pb2.ReportLockoutPolicyRequest, _people_pb2.ReportLockoutPolicyResponse]  # type: ignore[assignment]
+    """Stores the lockout policy of a directory connector's domain, for the setting follow_directory_lockout."""
     ApproveConnector: _aio.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]  # type: ignore[assignment]
     """Lets a connector continue a run that it paused until an operator approves it."""
     RequestSync: _aio.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]  # type: ignore[assignment]
@@ -168,6 +172,14 @@ class PeopleServicer(metaclass=_abc_1.ABCMeta):
         request: _people_pb2.PutConnectorRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_people_pb2.PutConnectorResponse, _abc.Awaitable[_people_pb2.PutConnectorResponse]]: ...
+
+    @_abc_1.abstractmethod
+    def ReportLockoutPolicy(
+        self,
+        request: _people_pb2.ReportLockoutPolicyRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_people_pb2.ReportLockoutPolicyResponse, _abc.Awaitable[_people_pb2.ReportLockoutPolicyResponse]]:
+        """Stores the lockout policy of a directory connector's domain, for the setting follow_directory_lockout."""
 
     @_abc_1.abstractmethod
     def ApproveConnector(

@@ -22,7 +22,7 @@ from cluster.state.site.records import NEEDS
 from cluster.state.staff import scopes
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.users import claims
-from watchword.problems import critical, notice, warning
+from watchword.problems import ACCOUNT_REFUSED, critical, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 NO_CONNECTORS: Final = ("node:", "watchword/")  # the prefixes of the leases that nodes and agents hold
@@ -128,7 +128,8 @@ def _of_directories(state: State) -> Iterator[SiteProblem]:
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
         if memory.error:
             text = f"the directory {name} can't be synchronized: {memory.error}"
-            yield warning("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
+            level = critical if ACCOUNT_REFUSED in memory.error else warning
+            yield level("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
         for trouble in sorted(_TROUBLES.keys() & memory.troubles):
             text = f"the directory {name} {_TROUBLES[trouble]}; `watchword directory status` has details"
             yield warning(f"directory_{trouble}", text, subject=name)

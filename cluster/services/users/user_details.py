@@ -30,6 +30,7 @@ from cluster.state.clients.commands import ApproveConnector, PutConnector, Reque
 from cluster.state.core import expiring
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
+from cluster.state.first_factor.commands import ReportLockoutPolicy
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
 from cluster.state.mail.records import INVITED, Mail
@@ -242,6 +243,15 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         command = PutConnector(*held_lease(request.lease), request.memory)
         await self._gateway.change(command, request.request_id, context)
         return messages.PutConnectorResponse()
+
+    async def ReportLockoutPolicy(
+        self, request: messages.ReportLockoutPolicyRequest, context: Context
+    ) -> messages.ReportLockoutPolicyResponse:
+        policy = request.policy
+        threshold = policy.threshold if request.HasField("policy") else None
+        command = ReportLockoutPolicy(*held_lease(request.lease), threshold, policy.window_ms, tuple(policy.exceptions))
+        await self._gateway.change(command, request.request_id, context)
+        return messages.ReportLockoutPolicyResponse()
 
     async def ApproveConnector(
         self, request: messages.ApproveConnectorRequest, context: Context

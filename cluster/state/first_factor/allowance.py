@@ -1,6 +1,6 @@
 """The allowance of password tries, which all pages share so that they can't lock a directory account.
 
-An account has one try less than the setting `directory_lockout_threshold`. Unknown addresses may use half of them. The
+An account has one try less than its lockout threshold (see `policies`). Unknown addresses may use half of them. The
 rest is kept for familiar addresses, and the last one for the user's passkey.
 
 Active Directory forgets failures only when its observation window has passed since the latest one. So tries expire all
@@ -12,9 +12,9 @@ from typing import Final
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.store import SINGLE, Transaction
+from cluster.state.core.store import Transaction
+from cluster.state.first_factor import policies
 from cluster.state.first_factor.records import TRIES, PasswordTry, Source
-from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import failure_budget, working_factors
 from cluster.state.users import resolver
 from cluster.state.users.records import USER_DETAILS
@@ -35,21 +35,35 @@ def source_of(reads: Reads, user_id: str, address: str, now_ms: int) -> Source:
 
 def reserve(transaction: Transaction, holder: str, source: Source, context: Context) -> bool:
     """Count a try for this request. Returns False if none is left for the source."""
-    key, settings = holder.encode(), transaction.read(SETTINGS, SINGLE)
-    assert settings is not None, "every state has settings"
-    tries = transaction.read(TRIES, key) or ()
-    if tries and tries[-1].at_ms + settings.self_password_pause_ms <= context.now_ms:
-        tries = ()
-    most = settings.directory_lockout_threshold - 1
-    for_unknown = most // 2
-    if source is Source.UNKNOWN and sum(each.source is Source.UNKNOWN for each in tries) >= for_unknown:
-        return False
-    if source is not Source.PASSKEY and most - for_unknown > 1 and working_factors.has_passkey(transaction, key):
-        most -= 1
-    if len(tries) >= most:
+    key = holder.encode()
+    limit = policies.limit_of(transaction, key)
+    tries = _counting(transaction, key, limit, context.now_ms)
+    if not _has_try(transaction, key, tries, source, limit.tries):
         return False
     transaction.write(TRIES, key, (*tries, PasswordTry(context.now_ms, source, _digest(context.request_id, context))))
     return True
+
+
+def refused_until_ms(reads: Reads, user_id: str, source: Source, now_ms: int) -> int:
+    """Until when the user has no try from this source; 0 if there is one now."""
+    key = holder_of(reads, user_id, "").encode()
+    limit = policies.limit_of(reads, key)
+    tries = _counting(reads, key, limit, now_ms)
+    return 0 if _has_try(reads, key, tries, source, limit.tries) else tries[-1].at_ms + limit.pause_ms
+
+
+def _counting(reads: Reads, key: bytes, limit: policies.Limit, now_ms: int) -> tuple[PasswordTry, ...]:
+    tries = reads.read(TRIES, key) or ()
+    return tries if tries and now_ms < tries[-1].at_ms + limit.pause_ms else ()
+
+
+def _has_try(reads: Reads, key: bytes, tries: tuple[PasswordTry, ...], source: Source, most: int) -> bool:
+    for_unknown = max(1, most // 2)
+    if source is Source.UNKNOWN and len(_of_strangers(tries)) >= for_unknown:
+        return False
+    if source is not Source.PASSKEY and most - for_unknown > 1 and working_factors.has_passkey(reads, key):
+        most -= 1
+    return len(tries) < most
 
 
 def release(transaction: Transaction, holder: str, reserved: str, context: Context, *, accepted: bool) -> bool:

@@ -2,6 +2,7 @@
 
 from enum import IntEnum
 
+from cluster.state.clients.commands import UnderLease
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, allow
 from cluster.state.core.records import Role
@@ -38,6 +39,18 @@ class ReleasePasswordTry(Command, frozen=True):
     user_id: str
     reserved: str
     accepted: bool
+
+
+class ReportLockoutPolicy(UnderLease, frozen=True):
+    """Stores the lockout policy of a connector's domain. Without a `threshold`, the policy is unknown."""
+
+    KIND = 921
+    SINCE = 9
+    ACCESS = allow(Role.CONNECTOR)
+    COST = 10
+    threshold: int | None = None
+    window_ms: int = 0
+    exceptions: tuple[str, ...] = ()
 
 
 class IdentifyByPasskey(Command, frozen=True):

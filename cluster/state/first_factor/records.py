@@ -1,4 +1,4 @@
-"""The records and the table of password tries. The rules in `core.records` apply."""
+"""The records and the tables of password tries. The rules in `core.records` apply."""
 
 from enum import IntEnum
 from typing import Final
@@ -23,4 +23,14 @@ class PasswordTry(Record, frozen=True):
     request: bytes
 
 
+class LockoutPolicy(Record, frozen=True):
+    """A domain's policy, as its connector reported it at `at_ms`. people.proto describes the fields."""
+
+    at_ms: int
+    threshold: int
+    window_ms: int
+    exceptions: tuple[str, ...]
+
+
+LOCKOUT_POLICIES: Final = Table("lockout_policies", LockoutPolicy)  # by the connector's lease
 TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=True)  # by `allowance.holder_of`, oldest first

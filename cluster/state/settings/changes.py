@@ -35,6 +35,8 @@ def set_settings(transaction: Transaction, command: SetSettings, context: Contex
     for name, value in values.items():
         if name not in (SETTINGS_TEXTS if isinstance(value, str) else SETTINGS_RANGES):
             raise Refused(Code.INVALID_ARGUMENT, "settings")
+    if before.follow_directory_lockout and "directory_lockout_threshold" in values:
+        values.setdefault("follow_directory_lockout", 0)  # otherwise the new threshold would have no effect
     after = replace(before, **values)
     wrong = settings_out_of_range(after)
     if wrong is not None:

@@ -699,6 +699,17 @@ class Settings(Record, frozen=True):
         needs_certificate=True,
         remedy="tighten",
     )
+    follow_directory_lockout: int = _declare(
+        0,
+        SWITCH,
+        Group.LOCKOUT,
+        said("Follow the lockout policy of Active Directory"),
+        meaning="Whether [password tries](first-factor.md#prevent-directory-lockouts) follow each domain's own policy,"
+        " where it is known, instead of `directory_lockout_threshold` and `self_password_pause_ms`. Setting that"
+        " threshold turns it off. It is off in a cluster that was upgraded from 0.4.0 or earlier.",
+        since=9,
+        initial=1,
+    )
 
     @property
     def pin_rules(self) -> pins.Rules:

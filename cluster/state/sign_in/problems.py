@@ -14,11 +14,13 @@ from cluster.state.challenges import rate_limits
 from cluster.state.challenges.records import COUNTRIES, LEASE_OF, USER_CHALLENGES, UserChallenges
 from cluster.state.clients.records import LEASES, ROLES
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Reason
+from cluster.state.first_factor import allowance
+from cluster.state.first_factor.records import Source
 from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import Rules
-from cluster.state.sign_in import attempts, one_time_codes, working_factors
+from cluster.state.sign_in import attempts, one_time_codes, refusals, working_factors
 from cluster.state.sign_in.authentication import is_due
 from cluster.state.sign_in.records import ATTEMPTS, BYPASSES, PINS, Attempt
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
@@ -41,6 +43,7 @@ from factors.lockout import is_locked
 
 QUIET_MS: Final = 10 * 60 * 1000  # after this time without an attempt, the cause may be outside Watchword
 MAIL_WAITS_MS: Final = 15 * 60 * 1000  # after this time the overview reports waiting email
+REFUSED_MS: Final = 24 * 3600 * 1000  # after this time a refusal is only in the user's history
 UNUSED_MS: Final = 180 * 24 * 3600 * 1000  # after this time a token's clock may be out of sync
 
 
@@ -86,6 +89,8 @@ class Kind(IntEnum):
     REPORTED = 49
     RULE_DENIED = 60
     RULE_METHOD = 61
+    NO_PASSWORD_TRIES = 70
+    REFUSED = 71
 
 
 class Remedy(IntEnum):
@@ -191,11 +196,12 @@ def explain(
     of_methods = tuple(_of_methods(case, works))
     if not works and not _has_passkey(case):
         of_methods = tuple(map(_as_cause, of_methods))
-    recent = tuple(_recent(case))
-    problems = tuple(dict.fromkeys((*offline, *barred, *of_methods, *recent)))
-    if not problems and (not case.tries or case.tries[0].at_ms < now_ms - QUIET_MS):
-        since_ms = case.tries[0].at_ms if case.tries else 0
-        problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), since_ms),)
+    tried_ms, refused = case.tries[0].at_ms if case.tries else 0, tuple(_of_refusals(case))
+    recent = (*(each for each in refused if each.since_ms >= tried_ms), *_recent(case), *refused)  # the latest first
+    problems = tuple(dict.fromkeys((*offline, *barred, *_of_allowance(case), *of_methods, *recent)))
+    seen_ms = max([tried_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
+    if not problems and seen_ms < now_ms - QUIET_MS:
+        problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
     return Explained(problems, () if offline or barred else works)
 
 
@@ -263,6 +269,33 @@ def _disabled(details: UserDetails) -> Problem:
     if details.source and "enabled" not in details.overrides:
         return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=details.source)
     return Problem(Kind.DISABLED, (Remedy.ENABLE,))
+
+
+# Problems with the password, and other refusals by front ends
+
+
+# These have problems of their own, for as long as their cause lasts.
+_OF_THE_PRESENT: Final = frozenset(
+    {Reason.NO_TRIES_LEFT, Reason.NO_TOKEN, Reason.LOCKED, Reason.DISABLED, Reason.BLOCKED}
+)
+
+
+def _of_allowance(case: _Case) -> Iterator[Problem]:
+    for source, detail in ((Source.FAMILIAR, ""), (Source.UNKNOWN, "unfamiliar")):
+        if until_ms := allowance.refused_until_ms(case.state, case.key.decode(), source, case.now_ms):
+            yield Problem(Kind.NO_PASSWORD_TRIES, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms, detail=detail)
+            return
+
+
+def _of_refusals(case: _Case) -> Iterator[Problem]:
+    """Yield a problem for each reason among the refusals since the last acceptance, newest first."""
+    since_ms = max(refusals.accepted_ms(case.state, case.key), case.now_ms - REFUSED_MS)
+    recent = [each for each in reversed(refusals.of_user(case.state, case.key)) if each.latest.at_ms >= since_ms]
+    for reason in dict.fromkeys(each.latest.reason for each in recent if each.latest.reason not in _OF_THE_PRESENT):
+        same = [each for each in recent if each.latest.reason == reason]
+        latest = same[0].latest
+        detail = Reason(reason).name + (f" ({latest.note})" if latest.note else "")
+        yield Problem(Kind.REFUSED, (), latest.at_ms, times=sum(each.times for each in same), at=latest, detail=detail)
 
 
 # Problems of individual methods

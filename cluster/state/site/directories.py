@@ -10,6 +10,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.names import SERVICE
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
+from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.rules.records import DIRECTORY_REPORTS
 
 
@@ -26,3 +27,4 @@ def retire_others(transaction: Transaction, leases: Collection[str], context: Co
             transaction.write(DIRECTORY_REPORTS, key, replace(report, at_ms=0))
             transaction.write(LEASES, key, replace(lease, until_ms=0))  # a run in progress can't report again
             transaction.delete(CONNECTORS, key)
+            transaction.delete(LOCKOUT_POLICIES, key)
