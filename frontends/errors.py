@@ -17,3 +17,14 @@ class AmbiguousName(Exception):
 
 class AmbiguousDomain(Exception):
     """The name's domain shares its entry in `domains` with another domain, so the name may be another user's."""
+
+
+class CallEnded(NoDecision):
+    """The cluster has ended the call, possibly because another sign-in of the same user has started one.
+
+    This is not an outage, so `on_unavailable = "accept"` does not apply.
+    """
+
+
+class ClusterOverloaded(NoDecision):
+    """The cluster is running, but has no capacity for the request. `on_unavailable = "accept"` does not apply."""

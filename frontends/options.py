@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from msgspec import Meta, Struct
 
-from frontends.sign_in_steps import Ask, Obstacle, Problem, Stage, Tell
+from frontends.sign_in.steps import Ask, Obstacle, Problem, Stage, Tell
 from watchword.methods import ALL, APP, CALL, TEXT, spellings_of
 
 Name = Annotated[str, Meta(pattern=r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}\Z")]

@@ -4,7 +4,7 @@ from itertools import product
 
 import pytest
 
-from frontends.sign_in_steps import (
+from frontends.sign_in.steps import (
     Accept,
     Ask,
     Begin,

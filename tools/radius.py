@@ -102,7 +102,7 @@ async def check_role(profile: "Profile", *, looks_up: bool, exempts: bool) -> No
     from contextlib import suppress
 
     from frontends.errors import ConfigurationError
-    from frontends.radius.cluster import WatchwordCluster
+    from frontends.sign_in.cluster import WatchwordCluster
     from watchword.client import Client
     from watchword.errors import NotAllowed, Unavailable
 

@@ -14,7 +14,7 @@ from frontends.console.clock import Clock
 from frontends.console.notices import DONE, REFUSED, WRONG
 from frontends.console.visit import Visit
 from frontends.console.words import ROLES
-from frontends.portal.password import Passwords
+from frontends.sign_in.sessions import Passwords
 from frontends.web.form_pages import FormPages
 from frontends.web.forms import form_of, is_upload
 from frontends.web.languages import said

@@ -33,7 +33,7 @@ from frontends.console.user_import import IMPORT, ImportPages
 from frontends.console.user_list import UserListPages
 from frontends.console.user_page import UserPage
 from frontends.console.visit import VISIT_S, Visit
-from frontends.portal.password import Passwords
+from frontends.sign_in.sessions import Passwords
 from frontends.web.site import Service, Site
 from frontends.web.visits import Visits
 from watchword.client import Client

@@ -15,14 +15,14 @@ from frontends.entra.clouds import Cloud, cloud_of
 from frontends.entra.hint_keys import FileKeys, HintKeys, MicrosoftKeys
 from frontends.entra.options import EntraOptions
 from frontends.entra.users import UsersFile, bound_otherwise
+from frontends.sign_in.questions import VALID_S, Answered, Question
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
-from frontends.web.questions import VALID_S, Answered, Question
 from frontends.web.sign_in_page import SignInPage
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Service, Site, until_upgraded
-from watchword.errors import FailedPrecondition, Unavailable
+from frontends.web.site import Service, Site
+from watchword.errors import Unavailable
 
 DISCOVERY = "/entra/.well-known/openid-configuration"
 AUTHORIZE = "/entra/authorize"
@@ -128,7 +128,7 @@ class EntraPages:
         if key is None and self.hint_keys.problem:
             raise Unavailable("Microsoft's keys can't be read", reason="HINT_KEYS_UNAVAILABLE")
         person = user_of(claims_of(hint, key), self.options, self.cloud, self.site.now_s())
-        user, is_bound = await self.people.people().match(person, self.options, self.site.cluster)
+        user, is_bound = await self.people.people().match(person, self.options, self.site.sign_ins)
         wanted = msgspec.structs.replace(wanted, subject=person.subject, unbound="" if is_bound else person.account)
         question = Question(
             user,
@@ -154,18 +154,9 @@ class EntraPages:
         wanted = msgspec.msgpack.decode(answered.question.context, type=Asked)
         if not answered.accepted or not answered.method:  # Microsoft takes any token for a second factor
             return self._back("web/pages/onward.html", wanted, error="access_denied")
-        if wanted.unbound and not await self._bind(wanted.unbound, answered.question.user):
+        if wanted.unbound and not await self.site.sign_ins.bind_account(wanted.unbound, answered.question.user):
             return self._refuse(bound_otherwise())
         return self._back("entra/pages/accepted.html", wanted, id_token=self._token(wanted, answered))
-
-    async def _bind(self, account: str, user: str) -> bool:
-        """Bind an account at its first sign-in. False if another account got the user while the page was open."""
-        try:
-            with until_upgraded():
-                await self.site.cluster.bind_account(account, user)
-        except FailedPrecondition:
-            return False
-        return True
 
     def _token(self, wanted: Asked, answered: Answered) -> str:
         """Sign the ID token. A form that is submitted twice gets the same token."""

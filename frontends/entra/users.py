@@ -17,8 +17,8 @@ from structlog.typing import FilteringBoundLogger
 from frontends.entra.asked import ASK_HELPDESK, EntraUser, NotAsked, other_tenant
 from frontends.entra.options import EntraOptions
 from frontends.errors import ConfigurationError
+from frontends.sign_in.browser import WebSignIns
 from frontends.web.languages import said
-from frontends.web.site import Cluster, until_upgraded
 from watchword.names import normalised_name
 from watchword.text_files import UnusableFile, read_limited, text_of
 
@@ -46,7 +46,7 @@ class BoundUsers:
     def of(cls, users: Mapping[tuple[str, str], str]) -> "BoundUsers":
         return cls(users, frozenset(map(normalised_name, users.values())))
 
-    async def match(self, person: EntraUser, options: EntraOptions, cluster: Cluster) -> Match:
+    async def match(self, person: EntraUser, options: EntraOptions, sign_ins: WebSignIns) -> Match:
         """Find the user whose second factor the account needs. Raises NotAsked or WatchwordError."""
         if (listed := self.users.get((person.tenant_id, person.object_id))) is not None:
             return Match(listed, is_bound=True)
@@ -55,10 +55,7 @@ class BoundUsers:
         # A name alone is weak evidence: it may have been reassigned to another user or to a guest.
         if options.only_bound_people or person.tenant_id != options.tenant_id.lower():
             raise not_bound()
-        match = Match(person.upn, is_bound=False)
-        with until_upgraded():
-            found = await cluster.find_account(person.account, person.upn)
-            match = Match(found.user_id, found.bound)
+        match = Match(*await sign_ins.user_of_account(person.account, person.upn))
         if not match.user:
             raise bound_otherwise() if person.upn else not_bound()
         if normalised_name(match.user) in self.names:

@@ -9,26 +9,27 @@ import asyncio
 import secrets
 import socket
 import ssl
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
 from structlog.typing import FilteringBoundLogger
 
 from connectors.ldap import UNBIND, Code
-from frontends.errors import AmbiguousName, NoDecision
+from frontends.errors import NoDecision
 from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.configuration import Application
 from frontends.ldap_proxy.frames import Malformed, Message, Operation
 from frontends.ldap_proxy.password_changes import BoundPassword, for_directory
 from frontends.ldap_proxy.requests import Action, Bind, Refusal
 from frontends.ldap_proxy.responses import BindResult
-from frontends.ldap_proxy.second_factor import Attempt, SecondFactor
 from frontends.ldap_proxy.streams import ApplicationStream, Stream
-from frontends.password.directory import BIND_S, Directory
+from frontends.password.options import BIND_S
 from frontends.radius.errors import Discarded
 from frontends.radius.typed import Typed
+from frontends.sign_in import sign_in, steps
+from frontends.sign_in.binds import Attempt, BindDirectory, Binds, UnknownUser
 from watchword import errors
+from watchword.methods import APP, CALL, CODE, FALLBACKS, TEXT
 
 REQUEST_BYTES_MAX: Final = 256 << 10
 RESPONSE_BYTES_MAX: Final = 16 << 20  # of one entry
@@ -39,22 +40,26 @@ class Refused(Exception):
     """A bind fails as it does with a wrong password. The argument is the reason for the log."""
 
 
-class UnknownUser(Refused):
-    """The name in a bind leads to no user, or to several."""
-
-
 @dataclass(frozen=True, slots=True)
 class Context:
-    """What the connections of one application share. `owns`: whether its directory is trusted for a user's name."""
+    """What the connections of one application share."""
 
     application: Application
-    directory: Directory
+    directory: BindDirectory
     base: str
-    owns: Callable[[str], bool]
-    second_factor: SecondFactor
+    binds: Binds
     tls: ssl.SSLContext | None
     idle_s: float
     log: FilteringBoundLogger
+
+    @property
+    def signs_in_to(self) -> sign_in.Application:
+        """A text message must be asked for, because its code can only come with the next bind."""
+        options = self.application.options
+        by_phone = {APP, CALL, TEXT} if options.method_in_password else {APP, CALL}
+        methods = FALLBACKS | {CODE} | (by_phone if options.phones else set())
+        name = options.application or options.name
+        return sign_in.Application(options.name, name, methods, sign_in.Screen.NOTHING, needs_factor=False)
 
 
 async def serve(context: Context, accepted: socket.socket) -> None:
@@ -145,7 +150,7 @@ class Connection:
             if bind.name and not listed:
                 return await self._bind_user(request, bind)
             upstream, result = await self._try_password(request, listed, bind.password)
-        except Refused as refused:
+        except (Refused, UnknownUser) as refused:
             self._log.info("ldap_bind", accepted=False, because=str(refused))
             if isinstance(refused, UnknownUser):
                 return await self._as_wrong_password(request)
@@ -159,11 +164,7 @@ class Connection:
         """The DN of an account in `checked_service_accounts`. It is empty unless that is known to be no user's."""
         if not name or not self._context.application.is_checked_account(name):
             return ""
-        try:
-            found = await self._context.directory.find_account(name)
-            return found[0] if found and await self._context.second_factor.is_service_account(found[1]) else ""
-        except (AmbiguousName, errors.InvalidArgument):
-            return ""
+        return await self._context.binds.service_account(self._context.directory, name)
 
     async def _as_wrong_password(self, request: Message) -> bytes:
         """Have the directory refuse an invented account, so that an unknown user gets the same text as a known one."""
@@ -182,14 +183,10 @@ class Connection:
             raise Refused("empty_password")
         try:
             passcode = None if fields.code is None else Typed(fields.code).passcode
-            found = await self._context.directory.find_account(bind.name)
         except Discarded:
             raise Refused("unusable_code") from None
-        except AmbiguousName:
-            raise UnknownUser("ambiguous_name") from None
-        if found is None or not self._context.owns(found[1].name):
-            raise UnknownUser("not_in_directory" if found is None else "name_outside_domains")
-        upstream, result = await self._try_password(request, found[0], fields.password)
+        entry, account = await self._context.directory.account_of(bind.name)
+        upstream, result = await self._try_password(request, entry, fields.password)
         try:
             if result.code:
                 self._log.info(
@@ -197,15 +194,16 @@ class Connection:
                 )
                 return result.frame
             attempt = Attempt(
-                options,
-                found[1],
+                self._context.signs_in_to,
+                options.remember_s,
+                account,
                 bind.password,
                 passcode,
                 fields.method,
                 lambda: loop.time() < until and not self._client.has_ended,
             )
-            outcome = await self._context.second_factor.check(attempt)
-            if not outcome.accepted:
+            outcome = await self._context.binds.check(attempt)
+            if not isinstance(outcome.step, steps.Accept):  # a bind can neither ask nor tell anything
                 raise Refused(outcome.because)
             self._log.info("ldap_bind", accepted=True, because=outcome.because)
             self._use(upstream, is_bound=True)

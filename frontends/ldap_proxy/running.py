@@ -18,9 +18,9 @@ from connectors.reporting import reporting
 from frontends.addresses import listen
 from frontends.ldap_proxy.configuration import Application, Configuration
 from frontends.ldap_proxy.connection import Context, serve
-from frontends.ldap_proxy.second_factor import SecondFactor
 from frontends.password.directory import Directory
 from frontends.password.domains import responsible
+from frontends.sign_in.binds import BindDirectory, Binds
 from watchword.client import Client
 
 CONNECTIONS_MAX: Final = 4_000  # of all applications
@@ -50,7 +50,7 @@ async def serving(
     configuration: Configuration, cluster: Client, log: FilteringBoundLogger, now_s: Callable[[], float] = time.time
 ) -> AsyncIterator[None]:
     """Listen and serve until the block ends, which closes all connections."""
-    server = _Server(configuration, SecondFactor(cluster, configuration.state_key, now_s), log)
+    server = _Server(configuration, Binds(cluster, configuration.state_key, now_s, log), log)
     with ExitStack() as stack:
         listeners = [stack.enter_context(listen(address)) for address in configuration.all_addresses]
         accepting = [asyncio.create_task(server.accept(each)) for each in listeners]
@@ -64,8 +64,8 @@ async def serving(
 
 
 class _Server:
-    def __init__(self, configuration: Configuration, second_factor: SecondFactor, log: FilteringBoundLogger) -> None:
-        self._configuration, self._second_factor, self._log = configuration, second_factor, log
+    def __init__(self, configuration: Configuration, binds: Binds, log: FilteringBoundLogger) -> None:
+        self._configuration, self._binds, self._log = configuration, binds, log
         tables = (replace(each, login_attributes=BIND_ATTRIBUTES) for each in configuration.options.ldap)
         self._directories = [Directory(*each, log) for each in zip(tables, configuration.accesses, strict=True)]
         self._open: Counter[str] = Counter()
@@ -112,10 +112,8 @@ class _Server:
         def owns(name: str) -> bool:
             return responsible(options.ldap, name) == index
 
-        tls, directory = self._configuration.tls, self._directories[index]
-        context = Context(
-            application, directory, options.ldap[index].base, owns, self._second_factor, tls, options.idle_s, log
-        )
+        tls, directory = self._configuration.tls, BindDirectory(self._directories[index], owns)
+        context = Context(application, directory, options.ldap[index].base, self._binds, tls, options.idle_s, log)
         try:
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             await serve(context, accepted)

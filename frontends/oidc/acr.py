@@ -5,7 +5,7 @@ from typing import Final
 
 from frontends.errors import ConfigurationError
 from frontends.oidc.options import OidcOptions
-from frontends.web.site import Cluster, until_upgraded
+from frontends.sign_in.browser import WebSignIns
 from watchword.methods import ALL, FALLBACKS, PASSKEY, methods_of
 
 # OpenID Connect EAP ACR Values 1.0 defines these two, and OpenID PAPE the URI that ends with the third.
@@ -27,9 +27,9 @@ def default_methods(acr: str, *, any_method: bool) -> frozenset[str]:
 
 
 class AcrValues:
-    def __init__(self, options: OidcOptions, cluster: Cluster) -> None:
+    def __init__(self, options: OidcOptions, sign_ins: WebSignIns) -> None:
         """Validate the configured values. Raises ConfigurationError."""
-        self._cluster = cluster
+        self._sign_ins = sign_ins
         self._listed = {acr: methods_of(names) for acr, names in options.acr_methods.items()}
         self._others = [acr for acr in options.acr_values if acr not in self._listed]
         for acr, methods in self._listed.items():
@@ -49,8 +49,5 @@ class AcrValues:
         if strict:
             found = {acr: default_methods(acr, any_method=False) for acr in self._others} | self._listed
             return {acr: each & {PASSKEY} if is_phishing_resistant(acr) else each for acr, each in found.items()}
-        any_method = True  # as in a cluster whose nodes don't know the setting yet
-        if any(map(is_phishing_resistant, self._others)):
-            with until_upgraded():
-                any_method = (await self._cluster.get_acr_rules()).any_method
+        any_method = any(map(is_phishing_resistant, self._others)) and await self._sign_ins.acr_any_method()
         return {acr: default_methods(acr, any_method=any_method) for acr in self._others} | self._listed

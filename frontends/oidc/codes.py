@@ -8,8 +8,8 @@ import msgspec
 from msgspec import Struct
 
 from frontends.oidc.user_claims import UserClaims
+from frontends.sign_in.cluster import Storage
 from frontends.web.forms import FormSealer
-from frontends.web.site import Cluster
 from watchword import errors
 
 VALID_S = 60
@@ -44,7 +44,7 @@ class Answered(Struct, frozen=True, array_like=True):
 
 
 class Codes:
-    def __init__(self, forms: FormSealer, cluster: Cluster) -> None:
+    def __init__(self, forms: FormSealer, cluster: Storage) -> None:
         self._forms = forms
         self._cluster = cluster
 

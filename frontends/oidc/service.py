@@ -19,12 +19,12 @@ from frontends.oidc.options import OidcOptions
 from frontends.oidc.pushed import PREFIX, PushedRequests
 from frontends.oidc.refusals import Refusals
 from frontends.oidc.tokens import AUTHENTICATION_METHODS, Tokens
+from frontends.sign_in.questions import VALID_S, Question
+from frontends.sign_in.questions import Answered as AnsweredQuestion
 from frontends.web.claims import amr_of, claims_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
-from frontends.web.questions import VALID_S, Question
-from frontends.web.questions import Answered as AnsweredQuestion
 from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import NAME_BYTES_MAX, SignInFlow
 from frontends.web.signing import SigningKeys
@@ -81,7 +81,7 @@ class OidcPages:
         self._signing_keys = SigningKeys.load(options.signing_keys, site.directory, "oidc.signing_keys", site.now_s)
         self._flow = SignInFlow(site, "oidc", ANSWER, self._finish, options.ldap, self._domains)
         self._codes = Codes(site.forms, site.cluster)
-        self._acrs = AcrValues(options, site.cluster)
+        self._acrs = AcrValues(options, site.sign_ins)
         self.origins = browser_origins(self._clients.values())
         self.pushed = PushedRequests(site, self._clients, self._acr_values)
         self.tokens = Tokens(self._issuer, self._clients, self._codes, self._signing_keys, site)
@@ -170,7 +170,7 @@ class OidcPages:
             return self._ask_for_name(wanted, said("This isn’t a valid user name."))
         client = self._clients[wanted.client].options
         if client.subject == "permanent_id":
-            wanted = msgspec.structs.replace(wanted, permanent_id=await self._site.cluster.get_permanent_id(user))
+            wanted = msgspec.structs.replace(wanted, permanent_id=await self._site.sign_ins.permanent_id(user))
         elif wanted.subject and normalised_name(wanted.subject) != user:
             return self._refuse(wanted, "login_required", "this is not the user that the request names as sub")
         return await self._start(request, wanted, user, typed)
@@ -200,7 +200,7 @@ class OidcPages:
             key=client.application_key or client.id,
             needs_factor=wanted.essential,
             max_age_s=0 if needs_passkey else wanted.max_age_s,
-            permanent_id=await self._site.cluster.get_permanent_id(user) if user and wanted.claims else "",
+            permanent_id=await self._site.sign_ins.permanent_id(user) if user and wanted.claims else "",
         )
         if not await self._flow.prompt.is_answerable(question):
             return self._refuse(wanted, UNMET, "none of the methods that this request allows is available")
@@ -267,7 +267,7 @@ class OidcPages:
         if not wanted.permanent_id:
             return not wanted.subject or normalised_name(wanted.subject) == question.user
         # After its own first factor, `SignInFlow` has just confirmed the ID.
-        now = question.permanent_id if question.first else await self._site.cluster.get_permanent_id(question.user)
+        now = question.permanent_id if question.first else await self._site.sign_ins.permanent_id(question.user)
         return now == wanted.permanent_id and wanted.subject in {"", now}
 
     def _refuse(self, request: Asked | Refused, error: str, text: str) -> Response:

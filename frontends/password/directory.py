@@ -32,13 +32,12 @@ from frontends.names import spelt
 from frontends.password.access import LdapAccess
 from frontends.password.connections import AccountRefused, Connections
 from frontends.password.domains import split_domain
-from frontends.password.options import LdapOptions
+from frontends.password.options import BIND_S, LdapOptions
 from frontends.password.refusals import is_barred, refusal_of
 from frontends.password.results import BeforeBind, RefusedPassword, RightPassword
 from watchword.names import normalised_name
 from watchword.problems import BIND_NAME_REFUSED
 
-BIND_S = 10.0  # for the answer to a user's password, unless `timeout_s` is longer
 # After so many unanswered passwords in a row, and with no other server left, pages send none for a while.
 UNANSWERED_MAX, PAUSE_S = 3, 30.0
 _AS_MEANT = str.maketrans("\u2019İ", "'i")

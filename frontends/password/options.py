@@ -8,6 +8,7 @@ from msgspec import Meta, Struct
 from connectors.configuration import Secret
 from frontends.options import Seconds
 
+BIND_S = 10.0  # for the answer to a user's password, unless `timeout_s` is longer
 _ATTRIBUTE = r"^([A-Za-z][A-Za-z0-9-]*)?\Z"
 Attribute = Annotated[str, Meta(pattern=_ATTRIBUTE, max_length=64)]
 Domain = Annotated[str, Meta(pattern=r"^[^\s@\\/]+\Z", max_length=253)]

@@ -15,8 +15,9 @@ from frontends.plugins import answers
 from frontends.plugins.clients import PluginClient, find_client, load_clients
 from frontends.plugins.fields import address_of_user, decoded, fields_of, user_of
 from frontends.plugins.options import PluginsOptions
-from frontends.plugins.sign_in import Attempt, SignIn
+from frontends.plugins.sign_in import Attempt, PluginRequests
 from frontends.plugins.transactions import Transactions
+from frontends.sign_in.sign_in import Address
 from frontends.web.site import Service, Site, address_of
 from watchword import errors
 
@@ -41,7 +42,7 @@ class Calls:
     def __init__(self, options: PluginsOptions, site: Site) -> None:
         self._clients = load_clients(options.clients, site.directory)
         self._domains = Domains(options.domains, options.domain_aliases)
-        self._sign_in = SignIn(site.cluster, Transactions(site.forms, site.cluster), options.prompts)
+        self._sign_in = PluginRequests(site.sign_ins, Transactions(site.forms, site.cluster), options.prompts)
         self._log = site.log
         self._warned: set[str] = set()  # the clients that need the option `decode_twice`
         if self._domains.ambiguous:
@@ -84,13 +85,13 @@ class Calls:
         match request.method, request.path_params["call"].strip("/"):
             case "POST", "validate/check" | "validate/triggerchallenge" as call:
                 user = user_of(fields, self._domains)
+                trusted = address_of_user(fields, "") if client.options.trust_address else ""
                 attempt = Attempt(
                     client,
                     user,
                     fields.get("pass", ""),
-                    address_of_user(fields, address),
+                    Address(address_of_user(fields, address), trusted),
                     fields.get("transaction_id") or fields.get("state", ""),
-                    address_of_user(fields, "") if client.options.trust_address else "",
                     tuple(sorted(spellings(user, self._domains.table))),
                 )
                 if not attempt.user:

@@ -7,13 +7,12 @@ the FreeRADIUS plug-in puts it into an attribute.
 
 import hashlib
 import os
-from typing import Protocol
 
 from msgspec import Struct
 
-from frontends.sign_in_steps import Stage
+from frontends.sign_in.cluster import Storage, claim
+from frontends.sign_in.steps import Stage
 from frontends.web.forms import FormSealer
-from watchword import errors
 from watchword.names import normalised_name
 
 VALID_S = 300
@@ -40,18 +39,8 @@ class _Sealed(Struct, frozen=True, array_like=True):
     number: bytes
 
 
-class Continuations(Protocol):
-    """The calls of `watchword.client.Client` through which web servers learn of each other's transactions."""
-
-    async def put_continuation(
-        self, user_id: str, contents: bytes, *, seconds: int, request_id: str | None = None
-    ) -> bytes: ...
-
-    async def find_continuation(self, user_id: str, request_id: str) -> bytes | None: ...
-
-
 class Transactions:
-    def __init__(self, forms: FormSealer, cluster: Continuations) -> None:
+    def __init__(self, forms: FormSealer, cluster: Storage) -> None:
         self._forms = forms
         self._cluster = cluster
 
@@ -74,13 +63,7 @@ class Transactions:
         mark = self._forms.request_id(PURPOSE, used_id)
         if await self._cluster.find_continuation(user, mark) is not None:
             return False
-        try:
-            await self._cluster.put_continuation(user, os.urandom(16), seconds=VALID_S, request_id=mark)
-        except errors.InvalidArgument as error:
-            if error.field != "request_id":
-                raise
-            return False  # another request with this transaction was quicker
-        return True
+        return await claim(self._cluster, user, mark, os.urandom(16), seconds=VALID_S)
 
 
 def _short(user: str) -> bytes:

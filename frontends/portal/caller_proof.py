@@ -10,8 +10,9 @@ from starlette.routing import Route
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import Visit
+from frontends.sign_in.cluster import until_upgraded
 from frontends.web.forms import form_of
-from frontends.web.site import origin_at, until_upgraded
+from frontends.web.site import origin_at
 from watchword import errors
 
 VERIFY: Final = "/verify"

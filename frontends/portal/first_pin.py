@@ -51,7 +51,7 @@ class FirstPin:
         again = "/enrol/confirm" if visit.by_text else "/enrol"
         if not code and (visit.by_text or not visit.call):
             return self.portal.go(again, visit.but(notice="no_code"))
-        if not code and (await self.portal.site.cluster.await_(visit.call, timeout_s=AWAITED_S)).is_open:
+        if not code and (await self.portal.site.sign_ins.cluster.await_(visit.call, timeout_s=AWAITED_S)).is_open:
             return self.portal.go("/enrol/confirm", visit)
         try:
             opened = await self.portal.cluster.open_session(

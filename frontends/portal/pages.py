@@ -10,8 +10,8 @@ from starlette.responses import Response
 
 from frontends.portal.advice import Advice, advice_for, needs_approval
 from frontends.portal.notices import DONE, WRONG
-from frontends.portal.password import Passwords
 from frontends.portal.visit import Visit
+from frontends.sign_in.sessions import Passwords
 from frontends.web.form_pages import FormPages, shown_time
 from frontends.web.languages import said
 from frontends.web.passkeys import PasskeyDomain

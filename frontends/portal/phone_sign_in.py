@@ -12,13 +12,13 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.errors import NoDecision
-from frontends.password.tries import Pace
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phones import AWAITED_S
 from frontends.portal.sign_in import SignIn
 from frontends.portal.visit import Visit
-from frontends.sign_in_steps import Ask, Begin, Stage, next_step
+from frontends.sign_in.steps import Ask, Begin, Stage, next_step
+from frontends.sign_in.tries import Pace
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at, trusted_address_of
 from watchword import errors
@@ -78,7 +78,7 @@ class PhoneSignIn:
                 has_password = refusal is None
                 if refusal is not None:
                     return visit.but(call="", notice="password_expired") if refusal.is_expired else None
-            begun = await self.portal.site.cluster.begin(
+            begun = await self.portal.site.sign_ins.cluster.begin(
                 visit.user,
                 bytes.fromhex(request_id)[:SESSION_BYTES],
                 method=method,
@@ -117,7 +117,7 @@ class PhoneSignIn:
         form = await form_of(request)
         if not visit.call:
             return self.portal.go("/phone", visit)
-        if (await self.portal.site.cluster.await_(visit.call, timeout_s=AWAITED_S)).is_open:
+        if (await self.portal.site.sign_ins.cluster.await_(visit.call, timeout_s=AWAITED_S)).is_open:
             return self.portal.go("/phone/answer", visit)
         opened = await self.portal.cluster.open_session(
             challenge_id=visit.call,

@@ -75,7 +75,7 @@ class Phones:
         if not visit.call:
             return self.portal.go("/add/phone", visit)
         if not visit.by_text:
-            awaited = await self.portal.site.cluster.await_(visit.call, timeout_s=AWAITED_S)
+            awaited = await self.portal.site.sign_ins.cluster.await_(visit.call, timeout_s=AWAITED_S)
             if awaited.is_open:
                 return self.portal.go("/add/phone/test", visit)
         ended = visit.but(call="", where="", number="")

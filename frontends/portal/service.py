@@ -6,23 +6,21 @@ from frontends.portal.first_pin import FirstPin
 from frontends.portal.options import PortalOptions
 from frontends.portal.own_page import OwnPage
 from frontends.portal.pages import Portal
-from frontends.portal.password import Passwords
 from frontends.portal.phone_app import PhoneApp
 from frontends.portal.phone_sign_in import PhoneSignIn
 from frontends.portal.phones import Phones
 from frontends.portal.second_proof import SecondProof
 from frontends.portal.sign_in import SignIn
 from frontends.portal.visit import VISIT_S, Visit
+from frontends.sign_in.sessions import Passwords
 from frontends.web.passkeys import PasskeyDomain
 from frontends.web.site import Service, Site
 from frontends.web.visits import Visits
-from watchword.self_service_calls import SelfServiceCalls
 
 
 def portal_service(options: PortalOptions, site: Site) -> Service:
     """Build the portal's routes. Raises ConfigurationError."""
-    cluster = site.cluster
-    assert isinstance(cluster, SelfServiceCalls), "watchword.client.Client has them"
+    cluster = site.sign_ins.cluster
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, cluster, site.log)
     visits, passkey_domain = Visits(site.forms, Portal.service, Visit, VISIT_S), PasskeyDomain(cluster.begin_passkey)
     portal = Portal(site, visits, cluster, passkey_domain, passwords, options.phones)

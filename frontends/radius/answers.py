@@ -12,9 +12,7 @@ from frontends.radius.configuration import RadiusClient
 from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of
 from frontends.radius.state import Progress
-from watchword.access import Requirement
-from watchword.challenge import Challenge
-from watchword.verification import Verification
+from frontends.sign_in import steps
 
 GROUP_SEPARATOR = ";"  # between the names of a user's groups
 _UNBROKEN = str.maketrans("\u00a0\u2007\u202f\u2010\u2011", "   --")  # as in the configuration
@@ -71,7 +69,7 @@ def accept(
     return Accepted(attributes, because, replaced(upstream, attributes), unclear)
 
 
-def groups_of(accepted: Verification | Challenge | Requirement) -> str:
+def groups_of(accepted: steps.Answer) -> str:
     """Join the names of the user's groups, for `Progress.group`."""
     return f"{GROUP_SEPARATOR} ".join(filter(None, (accepted.group, accepted.further_groups)))
 

@@ -1,15 +1,31 @@
 """One request of a sign-in, with its fields parsed."""
 
+import hmac
 from dataclasses import dataclass, field
-from hashlib import sha256
+from hashlib import blake2b, sha256
 from ipaddress import ip_address
-from typing import Any
+from typing import Final
 
 from frontends.radius.configuration import RadiusClient
-from frontends.radius.packets import Request
+from frontends.radius.packets import Request, Type
 from frontends.radius.real_addresses import is_real_address
 from frontends.radius.typed import Typed
-from watchword.access import AccessContext
+from frontends.sign_in.gateways import Gateway
+from frontends.sign_in.sign_in import Address, Application, Proved, Purpose, Screen, SignIn, SignIns, Turn
+from watchword.challenge_calls import SESSION_BYTES
+from watchword.methods import ALL, APP, PASSKEY
+
+_METHODS: Final = ALL - {PASSKEY}
+# A packet may lead to several calls, which need different request IDs. A release that changes the contents of a call
+# must change its word here. Otherwise the cluster refuses it if a server of the previous release got the same packet.
+_PURPOSES: Final[dict[Purpose, str]] = {
+    "resolve": "resolve",
+    "forward": "forward 2",
+    "forwarded as": "forwarded as 2",
+    "assess": "assess 2",
+    "exempt": "exempt",
+    "begin app": APP,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +48,6 @@ class Attempt:
     deadline: float
     code: Typed | None = field(default=None)
     method: str = ""
-    others: tuple[str, ...] | None = None  # `Requirement.others`, if the cluster has just listed them
 
     @property
     def is_in_exempt_network(self) -> bool:
@@ -46,25 +61,50 @@ class Attempt:
         """The id of a further request to the cluster for the same packet."""
         return derived_id(purpose, self.request_id)
 
-    def factor_origin(self, purpose: str = "") -> dict[str, Any]:
-        """The `origin` of a request about the second factor, which follows a password unless the client has none."""
-        return self.origin(purpose, password_checked=self.client.options.password != "passcode")  # noqa: S105
-
-    def origin(self, purpose: str, *, password_checked: bool) -> dict[str, Any]:
-        """The arguments that every request to the cluster has.
-
-        If one packet leads to several requests, each needs its own `purpose`, which gives it a different request ID.
-        A release that changes the contents of a request must change its purpose too. Otherwise the cluster refuses it
-        if a server of the previous release has received the same packet.
-        """
+    @property
+    def gateway(self) -> Gateway:
         options = self.client.options
+        return Gateway(
+            options.timeout_s,
+            takes_codes=options.code_in_password != "none",  # noqa: S105  # the option's value
+            fails_open=options.on_unavailable == "accept",
+            require_user_match=options.require_user_match,
+            require_token=options.require_token,
+            is_exempt_network=bool(self.client.exempt_networks) and self.is_in_exempt_network,
+            remember_call_s=options.remember_call_s if options.remember_call_s and is_real_address(self.address) else 0,
+        )
+
+    def sign_in(self, shared: SignIns, key: bytes) -> SignIn:
+        """The sign-in as it stands after the password, if the client has one. Sessions are derived with `key`."""
+        options = self.client.options
+        screen = Screen.PROMPT if options.phones == "ask" else Screen.NOTHING
         is_trusted = options.trust_address and is_real_address(self.user_address)
-        return {
-            "application": self.application,
-            "address": self.address,
-            "access": AccessContext(options.name, self.user_address if is_trusted else "", password_checked),
-            "request_id": self.id_for(purpose) if purpose else self.request_id,
-        }
+        return SignIn(
+            shared,
+            self.user,
+            Application(options.name, self.application, _METHODS, screen, needs_factor=False),
+            Address(self.address, self.user_address if is_trusted else ""),
+            Proved.NO_PASSWORD_NEEDED if options.password == "passcode" else Proved.PASSWORD,  # noqa: S105
+            Turn(self._id_of_call, self._session(key), self.deadline),
+        )
+
+    def _id_of_call(self, purpose: Purpose) -> str:
+        return self.id_for(_PURPOSES[purpose]) if purpose in _PURPOSES else self.request_id
+
+    def _session(self, key: bytes) -> bytes:
+        """Derive the session from the State that the packet answers, or else from the packet itself.
+
+        In hold mode, it is derived from the gateway, name, password and the user's IP address, so a gateway that fails
+        over with a new packet waits for the same call. Without an IP address, the new packet could come from another
+        user. The cluster then ends the first call, and no phone rings for the second packet.
+        """
+        if (state := self.request.value(Type.STATE)) is not None:
+            return blake2b(state, digest_size=SESSION_BYTES).digest()
+        joins = self.client.options.phones == "hold" and is_real_address(self.address)
+        whose = (self.address if joins else self.request_id).encode()
+        parts = (self.client.options.name.encode(), self.name.encode(), self.typed.raw, whose)
+        text = b"watchword radius session 1" + b"".join(len(part).to_bytes(4, "big") + part for part in parts)
+        return hmac.digest(key, text, sha256)[:SESSION_BYTES]
 
 
 def derived_id(purpose: str, request_id: str) -> str:

@@ -99,7 +99,7 @@ class EapSignIn:
         return self._sign_in.held
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
-        """Answer a request as `SignIn.answer` does, unwrapping EAP if it is present."""
+        """Answer a request as `AccessRequests.answer` does, unwrapping EAP if it is present."""
         message = message_of(request)
         if message is None:
             return await self._sign_in.answer(request, client, request_id)

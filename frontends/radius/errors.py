@@ -1,7 +1,5 @@
 """Why the RADIUS server does not answer a packet. Each message is one line."""
 
-from frontends.errors import NoDecision
-
 
 class RadiusError(Exception):
     """The base class of the RADIUS server's errors."""
@@ -12,17 +10,6 @@ class Discarded(RadiusError):
 
     The message is for the log: it names the cause, and quotes nothing from the packet.
     """
-
-
-class CallEnded(NoDecision):
-    """The cluster has ended the call, possibly because another sign-in of the same user has started one.
-
-    This is not an outage, so `on_unavailable = "accept"` does not apply.
-    """
-
-
-class ClusterOverloaded(NoDecision):
-    """The cluster is running, but has no capacity for the request. `on_unavailable = "accept"` does not apply."""
 
 
 class StateTooLarge(RadiusError):

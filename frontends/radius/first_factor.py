@@ -3,10 +3,10 @@
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from frontends.password.directories import Directories
 from frontends.password.results import RightPassword
 from frontends.radius.packets import Attribute, Request, Type
 from frontends.radius.typed import Typed, name_of
+from frontends.sign_in.accounts import PasswordCheck
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,21 +55,10 @@ class FirstFactor(Protocol):
         ...
 
 
-class UserLookup(Protocol):
-    """A directory in which a user's name in the cluster can be looked up."""
-
-    async def look_up(self, user: str, typed: str) -> RightPassword:
-        """Return the account, whose name is empty for an unknown user. `typed` is `user` before `[domains]`.
-
-        Raises NoDecision if no server answers, and AmbiguousName if several accounts match.
-        """
-        ...
-
-
 class DirectoryCheck:
     """Adapts a directory to the protocols `FirstFactor` and `UserLookup`."""
 
-    def __init__(self, directory: Directories) -> None:
+    def __init__(self, directory: PasswordCheck) -> None:
         self._directory = directory
         self.look_up = directory.look_up
 

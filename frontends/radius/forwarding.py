@@ -4,16 +4,12 @@ The cluster decides before any password or code is checked, and again for each l
 who has enrolled is never forwarded, not even after a wrong code, and no one is forwarded while the cluster is down.
 """
 
-import asyncio
 import hmac
 from dataclasses import replace
 from functools import partial
 
-from frontends.errors import AmbiguousDomain, AmbiguousName, NoDecision
-from frontends.password.results import RightPassword
 from frontends.radius.answers import Answer, Rejected, accept, groups_of, pass_on
 from frontends.radius.attempt import Attempt
-from frontends.radius.cluster import Cluster, await_until
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.eap import BEFORE_IDENTITY, EapSignIn
 from frontends.radius.first_factor import Authenticated, FirstFactor, Refused, UpstreamChallenge
@@ -21,23 +17,28 @@ from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.options import Options
 from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
 from frontends.radius.shared_answers import SharedAnswers
-from frontends.radius.sign_in import SignIn
+from frontends.radius.sign_in import AccessRequests
 from frontends.radius.state import Progress, StateSealer
-from frontends.sign_in_steps import Stage
-from watchword import errors
-from watchword.access import Requirement
+from frontends.sign_in.cluster import Storage, await_until
+from frontends.sign_in.sign_in import Purpose
+from frontends.sign_in.steps import Accept, Stage
 
 
 class Forwarding:
     """Answers the requests that a rule forwards, and passes all others to `handler`, which wraps `sign_in`."""
 
     def __init__(
-        self, handler: EapSignIn, sign_in: SignIn, previous: FirstFactor, cluster: Cluster, key: bytes, options: Options
+        self,
+        handler: EapSignIn,
+        sign_in: AccessRequests,
+        previous: FirstFactor,
+        cluster: Storage,
+        key: bytes,
+        options: Options,
     ) -> None:
         self._handler = handler
         self._sign_in = sign_in
         self._previous = previous
-        self._cluster = cluster
         self._unknown_names = options.forward is not None and options.forward.unknown_names
         # With a key of its own, the State of a forwarded exchange is worth nothing in another sign-in, and vice versa.
         own_key = hmac.digest(key, b"watchword radius forwarding 1", "sha256")
@@ -52,7 +53,7 @@ class Forwarding:
         return self._handler.held
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
-        """Answer a request as `SignIn.answer` does."""
+        """Answer a request as `AccessRequests.answer` does."""
         attempt = self._sign_in.attempt_of(request, client, request_id, b"")
         state, progress = request.value(Type.STATE), None
         if attempt.name and state not in {None, BEFORE_IDENTITY}:
@@ -61,9 +62,8 @@ class Forwarding:
             )
             if progress is None:
                 return await self._handler.answer(request, client, request_id)
-        required = await self._required(attempt, attempt.name, "forward 2")
-        if required.kind == "FORWARD":
-            relay = partial(self._relay, attempt, required, progress)
+        if granted := await self._forwarded(attempt, attempt.name, "forward"):
+            relay = partial(self._relay, attempt, granted, progress)
             return await self._shared_answers.answer(
                 attempt.id_for("relay"), relay, attempt.deadline, alone_after_s=None
             )
@@ -71,32 +71,10 @@ class Forwarding:
             return Rejected("no_longer_forwarded")
         return await self._handler.answer(request, client, request_id)
 
-    async def _required(self, attempt: Attempt, name: str, purpose: str) -> Requirement:
-        """Resolve a name, and ask the cluster whether it is forwarded. An ambiguous or malformed name is not."""
-        fails_open = attempt.client.options.on_unavailable == "accept"
-        if fails_open:  # time must be left for the password check
-            until = asyncio.get_running_loop().time() + attempt.client.options.timeout_s / 4
-            attempt = replace(attempt, deadline=min(attempt.deadline, until))
-        try:
-            found = await self._sign_in.looked_up(attempt, name) if name else RightPassword()
-            call = self._cluster.assess(
-                found.name or self._sign_in.domains.full_name(name),
-                other_names=self._sign_in.spellings_of(name, found.name, *found.others),
-                directory_id=found.directory_id,
-                can_forward=True,
-                in_directory=bool(found.name),
-                forward_unknown=self._unknown_names,
-                **attempt.origin(purpose, password_checked=False),
-            )
-            return await await_until(attempt.deadline, call)
-        except (AmbiguousDomain, AmbiguousName, errors.InvalidArgument):
-            return Requirement()
-        except NoDecision:
-            if not fails_open:
-                raise
-            return Requirement()
+    async def _forwarded(self, attempt: Attempt, name: str, purpose: Purpose) -> Accept | None:
+        return await self._sign_in.dialog(attempt).forwarded(name, purpose, unknown_names=self._unknown_names)
 
-    async def _relay(self, attempt: Attempt, required: Requirement, progress: Progress | None) -> Answer:
+    async def _relay(self, attempt: Attempt, granted: Accept, progress: Progress | None) -> Answer:
         request = attempt.request
         typed = replace(attempt.typed, raw=(request.password() or b"") if request.value(Type.USER_PASSWORD) else b"")
         challenge = UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes))) if progress else None
@@ -111,7 +89,7 @@ class Forwarding:
             case Authenticated() as account:
                 # The previous server may have taken the name for another user's, who has enrolled here.
                 is_other = account.name and account.name.casefold() != attempt.name.casefold()
-                if is_other and (await self._required(attempt, account.name, "forwarded as 2")).kind != "FORWARD":
+                if is_other and not await self._forwarded(attempt, account.name, "forwarded as"):
                     return Rejected("forwarded_as_other_user")
-                accepted = Progress(Stage.CODE, attribute_bytes(account.attributes), group=groups_of(required))
+                accepted = Progress(Stage.CODE, attribute_bytes(account.attributes), group=groups_of(granted.result))
                 return accept(attempt, accepted, "forwarded")

@@ -7,10 +7,10 @@ import msgspec
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from frontends.radius.cluster import Cluster
 from frontends.radius.errors import StateTooLarge
 from frontends.radius.state import Progress, SplitProgress, StateSealer
 from frontends.sealing import NONCE
+from frontends.sign_in.cluster import Storage
 from watchword import errors
 
 KEY_BITS = 256
@@ -28,7 +28,7 @@ class _Large(msgspec.Struct, frozen=True, array_like=True):
 class LargeStateSealer:
     """Seals and opens States as `StateSealer` does, and raises the errors of `watchword.errors` too."""
 
-    def __init__(self, cluster: Cluster, sealer: StateSealer, valid_s: int) -> None:
+    def __init__(self, cluster: Storage, sealer: StateSealer, valid_s: int) -> None:
         self._cluster = cluster
         self._sealer = sealer
         self._valid_s = valid_s

@@ -10,17 +10,18 @@ from connectors.certificates import cluster_client
 from connectors.reporting import reporting
 from frontends.password.directories import Directories
 from frontends.password.options import tables_of
-from frontends.radius.cluster import Cluster, WatchwordCluster
 from frontends.radius.configuration import Configuration
 from frontends.radius.configuration_warnings import warnings_about
 from frontends.radius.eap import EapSignIn
-from frontends.radius.first_factor import DirectoryCheck, FirstFactor, UserLookup
+from frontends.radius.first_factor import DirectoryCheck, FirstFactor
 from frontends.radius.forwarding import Forwarding
 from frontends.radius.relay import Relay
 from frontends.radius.server import RequestHandler, Server
-from frontends.radius.sign_in import SignIn
+from frontends.radius.sign_in import AccessRequests
 from frontends.radius.sockets import listen_on_all
 from frontends.radius.upstream import Upstream
+from frontends.sign_in.accounts import UserLookup
+from frontends.sign_in.cluster import WatchwordCluster
 from watchword.client import TIMEOUT_S_MAX
 
 
@@ -52,7 +53,7 @@ async def run(
 
 
 def sign_in_of(
-    configuration: Configuration, cluster: Cluster, log: FilteringBoundLogger | None = None
+    configuration: Configuration, cluster: WatchwordCluster, log: FilteringBoundLogger | None = None
 ) -> RequestHandler:
     """Build the request handler. A directory with a service account also looks up the users of all other clients."""
     ldap, first_factors = tables_of(configuration.options.ldap), first_factors_of(configuration, log)
@@ -61,7 +62,7 @@ def sign_in_of(
         cast("UserLookup", first_factors["ldap"]) if len(ldap) > 1 or any(each.bind_name for each in ldap) else None
     )
     options, state_key = configuration.options, configuration.state_key
-    sign_in = SignIn(cluster, state_key, options, first_factors, lookup, log)
+    sign_in = AccessRequests(cluster, state_key, options, first_factors, lookup, log)
     handler = EapSignIn(sign_in, state_key, options.challenge_s, options.prompts.password)
     if options.forward is None or configuration.forward is None:
         return handler

@@ -24,9 +24,9 @@ import msgspec
 
 from frontends.errors import NoDecision
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
-from frontends.radius.cluster import Cluster, await_until
 from frontends.radius.packets import attribute_bytes, attributes_of
 from frontends.sealing import seal, unseal
+from frontends.sign_in.cluster import Storage, await_until
 from watchword import errors
 
 PURPOSE = b"watchword radius answer 1"
@@ -73,7 +73,7 @@ class Turn:
 class SharedAnswers:
     """Shares answers between all servers with the same certificate and `state_key`."""
 
-    def __init__(self, cluster: Cluster, state_key: bytes) -> None:
+    def __init__(self, cluster: Storage, state_key: bytes) -> None:
         self._cluster = cluster
         self._state_key = state_key
         self._name = os.urandom(16)  # distinguishes this server from the others

@@ -13,7 +13,7 @@ import msgspec
 from frontends.radius.errors import StateTooLarge
 from frontends.radius.packets import VALUE_BYTES_MAX
 from frontends.sealing import seal, unseal
-from frontends.sign_in_steps import Stage
+from frontends.sign_in.steps import Stage
 
 PURPOSE = b"watchword radius state 1"
 

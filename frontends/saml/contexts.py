@@ -7,8 +7,8 @@ from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from frontends.saml.names import SAML
+from frontends.sign_in.questions import Answered
 from frontends.web.claims import amr_of
-from frontends.web.questions import Answered
 from watchword.methods import ALL, AMR, BYPASS, PASSKEY
 
 NOTHING, PASSWORD, MULTIPLE, RESISTANT = "", "pwd", "mfa", AMR[PASSKEY]

@@ -19,11 +19,11 @@ from frontends.saml import contexts, writing
 from frontends.saml.names import NAME_ID_FORMATS, POST, urls_of
 from frontends.saml.options import SamlClientOptions, SamlOptions
 from frontends.saml.reading import AuthnRequest, Unreadable, request_in
+from frontends.sign_in.questions import Answered, Question
 from frontends.web.claims import Claims, check_groups, claims_of
 from frontends.web.forms import fields_of, form_of
 from frontends.web.languages import said
 from frontends.web.pages import POLICY
-from frontends.web.questions import Answered, Question
 from frontends.web.second_factor import expired
 from frontends.web.sign_in_flow import SignInFlow
 from frontends.web.signing import read_key_file

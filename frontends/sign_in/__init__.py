@@ -1,1 +1,1 @@
-"""What all front ends share of a sign-in."""
+"""Runs every sign-in: name, password, rule, second factor and outcome. Front ends only translate their protocols."""

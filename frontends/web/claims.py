@@ -7,8 +7,9 @@ from starlette.responses import Response
 
 from cluster.state.core.names import SOURCED_GROUP, SOURCED_GROUPS_BYTES_MAX
 from frontends.errors import ConfigurationError
+from frontends.sign_in import finishing
+from frontends.sign_in.questions import Answered, Question
 from frontends.web.languages import said
-from frontends.web.questions import Answered, Question
 from frontends.web.second_factor import expired
 from frontends.web.site import Site
 from watchword.methods import AMR, APP, BYPASS, PASSKEY
@@ -51,7 +52,7 @@ async def claims_of(site: Site, question: Question, groups: Sequence[str]) -> Cl
 
     An application takes a missing group for "not a member", so an unknown membership ends the sign-in.
     """
-    found = await site.cluster.get_claims(question.user, groups)
+    found = await finishing.claims(site.sign_ins, question, groups)
     if not found.signed_in or question.permanent_id != found.permanent_id:
         site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
         return expired(site)

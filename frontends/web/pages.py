@@ -22,6 +22,11 @@ POLICY = (
 ANY_SITE = "https:"
 
 
+def leading_to(origin: str) -> tuple[str, ...]:
+    """The `form_action` of a page whose forms may end in a redirect to this origin, which may be empty."""
+    return (ANY_SITE, origin) if origin else ()
+
+
 def phrase(text: str, /, **values: object) -> Markup:
     """Translate a template's text into the request's language. The text may have markup; the values are escaped."""
     found = _markup(languages.translated(text))

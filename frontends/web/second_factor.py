@@ -1,4 +1,4 @@
-"""The second-factor page, which takes the steps of `frontends.sign_in_steps` in a browser.
+"""The second-factor page, which shows the steps of a sign-in in a browser.
 
 The page's state is sealed into its form, so any web server can process it. A form may arrive twice, even at two
 servers, if the browser repeats it or the user clicks twice. The cluster then sees one attempt, because the request id
@@ -12,6 +12,7 @@ import asyncio
 import os
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from typing import assert_never
 
 import msgspec
 from msgspec.structs import replace
@@ -19,14 +20,17 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
 
-from frontends import sign_in_steps as steps
 from frontends.pins import without_separators
-from frontends.sign_in_steps import Stage, next_step
+from frontends.sign_in import steps
+from frontends.sign_in.browser import BrowserSignIn
+from frontends.sign_in.questions import VALID_S, Answered, Question
+from frontends.sign_in.sign_in import Outcome, Turn
+from frontends.sign_in.steps import Stage, next_step
 from frontends.web.forms import form_of
 from frontends.web.languages import said
+from frontends.web.pages import leading_to
 from frontends.web.passkeys import PasskeyDomain
-from frontends.web.questions import VALID_S, Answered, Question
-from frontends.web.site import Site
+from frontends.web.site import Site, sign_in_address
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
@@ -43,6 +47,7 @@ from watchword.methods import (
     RECOVERY_CODE,
     TEXT,
 )
+from watchword.verification import Verification
 
 REMEMBERED_S = 50  # the cluster remembers request ids for at least this time after the page was shown
 ACCEPTED, PIN_DUE, BY = "accepted", "pin due", " by "  # an outcome is stored like "accepted by text"
@@ -147,7 +152,7 @@ class SecondFactor:
         self._purpose = purpose
         self._action = action
         self._now_s = site.now_s
-        self._passkey_domain = PasskeyDomain(site.cluster.begin_passkey)
+        self._passkey_domain = PasskeyDomain(site.sign_ins.passkey_options)
         self._keeping: set[asyncio.Task[None]] = set()
 
     async def possible(self, question: Question) -> frozenset[str]:
@@ -198,7 +203,7 @@ class SecondFactor:
         if page is None:
             return expired(self._site)
         if "not_me" in form or "cancel" in form:
-            await self._stop(page, CALL, APP)
+            await self._stop(page, request, CALL, APP)
             return Answered(accepted=False, question=page.question, at_s=page.shown_s, given_up="cancel" in form)
         try:
             return await self._take(page, form, request)
@@ -208,6 +213,12 @@ class SecondFactor:
             # With the same attempt: if the code was accepted after all, it is accepted again.
             self._site.log.warning("no_decision", why=error.reason)
             return self._show(page, PIN_UNCERTAIN if page.passcode else UNAVAILABLE, status=503)
+
+    def _sign_in(
+        self, page: _Page, request: Request, request_id: str | None = None, session: bytes = b""
+    ) -> BrowserSignIn:
+        turn, offered = Turn(lambda _: request_id, session), frozenset(page.offered)
+        return self._site.sign_ins.of(page.question, sign_in_address(request), turn, offered)
 
     async def _answer_script(self, request: Request) -> Response | Answered:
         """Answer a poll for the challenge, or the script's request for passkey options."""
@@ -238,24 +249,16 @@ class SecondFactor:
 
     async def _verify(self, page: _Page, request: Request, *, code: str = "", passkey: str = "") -> Response | Answered:
         """Have the cluster verify a passcode or a passkey, unless the same form has been accepted before."""
-        question, who, expected = page.question, page.question.sign_in(request), PASSKEY if passkey else CODE
+        question, expected = page.question, PASSKEY if passkey else CODE
         request_id = self._site.forms.request_id(
             "passkey" if passkey else "verify", page.attempt.hex(), passkey or code
         )
         outcome = await self._earlier_outcome(page, request_id)
         proved_ms = 0 if outcome is None else page.shown_s * 1000
         if outcome is None:
-            verification = await self._site.cluster.verify(
-                question.user,
-                code,
-                passkey=passkey,
-                application=question.application,
-                address=who.address,
-                access=who.access,
-                without_password=question.without_password,
-                request_id=request_id,
-            )
-            step = next_step(steps.Verify(code), verification)
+            verify = steps.Verify(code, passkey=passkey)
+            step, _, verification = await self._sign_in(page, request, request_id).take(verify)
+            assert isinstance(verification, Verification)
             if isinstance(step, steps.Reject):
                 problem = NOT_BY_PASSKEY if passkey else CHECK_ENTRY if page.view == FALLBACK else TRY_AGAIN
                 return await self._failed(page, problem, request)
@@ -287,7 +290,7 @@ class SecondFactor:
     async def _passkey_options(self) -> str:
         """Fetch the WebAuthn request options. Returns an empty string if the cluster has no domain or can't answer."""
         try:
-            return await self._site.cluster.begin_passkey()
+            return await self._site.sign_ins.passkey_options()
         except errors.WatchwordError:
             return ""
 
@@ -299,7 +302,7 @@ class SecondFactor:
             return await self._reach(page, way, without_separators(pin), request)
         if way in OPTIONS or not page.phone.challenge_id:
             # an approval request stays open: a correct code ends it without counting it as ignored
-            await self._stop(page, CALL)
+            await self._stop(page, request, CALL)
             phone = Phone(ways=(page.phone.pin_for or page.phone.method, *page.phone.ways), turn=page.phone.turn)
             view = way if way in _options(page) else page.view
             return self._again(replace(page, phone=phone, view=view), is_chosen=view == way)
@@ -312,25 +315,17 @@ class SecondFactor:
 
         A question that is asked twice has the same session, so the phone does not ring a second time.
         """
-        question, who = page.question, page.question.sign_in(request)
+        question = page.question
         asked = question.context + (question.first.nonce if question.first else b"")
         session = self._site.forms.request_id("phone", self._purpose, question.user, asked.hex(), str(page.phone.turn))
-        challenge = await self._site.cluster.begin(
-            question.user,
-            bytes.fromhex(session)[:SESSION_BYTES],
-            method=method,
-            pin=pin,
-            shows_number=True,
-            passkeys=page.passkeys,
-            application=who.application,
-            address=who.address,
-            access=who.access,
-        )
+        sign_in = self._sign_in(page, request, session=bytes.fromhex(session)[:SESSION_BYTES])
+        outcome = await sign_in.take(steps.Begin(method, pin))
+        challenge = outcome.challenge
         if challenge.is_open and challenge.method not in BY_PHONE:  # the default method needs no phone
             ways = tuple(each for each in challenge.others if each in BY_PHONE)
             view = PASSKEY if challenge.method == PASSKEY else page.view
             return self._show(replace(page, phone=Phone(ways=ways), view=view), notice=notice)
-        return await self._go_on(page, challenge, CHECK_ENTRY if pin and method != CALL else NOT_REACHED, request)
+        return await self._go_on(page, outcome, CHECK_ENTRY if pin and method != CALL else NOT_REACHED, request)
 
     async def _wait(self, page: _Page, seconds: float, request: Request) -> Response | Answered:
         """Wait for the end of the open challenge."""
@@ -338,20 +333,18 @@ class SecondFactor:
         if phone.method not in {CALL, APP} and not phone.reply:
             return self._show(page)
         try:
-            challenge = await self._site.cluster.await_(phone.challenge_id, timeout_s=seconds, attempt=phone.attempt)
+            outcome = await self._sign_in(page, request).poll(phone.challenge_id, seconds, phone.attempt)
         except errors.WatchwordError as error:
             self._site.log.warning("no_decision", why=error.reason)
             await asyncio.sleep(PAUSE_S)  # the page asks again at once
             return self._show(page, status=RINGING)
-        if challenge.is_open and challenge.attempt == phone.attempt:
+        if outcome.challenge.is_open and outcome.challenge.attempt == phone.attempt:
             return self._show(page, status=RINGING)
-        return await self._go_on(page, challenge, NOT_APPROVED if phone.method == APP else NOT_CONFIRMED, request)
+        return await self._go_on(page, outcome, NOT_APPROVED if phone.method == APP else NOT_CONFIRMED, request)
 
-    async def _go_on(self, page: _Page, challenge: Challenge, problem: str, request: Request) -> Response | Answered:
+    async def _go_on(self, page: _Page, outcome: Outcome, problem: str, request: Request) -> Response | Answered:
         """Continue according to the challenge's state. `problem` is shown if it ended without acceptance."""
-        step = next_step(steps.Poll(), challenge)
-        if isinstance(step, steps.Accept):
-            return self._accept(page, challenge.method)
+        challenge = outcome.challenge
         ways = tuple(each for each in challenge.others if each in BY_PHONE)
         phone = Phone(
             method=challenge.method if challenge.method in BY_PHONE else "",
@@ -363,11 +356,17 @@ class SecondFactor:
             turn=page.phone.turn,
             reply=challenge.reply,
         )
-        match step:
+        match step := outcome.step:
+            case steps.Accept():
+                return self._accept(page, challenge.method)
             case steps.Ask(challenge=Challenge()):
                 return self._show(replace(page, phone=phone))
             case steps.Ask(Stage.PIN):
                 return self._again(replace(page, phone=Phone(PIN, ways=ways, turn=phone.turn, pin_for=step.method)))
+            case steps.Ask() | steps.Tell() | steps.Reject():
+                pass
+            case _:
+                assert_never(step)
         ended = replace(page, phone=Phone(ways=(phone.method, *ways), turn=phone.turn + 1), view=LIST)
         without = replace(ended, phone=replace(ended.phone, ways=ways))
         if challenge.advice == "OTHER_METHOD" and _options(without):
@@ -378,11 +377,11 @@ class SecondFactor:
         """Show the page again after a rejection, unless the user may be told why trying again is pointless."""
         return await self._obstacle(page.question, request) or self._again(page, problem)
 
-    async def _stop(self, page: _Page, *methods: str) -> None:
+    async def _stop(self, page: _Page, request: Request, *methods: str) -> None:
         """Cancel the open challenge if it has one of these methods."""
         if page.phone.method in methods:
             with suppress(errors.WatchwordError):  # then it expires by itself
-                await self._site.cluster.cancel(page.phone.challenge_id)
+                await self._sign_in(page, request).cancel(page.phone.challenge_id)
 
     async def _change_pin(self, page: _Page, form: dict[str, str], request: Request) -> Response | Answered:
         """Change the PIN. One form answers all the questions that other protocols ask one by one."""
@@ -393,22 +392,10 @@ class SecondFactor:
             return self._again(page, PINS_DIFFER)
         if not new_pin or not code:
             return self._again(page, said("Enter your new PIN twice, and the next code."))
-        who = page.question.sign_in(request)
         request_id = self._site.forms.request_id("pin", page.attempt.hex(), code, new_pin)
         if await self._earlier_outcome(page, request_id) is not None:
             return self._accept(page, page.method)
-        step = steps.ChangePin(page.passcode, code, new_pin)
-        call = self._site.cluster.change_pin(
-            who.user_id,
-            step.old_pin,
-            code,
-            new_pin,
-            application=who.application,
-            address=who.address,
-            access=who.access,
-            request_id=request_id,
-        )
-        step = next_step(step, await steps.pin_change_result(call))
+        step = (await self._sign_in(page, request, request_id).take(steps.ChangePin(page.passcode, code, new_pin))).step
         if not isinstance(step, steps.Accept):
             return self._again(page, PIN_REFUSED if isinstance(step, steps.Ask) else TRY_AGAIN)
         self._keep_outcome(ACCEPTED.encode(), request_id)
@@ -454,7 +441,7 @@ class SecondFactor:
         return self._site.pages.answer(
             "web/pages/new-pin.html" if page.passcode else TEMPLATES.get(view, "web/pages/code.html"),
             status,
-            form_action=page.question.form_action,
+            form_action=leading_to(page.question.leads_to),
             action=self._action,
             page=sealed,
             reload=reload if len(reload) <= RELOAD_CHARACTERS_MAX else "",

@@ -7,8 +7,8 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from frontends.sign_in.questions import Question
 from frontends.web.forms import FormSealer
-from frontends.web.questions import Question
 from frontends.web.visits import forget, put
 
 SECRET_BYTES: Final = 32

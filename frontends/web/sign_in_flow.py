@@ -3,7 +3,6 @@
 frontends/DESIGN.md says which proof each path rests on. Until a proof is given, every name gets the same pages.
 """
 
-import asyncio
 import os
 from typing import Final
 
@@ -12,20 +11,21 @@ from msgspec.structs import replace
 from starlette.requests import Request
 from starlette.responses import Response
 
-from frontends.errors import BindUnanswered, NoDecision
+from frontends.errors import NoDecision
 from frontends.names import Domains
-from frontends.password.access import ldap_accesses
-from frontends.password.directories import Directories
-from frontends.password.options import LdapTables, tables_of
-from frontends.password.results import RefusedPassword, RightPassword
-from frontends.password.tries import Pace, try_password
+from frontends.password.options import LdapTables
+from frontends.password.results import RefusedPassword
+from frontends.sign_in import finishing, passkeys
+from frontends.sign_in.passwords import PagePasswords
+from frontends.sign_in.questions import VALID_S, Answered, FirstFactor, FirstProof, Question
+from frontends.sign_in.sign_in import Turn
 from frontends.web.forms import form_of
 from frontends.web.languages import said
+from frontends.web.pages import leading_to
 from frontends.web.passkeys import PasskeyDomain
-from frontends.web.questions import VALID_S, Answered, FirstFactor, FirstProof, Question
 from frontends.web.second_factor import NOT_ALLOWED, NOT_BY_PASSKEY, expired
 from frontends.web.sign_in_page import Finish, SignInPage
-from frontends.web.site import Cluster, Site, trusted_address_of
+from frontends.web.site import Site, sign_in_address
 from watchword import errors
 from watchword.methods import CODE, FALLBACKS, PASSKEY
 from watchword.names import is_visible, normalised_name
@@ -60,31 +60,6 @@ class _Page(msgspec.Struct, frozen=True, array_like=True):
         return "_Page()"  # without names
 
 
-class _Allowance:
-    """A front end's calls for one password. They also name the account's `user`, and that user's `permanent_id`."""
-
-    def __init__(self, cluster: Cluster, name: str, address: str, passkey_user: str) -> None:
-        self._cluster, self._name, self._address, self._passkey_user = cluster, name, address, passkey_user
-        self.user = self.permanent_id = ""
-
-    async def reserve(self, account: RightPassword, request_id: str) -> str:
-        answer = await self._cluster.reserve_password_try(
-            account.name or self._name,
-            account.directory_id,
-            request_id=request_id,
-            user_address=self._address,
-            passkey_user_id=self._passkey_user,
-        )
-        self.user = answer.user_id
-        return "" if answer.allowed else "no_tries_left" if self.user else "account_not_synchronized"
-
-    async def release(self, request_id: str, accepted: RightPassword | None) -> None:
-        self.permanent_id = await self._cluster.release_password_try(self.user, request_id, accepted=bool(accepted))
-
-    async def without_account(self) -> None:
-        await self._cluster.get_permanent_id(self._name)
-
-
 class SignInFlow:
     """Signs a user in from the start. The arguments are as for `SignInPage`. Raises ConfigurationError.
 
@@ -99,9 +74,8 @@ class SignInFlow:
         self._action = action
         self._finish = finish
         self._domains = domains
-        self._directories = Directories(tables_of(ldap), ldap_accesses(ldap, site.directory), site.log)
-        self._passkey_domain = PasskeyDomain(site.cluster.begin_passkey)
-        self._pace = Pace()
+        self._passwords = PagePasswords(ldap, site.directory, site.log)
+        self._passkey_domain = PasskeyDomain(site.sign_ins.passkey_options)
         self.prompt = SignInPage(site, purpose, action, self._finished)
 
     async def start(self, question: Question, _request: Request, *, passwordless: bool = False) -> Response:
@@ -144,23 +118,12 @@ class SignInFlow:
         return await self._by_password(page, name, form.get("password", ""), request)
 
     async def _by_password(self, page: _Page, name: str, password: str, request: Request) -> Response:
-        began_s = asyncio.get_running_loop().time()
-        own = _Allowance(self._site.cluster, name, trusted_address_of(request), page.question.user)
-        try:
-            found = await try_password(self._directories, own, name, password, page.question.shown)
-        except BindUnanswered as error:
-            if page.question.user:
-                raise
-            self._site.log.warning("no_directory", why=str(error))
-            found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
-        except (NoDecision, errors.WatchwordError):
-            await self._pace.wait(began_s)
-            raise
+        sign_in = self._site.sign_ins.of(page.question, sign_in_address(request))
+        found = await self._passwords.check(sign_in, name, password)
         if isinstance(found, RefusedPassword):
-            await self._pace.wait(began_s)
             problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else WRONG
             return await self._refuse(page, found.because, problem)
-        question = await self._question(page, own.user, FirstProof.PASSWORD, found.directory_id, own.permanent_id)
+        question = await self._question(page, found.user, FirstProof.PASSWORD, found.directory_id, found.permanent_id)
         question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
         if page.passkey_ms:
             return await self._accept_passkey(page, question, request)
@@ -168,32 +131,28 @@ class SignInFlow:
 
     async def _by_passkey(self, page: _Page, passkey: str, request: Request) -> Response:
         request_id = self._site.forms.request_id("identify", page.first.nonce.hex(), str(page.shown_s), passkey)
-        try:
-            found = await self._site.cluster.identify_by_passkey(
-                page.question.sign_in(request), passkey, request_id=request_id
-            )
-        except errors.InvalidArgument:
-            found = None
-        if found is None or not found.user_id:
+        sign_in = self._site.sign_ins.of(page.question, sign_in_address(request), Turn(lambda _: request_id))
+        now_s = self._site.now_s()
+        found = await passkeys.identify(sign_in, self._passwords, passkey, now_s, passwordless=page.first.passwordless)
+        if found is None:
             return await self._show(page, NOT_BY_PASSKEY)
-        user, account, now_s = found.user_id, found.directory_id, self._site.now_s()
-        counts = found.accepted and PASSKEY in page.question.methods
-        named = replace(page.question, user=user, shown=user)
-        identified = replace(page, question=named, passkey_ms=found.proved_ms if counts else 0)
-        if counts and found.sufficient and (page.first.passwordless or not account):
-            if account and not await self._directories.is_enabled(user, account, now_s):
-                return await self._refuse(page, "account_disabled", NOT_ENABLED)
-            question = await self._question(identified, user, FirstProof.PASSKEY, account)
+        if found.refused:
+            problem = (
+                NOT_ENABLED if found.refused == "account_disabled" else NOT_ALONE if found.proved_ms else NOT_ALLOWED
+            )
+            return await self._refuse(page, found.refused, problem)
+        named = replace(page.question, user=found.user, shown=found.user)
+        identified = replace(page, question=named, passkey_ms=found.proved_ms)
+        if found.is_enough:
+            question = await self._question(identified, found.user, FirstProof.PASSKEY, found.directory_id)
             return await self._accept_passkey(identified, question, request)
-        if not account:
-            return await self._refuse(page, "passkey_not_sufficient", NOT_ALONE if counts else NOT_ALLOWED)
         return await self._show(replace(identified, shown_s=int(now_s)))
 
     async def _question(
         self, page: _Page, user: str, proof: FirstProof, directory_id: str, permanent_id: str = ""
     ) -> Question:
         first = replace(page.first, proof=proof, directory_id=directory_id)
-        permanent_id = permanent_id or await self._site.cluster.get_permanent_id(user)
+        permanent_id = permanent_id or await self._site.sign_ins.permanent_id(user)
         return replace(page.question, user=user, permanent_id=permanent_id, first=first)
 
     async def _accept_passkey(self, page: _Page, question: Question, request: Request) -> Response:
@@ -205,7 +164,7 @@ class SignInFlow:
         """Every path ends here. Only now may a user learn that a PIN is not enough."""
         question = answered.question
         if answered.accepted and question.first is not None:
-            stands = answered.first_stands or await self.prompt.first_factor_stands(question)
+            stands = answered.first_stands or await finishing.first_factor_stands(self._site.sign_ins, question)
             if answered.pin_checked and not (stands and answered.method in {CODE, *FALLBACKS}):
                 return await self._refuse(self._first_page(question, question.first), "pin_not_sufficient", NOT_BY_PIN)
             if not stands:
@@ -228,7 +187,7 @@ class SignInFlow:
         return self._site.pages.answer(
             "web/pages/first-factor.html",
             status,
-            form_action=question.form_action,
+            form_action=leading_to(question.leads_to),
             action=self._action,
             first=self._site.forms.seal(self._purpose, page, left_s),
             application=question.application,

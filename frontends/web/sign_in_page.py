@@ -10,7 +10,6 @@ asked again in each step that issues a result.
 import asyncio
 import os
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 from urllib.parse import urlencode
@@ -19,19 +18,19 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
-from frontends import sign_in_steps as steps
-from frontends.sign_in_steps import Obstacle, next_step
+from frontends.sign_in import finishing, steps
+from frontends.sign_in.browser import BrowserSignIn
+from frontends.sign_in.questions import ASKED_S, VALID_S, Answered, Question
+from frontends.sign_in.steps import Obstacle
 from frontends.web import sign_in_cookies as cookies
 from frontends.web.browsers import browser_name
 from frontends.web.form_pages import shown_time
 from frontends.web.forms import form_of
 from frontends.web.languages import said
-from frontends.web.questions import ASKED_S, VALID_S, Answered, FirstProof, Question
+from frontends.web.pages import leading_to
 from frontends.web.second_factor import SecondFactor, expired
-from frontends.web.site import Site, address_of, until_upgraded
+from frontends.web.site import Site, address_of, sign_in_address
 from frontends.web.visits import put
-from watchword import errors
-from watchword.access import Requirement
 from watchword.methods import ALL, CODE, FALLBACKS, PASSKEY
 from watchword.v1.authentication_pb2 import Proof
 
@@ -99,15 +98,6 @@ class SignInPage:
         """End a sign-in whose second factor was given on an earlier page, if it still stands."""
         return await self._after(answered, request)
 
-    async def first_factor_stands(self, question: Question) -> bool:
-        """Whether a first factor that was given in `SignInFlow` is still that of the user with this name."""
-        return question.first is None or await self._site.cluster.recheck_first_factor(
-            question.user,
-            question.permanent_id,
-            question.first.directory_id,
-            by_pin=question.first.proof is FirstProof.PIN,
-        )
-
     def _step(self, question: Question) -> _Step:
         now_s = int(self._site.now_s())
         return _Step(question.dated(now_s), now_s + VALID_S, os.urandom(cookies.SECRET_BYTES))
@@ -123,67 +113,37 @@ class SignInPage:
 
     async def _ask(self, step: _Step, request: Request, *, has_cookies: bool = True, notice: str = "") -> Response:
         question = step.question
-        decided = await self._assess(question, request)
+        decided = await self._sign_in(question, request, await self._factor.possible(question)).start()
         if isinstance(decided, steps.Accept):
             exempted = Answered(True, question, int(self._site.now_s()), method="", visit=step.secret)
             return await self._finish(request, exempted)
         if isinstance(decided, steps.Tell):
-            if decided.obstacle in {Obstacle.DISABLED, Obstacle.BLOCKED}:
-                await self._record_refusal(question, request)
             return self._tell(step, decided)
         required = decided.requirement
         if required.remember_ms and question.max_age_s != 0:
             if not has_cookies:  # a post from another site carries no SameSite=Lax cookie, but one from this page does
                 fields = {"step": self._sealed(step)}
                 return self._site.pages.answer(
-                    "web/pages/onward.html", form_action=question.form_action, action=self._action, fields=fields
+                    "web/pages/onward.html",
+                    form_action=leading_to(question.leads_to),
+                    action=self._action,
+                    fields=fields,
                 )
             if (answered := await self._by_browser(step, request)) is not None:
                 return await self._finish(request, answered)
         last = request.cookies.get(cookies.METHOD, "") if question.without_password else required.last_method
         return await self._after(await self._factor.ask(question, request, decided, last, notice), request)
 
-    async def _assess(self, question: Question, request: Request) -> steps.Accept | steps.Tell | steps.Choose:
-        """Without an answer from the cluster, any method is offered. The rules are enforced when it is used."""
-        required, who = Requirement(), question.sign_in(request)
-        if not question.without_password:
-            try:
-                required = await self._site.cluster.assess(
-                    who.user_id,
-                    access=who.access,
-                    application=who.application,
-                    address=who.address,
-                    needs_factor=who.needs_factor,
-                )
-            except errors.WatchwordError as error:
-                self._site.log.warning("no_decision", why=error.reason)
-        if required.disabled or required.blocked:
-            return steps.Tell(Obstacle.DISABLED if required.disabled else Obstacle.BLOCKED)
-        decided = next_step(steps.Assess(await self._factor.possible(question)), required)
-        assert isinstance(decided, steps.Accept | steps.Tell | steps.Choose)
-        return decided
-
-    async def _record_refusal(self, question: Question, request: Request) -> None:
-        """Send a passcode that is never valid, so that staff see that a barred user's password was used."""
-        who = question.sign_in(request)
-        with suppress(errors.WatchwordError):
-            await self._site.cluster.verify(
-                who.user_id, "-", application=who.application, address=who.address, access=who.access
-            )
+    def _sign_in(self, question: Question, request: Request, offered: frozenset[str] | None = None) -> BrowserSignIn:
+        return self._site.sign_ins.of(question, sign_in_address(request), offered=offered)
 
     async def _report(self, question: Question, request: Request) -> Response:
-        """Tell staff that someone else knows the user's password, and tell the user whether that has worked."""
-        address, outcome = address_of(request), "REPORTED"
-        try:
-            await self._site.cluster.report_fraud(question.user, application=question.application, address=address)
-        except errors.WatchwordError as error:
-            self._site.log.warning("fraud_not_reported", why=error.reason)
-            outcome = "NOT_REPORTED"
+        outcome = "REPORTED" if await self._sign_in(question, request).report_fraud() else "NOT_REPORTED"
         return self._show("obstacle", self._step(question), obstacle=outcome, problem="")
 
     async def _obstacle(self, question: Question, request: Request) -> Response | None:
         """After a failed attempt: the page that says why another one can't succeed, such as a lockout."""
-        decided = await self._assess(question, request)
+        decided = await self._sign_in(question, request, await self._factor.possible(question)).required()
         return self._tell(self._step(question), decided) if isinstance(decided, steps.Tell) else None
 
     def _tell(self, step: _Step, told: steps.Tell, problem: str = "") -> Response:
@@ -191,14 +151,10 @@ class SignInPage:
         return self._show("obstacle", step, obstacle=told.obstacle.name, until=until, problem=problem)
 
     async def _set_up(self, step: _Step, request: Request, *, by_email: bool) -> Response:
-        """Get the user a setup link. The cluster checks again that a rule offers it."""
-        if not await self.first_factor_stands(step.question):
+        if not await finishing.first_factor_stands(self._site.sign_ins, step.question):
             return expired(self._site)
-        link = await self._site.cluster.request_setup_link(
-            step.question.sign_in(request),
-            by_email=by_email,
-            request_id=self._site.forms.request_id("setup", step.secret.hex(), str(by_email)),
-        )
+        request_id = self._site.forms.request_id("setup", step.secret.hex(), str(by_email))
+        link = await self._sign_in(step.question, request).setup_link(request_id, by_email=by_email)
         if not link.granted:
             again = msgspec.structs.replace(step, secret=os.urandom(cookies.SECRET_BYTES))
             return self._tell(again, steps.Tell(Obstacle.EMAIL_LINK if by_email else Obstacle.ENROLL), NO_LINK)
@@ -215,12 +171,7 @@ class SignInPage:
         question = step.question
         if not (secret := cookies.remembered_secret(request, question)):
             return None
-        found = None
-        with suppress(errors.WatchwordError):  # then the user is asked as usual
-            found = await self._site.cluster.use_browser(
-                question.sign_in(request), secret, question.methods, question.max_age_s
-            )
-        if found is None:
+        if (found := await self._sign_in(question, request).use_browser(secret)) is None:
             return None
         now_s = int(self._site.now_s())
         return Answered(True, question, now_s, found.method, found.signed_in_ms // 1000, visit=step.secret)
@@ -238,7 +189,8 @@ class SignInPage:
         if not result.accepted:
             return await self._finish(request, result)
         proved_ms, first_stands = await asyncio.gather(  # calls that leave together share a log entry
-            self._recheck(question, result.method, result.proved_ms, request), self.first_factor_stands(question)
+            finishing.recheck(self._sign_in(question, request), result.method, result.proved_ms),
+            finishing.first_factor_stands(self._site.sign_ins, question),
         )
         if proved_ms is None:
             return expired(self._site)
@@ -254,27 +206,15 @@ class SignInPage:
     async def _remembered(self, step: _Step, request: Request, *, wanted: bool) -> Response:
         """End the sign-in. It succeeds even if the browser can't be remembered."""
         question, until_ms = step.question, 0
-        if await self._recheck(question, step.method, step.proved_ms, request) is None:
+        if await finishing.recheck(self._sign_in(question, request), step.method, step.proved_ms) is None:
             return expired(self._site)
         if wanted:
             name = browser_name(request.headers.get("user-agent", ""))
-            with suppress(errors.WatchwordError):
-                until_ms = await self._site.cluster.remember_browser(
-                    question.sign_in(request), step.secret, step.method, name
-                )
+            until_ms = await self._sign_in(question, request).remember_browser(step.secret, step.method, name)
         answer = await self._finish(request, Answered(True, question, step.at_s, step.method))
         if until_ms:
             cookies.remember(answer, question, step.secret, until_ms // 1000 - int(self._site.now_s()))
         return answer
-
-    async def _recheck(self, question: Question, method: str, proved_ms: int, request: Request) -> int | None:
-        """The cluster's time if the second factor still stands, or else None. It is 0 until all nodes are upgraded."""
-        with until_upgraded():
-            proved = await self._site.cluster.recheck_sign_in(question.sign_in(request), method, proved_ms)
-            if proved is None:
-                self._site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
-            return proved
-        return 0
 
     def _sealed(self, step: _Step) -> str:
         now_s = int(self._site.now_s())
@@ -285,7 +225,7 @@ class SignInPage:
         question = step.question
         return self._site.pages.answer(
             f"web/pages/{template}.html",
-            form_action=question.form_action,
+            form_action=leading_to(question.leads_to),
             action=self._action,
             step=self._sealed(step),
             shown=question.shown,

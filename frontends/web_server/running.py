@@ -15,6 +15,7 @@ from connectors.reporting import reporting
 from frontends.addresses import listen
 from frontends.connection_limits import CONNECTIONS_MAX
 from frontends.errors import ConfigurationError
+from frontends.sign_in.browser import WebSignIns
 from frontends.web import languages
 from frontends.web.forms import FormSealer
 from frontends.web.limits import ConnectionLimit
@@ -103,6 +104,7 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
         base=options.base.removesuffix(":443"),
         directory=configuration.directory,
         cluster=client,
+        sign_ins=WebSignIns(client, log),
         pages=pages_of(configuration),
         forms=FormSealer(configuration.state_keys),
         log=log,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from frontends.password import tries
+from frontends.sign_in import tries
 from tests.support.rules.fixtures import org
 
 __all__ = ["org"]

@@ -13,7 +13,7 @@ from frontends.password import directory, tries
 from frontends.password.access import LdapAccess
 from frontends.password.directories import Directories
 from frontends.password.options import LdapOptions
-from frontends.portal.password import Passwords
+from frontends.sign_in.sessions import Passwords
 from frontends.web import sign_in_flow as pages
 from tests.support.first_factor.directory import connector, id_of, ldap, passkey_of
 from tests.support.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says

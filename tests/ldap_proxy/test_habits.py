@@ -10,7 +10,7 @@ from connectors.ldap import Code
 from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.frames import element
 from frontends.ldap_proxy.password_changes import BoundPassword, for_directory
-from frontends.ldap_proxy.second_factor import SecondFactor
+from frontends.sign_in.binds import Binds
 from tests.ldap_proxy.fixtures import (
     ALICE,
     OWN_PASSWORDS,
@@ -58,8 +58,8 @@ async def test_simultaneous_binds_share_a_code_only_with_remember_s(start):
 
 
 async def test_simultaneous_binds_share_a_call_only_within_remember_s(start, server, operator, node, monkeypatch):
-    waiting, wait = [], SecondFactor._wait
-    monkeypatch.setattr(SecondFactor, "_wait", lambda *given: waiting.append(given[-1].challenge_id) or wait(*given))
+    waiting, wait = [], Binds._wait
+    monkeypatch.setattr(Binds, "_wait", lambda *given: waiting.append(given[-1].challenge.challenge_id) or wait(*given))
     node.now_ms += 1_500 + -node.now_ms % 2_000  # the second bind comes in the next period
     async with start(remember_s=2) as one, start(remember_s=2) as other, telephone(server, operator) as calls:
         impatient = await one.connect()

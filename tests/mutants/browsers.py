@@ -10,9 +10,8 @@ from cluster.state.tokens import device_trust
 from frontends.entra.service import EntraPages
 from frontends.oidc import asked
 from frontends.oidc.tokens import Tokens
+from frontends.sign_in.browser import BrowserSignIn, WebSignIns
 from frontends.web import site
-from frontends.web.questions import Question
-from frontends.web.sign_in_page import SignInPage
 from tests.mutants.credentials import both, editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -131,8 +130,8 @@ MUTANTS = (
         "page_tells_without_a_password",
         PAGE,
         both(
-            editing(SignInPage._assess, "if not question.without_password", "if True"),
-            editing(Question.sign_in, "not self.without_password", "True"),
+            editing(BrowserSignIn.required, "if self.proved is Proved.PASSWORD", "if True"),
+            editing(WebSignIns.of, "question.without_password", "False"),
         ),
         "",
         "",

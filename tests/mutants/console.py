@@ -9,8 +9,8 @@ from cluster.state.sessions import revocation
 from cluster.state.site import applications, branding, peers, writing
 from cluster.state.staff import caller_checks, console
 from cluster.state.users import resolver
-from frontends.ldap_proxy.second_factor import SecondFactor
 from frontends.mailbox import service as mailbox
+from frontends.sign_in.binds import Binds
 from frontends.site import editable
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -64,7 +64,7 @@ _FURTHER = {
         "take_an_ldap_address": editing(applications._check_peers, "index.extended.ldap_addresses", "()"),
     },
     ("a_checked_service_account_is_exempt_only_while_it_is_no_user", "a user was exempt", "ldap_proxy/test_proxy"): {
-        "exempt_a_user": editing(SecondFactor.is_service_account, "return await", "return True or await"),
+        "exempt_a_user": editing(Binds.service_account, "if await", "if True or await"),
         "exempt_a_deleted_user": _never(resolver.may_be_user, "was_deleted(reads, name, other_names)"),
     },
     ("refusals_of_the_cluster_are_shown_at_their_fields", "could pose", _PAGES): {

@@ -12,10 +12,12 @@ from cluster.state.tokens import account_links
 from frontends.oidc.service import OidcPages
 from frontends.password.connections import Connections
 from frontends.password.directory import Directory
-from frontends.password.tries import Pace, try_password
-from frontends.portal.password import _Allowance
+from frontends.sign_in.passkeys import identify
+from frontends.sign_in.passwords import PagePasswords
+from frontends.sign_in.questions import Answered
+from frontends.sign_in.sessions import _Allowance
+from frontends.sign_in.tries import Pace, try_password
 from frontends.web import claims
-from frontends.web.questions import Answered
 from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_flow import SignInFlow as Flow
 from frontends.web.sign_in_page import SignInPage
@@ -77,23 +79,23 @@ MUTANTS = (
     _row("node_takes_new_options", site._packed_facts, "upgrades.oldest_in_use(state)", "None", _WAIT),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
     _row("passes_with_the_name", Flow._finished, "if not stands", "if False", _NAME),
-    _row("enrolls_the_next_user", SignInPage._set_up, "await self.first_factor_stands(step.question)", "True", _NAME),
+    _row("enrolls_the_next_user", SignInPage._set_up, "if not await", "if False and await", _NAME),
     _row("code_without_pin", deciding.stands, "not by_pin or", "True or", _PIN),
     _row("pin_for_password", deciding.stands, "== directory_id", "is not None", _PIN),
     _row("passkey_for_pin", Flow._finished, "{CODE,", "{CODE, PASSKEY,", _PIN),
     _row("pin_unlocks_rules", Flow._first_page, "without_password=True", "without_password=False", _PIN),
     _row("always_passwordless", Flow._by_passkey, "page.first.passwordless", "True", _EARNS),
     _row("passkey_not_rechecked", SignInPage.accept, "_after(answered, request)", "_finish(request, answered)", _EARNS),
-    _row("directory_not_asked", Flow._by_passkey, "if account and", "if False and", _ENABLED),
+    _row("directory_not_asked", identify, "is_enough and account", "False", _ENABLED),
     _row("deleted_account", Directory.is_enabled, "return False", "return True", _ENABLED),
     _row("any_passkey", account_links.is_enough, "device_trust.is_trusted(passkey)", "True", _TRUST),
-    _row("any_method", Flow._by_passkey, "PASSKEY in page.question.methods", "True", _METHOD),
+    _row("any_method", identify, "PASSKEY in sign_in.question.methods", "True", _METHOD),
     _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),
     _row("outage_reveals_names", try_password, "await allowance.without_account()", "pass", _EXISTS),
     _row("time_reveals_names", Pace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
-    _row("outage_is_quick", Flow._by_password, "(NoDecision, errors.WatchwordError)", "()", _EXISTS),
+    _row("outage_is_quick", PagePasswords.check, "(NoDecision, errors.WatchwordError)", "()", _EXISTS),
     _row("slow_bind_reveals_names", Pace.wait, "self._slowest_s) -", "0) -", _SLOW),
-    _row("lost_bind_reveals_names", Flow._by_password, "if page.question.user", "if True", _LOST),
+    _row("lost_bind_reveals_names", PagePasswords.check, "if sign_in.user", "if True", _LOST),
     _row("stays_passwordless", Answered.is_allowed, "not skips_password", "True", _OPEN),
     _row("keeps_its_methods", Answered.is_allowed, "*methods", "*ALL", _OPEN),
     _row("keeps_its_redirect", OidcPages._finish, "client.may_redirect_to(wanted.redirect_uri)", "True", _OPEN),

@@ -6,13 +6,15 @@ from typing import Any
 from urllib.parse import unquote_plus
 
 from cluster.state.sign_in import exemptions
+from frontends.errors import CallEnded
 from frontends.names import Domains
 from frontends.plugins import service
 from frontends.plugins.transactions import Transactions
-from frontends.radius import fail_open, second_factor
+from frontends.radius import attempt, prompts
 from frontends.radius.configuration import RadiusClient
-from frontends.radius.errors import CallEnded
 from frontends.radius.user_address import user_address
+from frontends.sign_in import gateways
+from frontends.sign_in.dialog import Dialog
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import replacing
@@ -24,7 +26,7 @@ OWN_RULES = "a sign-in gets the rules and options of its own application and add
 _finish = Transactions.finish
 
 
-async def _yes(*_: object) -> bool:
+async def _yes(*_: object, **_named: object) -> bool:
     return True
 
 
@@ -54,28 +56,28 @@ GATEWAYS: tuple[Mutant, ...] = (
     _row(
         "take_any_method_word",
         OWN_RULES,
-        editing(second_factor.SecondFactor._begin_chosen, "if is_offered and", "if"),
+        editing(Dialog.second_factor, "self.phones is Phones.ASK and", ""),
         "radius/test_gateways.py::test_a_word_starts_only_a_method_that_is_offered",
         "not offered",
     ),
     _row(
         "join_calls_at_clients_that_ask",
         ONE_CALL,
-        replacing(second_factor, "_joins_by_address", lambda attempt: bool(attempt.address)),
+        editing(attempt.Attempt._session, 'self.client.options.phones == "hold"', "True"),
         "radius/test_phones.py::test_a_new_packet_never_joins_a_call_at_a_client_that_asks",
         "the second packet joined",
     ),
     _row(
         "accept_each_packet_after_a_call",
         ONE_CALL,
-        replacing(second_factor.SecondFactor, "_claim", _yes),
+        replacing(prompts, "claim", _yes),
         "radius/test_phones.py::test_only_one_packet_is_accepted_for_a_call",
         "the call was used twice",
     ),
     _row(
         "join_calls_by_any_text",
         ONE_CALL,
-        replacing(second_factor, "is_real_address", bool),
+        replacing(attempt, "is_real_address", bool),
         "radius/test_phones.py::test_joining_and_remembering_need_a_real_ip_address",
         "the second packet joined",
     ),
@@ -117,14 +119,14 @@ GATEWAYS: tuple[Mutant, ...] = (
     _row(
         "fail_open_on_overload",
         OUTAGE,
-        replacing(fail_open, "ClusterOverloaded", CallEnded),
+        replacing(gateways, "ClusterOverloaded", CallEnded),
         "radius/test_fail_open.py::test_an_overloaded_cluster_does_not_fail_open",
         "DID NOT RAISE",
     ),
     _row(
         "fail_open_after_any_timeout",
         OUTAGE,
-        replacing(second_factor, "fails_open", _yes),
+        editing(gateways.GatewayDialog.without_decision, "if not await", "if False and await"),
         "radius/test_fail_open.py::test_a_slow_cluster_with_a_quorum_does_not_fail_open",
         "DID NOT RAISE",
     ),

@@ -4,9 +4,9 @@ from cluster.state.sign_in import bound_codes
 from frontends.ldap_proxy import connection, frames, password_changes, requests, responses, running
 from frontends.ldap_proxy.configuration import Application, Configuration
 from frontends.ldap_proxy.connection import Connection
-from frontends.ldap_proxy.second_factor import SecondFactor
 from frontends.ldap_proxy.streams import ApplicationStream
 from frontends.password.directory import Directory
+from frontends.sign_in.binds import BindDirectory, Binds
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -19,13 +19,13 @@ def _of(test, *rows, file="ldap_proxy/test_proxy"):
     return [Mutant(f"ldap-{name}", GUARDS, editing(*edit), caught_by, complaint) for name, *edit, complaint in rows]
 
 
-_bind_user, _check, _find = Connection._bind_user, SecondFactor.check, Directory.find_account
+_bind_user, _check, _find = Connection._bind_user, Binds.check, Directory.find_account
 
 # fmt: off
 LDAP_PROXY = (
     *_of("ldapsearch_needs_the_password_and_a_new_code",
-         ("no-factor", _bind_user, "if not outcome.accepted", "if False", "the password alone was accepted"),
-         ("any-code", _check, 'isinstance(step, steps.Accept), "code"', 'True, "code"', "a used code was accepted"),
+         ("no-factor", _bind_user, "steps.Accept", "object", "the password alone was accepted"),
+         ("any-code", _check, 'because="code"', "step=steps.Accept(required)", "a used code was accepted"),
          ("factor-first", _bind_user, "if result.code:", "if False:", "a wrong password used up the code")),
     *_of("a_refused_bind_leaves_the_connection_anonymous",
          ("stays-bound", Connection._handle, "request.tag == Operation.BIND", "False", "left the connection bound"),
@@ -51,7 +51,7 @@ LDAP_PROXY = (
          ("namesake", _find, "len(namesakes) > 1", "False", "a namesake"),
          ("by-email", running._Server.__init__, "login_attributes=BIND_ATTRIBUTES", "", "an email address"),
          ("outside-base", _find, "if namesakes == [entry.name]", "if True", "outside of base"),
-         ("other-domain", _bind_user, "not self._context.owns(found[1].name)", "False", "another domain")),
+         ("other-domain", BindDirectory.account_of, "not self.owns(found[1].name)", "False", "another domain")),
     *_of("bad_frames_and_other_addresses_end_only_their_connection",
          ("frame-size", frames.frame_end, "end - at > bytes_max", "False", "beyond its limit"),
          ("any-address", Configuration.application_at, "if host in net", "", "an unknown address"),
@@ -59,17 +59,17 @@ LDAP_PROXY = (
     *_of("an_idle_connection_is_closed",
          ("idle", connection.serve, "timeout(context.idle_s)", "timeout(None)", "stayed open")),
     *_of("access_rules_apply_by_the_applications_name",
-         ("denied", _check, "Outcome(False, step.obstacle", "Outcome(True, step.obstacle", "a denied user")),
+         ("denied", _check, "else decided", "else Outcome(steps.Accept(required))", "a denied user")),
     *_of("a_bind_is_remembered_briefly_for_its_application_and_password_field",
-         ("remember-field", SecondFactor._memory_id, " + attempt.typed", "", "another password field"),
-         ("remember-application", SecondFactor._memory_id, "{attempt.application.name}", "", "another application"),
-         ("remember-refused", _check, "if outcome.accepted", "if True", "a refused bind was remembered"),
-         ("remember-long", SecondFactor._is_remembered, "at and abs", "at or at and abs", "for too long"),
-         ("share-long", SecondFactor._sign_in_of, "abs(now_s - began_s) < seconds", "True", "for too long")),
+         ("remember-field", Binds._memory_id, " + attempt.typed", "", "another password field"),
+         ("remember-application", Binds._memory_id, "{attempt.application.key}", "", "another application"),
+         ("remember-refused", _check, "steps.Accept):", "object):", "a refused bind was remembered"),
+         ("remember-long", Binds._is_remembered, "at and abs", "at or at and abs", "for too long"),
+         ("share-long", Binds._sign_in_of, "abs(now_s - began_s) < seconds", "True", "for too long")),
     *_of("a_call_follows_the_right_password_and_ends_with_its_bind",
-         ("call-goes-on", SecondFactor._wait, "attempt.is_waiting()", "True", "outlasted its bind")),
+         ("call-goes-on", Binds._wait, "attempt.is_waiting()", "True", "outlasted its bind")),
     *_of("simultaneous_binds_share_a_call_only_within_remember_s",
-         ("share-one-period", SecondFactor._sign_in_of, "(-1, 0, 1)", "(0,)", "did not share"), file=HABITS),
+         ("share-one-period", Binds._sign_in_of, "(-1, 0, 1)", "(0,)", "did not share"), file=HABITS),
     *_of("a_password_change_accepts_the_text_of_the_bind",
          ("any-old-password", password_changes._replaced, "compare_digest(value, bound.typed)", "True",
           "any old password"), file=HABITS),

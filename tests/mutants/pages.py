@@ -8,7 +8,7 @@ from cluster.state.sessions import own_details, own_devices
 from cluster.state.sign_in import authentication
 from cluster.state.tokens import provenance
 from frontends.api.service import Api
-from frontends.web.questions import Question
+from frontends.sign_in.questions import Question
 from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_page import SignInPage
 from tests.mutants.credentials import editing
@@ -41,7 +41,7 @@ MUTANTS = (
     _row("body_for_a_revoked_key", KEYS, Api._call, "self._accepted.discard(caller)", "pass", _BODY),
     _row("endless_wrong_keys", KEYS, Api._call, "self._wrong_keys.allows(address, monotonic())", "pass",
          "wrong_keys_are_limited_for_each_address"),
-    _row("remember_page_decides", SEALED, SignInPage._remembered, "request) is None", "request) == -1", _HELD),
+    _row("remember_page_decides", SEALED, SignInPage._remembered, "_ms) is None", "_ms) == -1", _HELD),
     _row("repeated_form_decides", SEALED, SignInPage._after, "if proved_ms is None", "if False", _HELD),
     _row("outlasts_revocation", SEALED, forgetting.forget_all, "key, context.now_ms)", "key, 0)", _HELD),
     _row("outlasts_its_rule", SEALED, rechecking.recheck_sign_in, "refusal(verdict.rule", "refusal(None", _HELD),

@@ -18,7 +18,7 @@ from connectors.directory import rule_groups
 from frontends.plugins.service import Calls
 from frontends.radius.attempt import Attempt
 from frontends.radius.forwarding import Forwarding
-from frontends.radius.sign_in import SignIn
+from frontends.sign_in.gateways import GatewayDialog
 from tests.mutants.credentials import both, editing
 from tests.mutants.mutant import Mutant, Scenario, Simulation, Test
 
@@ -205,7 +205,7 @@ RULES = (
         ),
         "front_ends:another_spelling",
     ),
-    _row("any_calling_station", EXEMPTS, _always(Attempt.origin, "options.trust_address"), _TRUST),
+    _row("any_calling_station", EXEMPTS, _always(Attempt.sign_in, "options.trust_address"), _TRUST),
     _row("any_plugin_address", EXEMPTS, _always(Calls._answer, "client.options.trust_address"), _TRUST),
     _row("phished_passkey", PASSKEYS, _always(enforcement.counts_for, "token.approved"), _PASSKEYS),
     _row(
@@ -266,8 +266,8 @@ RULES = (
         editing(requirements.is_in_doubt, "resolver.namesakes(reads, who.user_id)", "()"),
         "identity:another_spelling",
     ),
-    _row("forward_without_the_id", IDENTITY, editing(Forwarding._required, "found.directory_id", '""'), _GATEWAYS),
-    _row("admit_the_ambiguous", IDENTITY, _never(SignIn._ask_for_code, "required.ambiguous"), _GATEWAYS),
+    _row("forward_without_the_id", IDENTITY, editing(GatewayDialog.forwarded, "found.directory_id", '""'), _GATEWAYS),
+    _row("admit_the_ambiguous", IDENTITY, _never(GatewayDialog.after_password, "required.ambiguous"), _GATEWAYS),
     Mutant(
         "rules_add_any_spelling",
         IDENTITY,
@@ -290,13 +290,16 @@ RULES = (
     _process(
         "token_option_wins",
         EXEMPTS,
-        _always(SignIn._ask_for_code, "not required.rule"),
+        _always(GatewayDialog.after_password, "not required.rule"),
         "the_options_of_a_radius_client_exempt_only_where_no_rule_matches",
     ),
     _process(
         "forward_to_the_end",
         EXEMPTS,
-        editing(Forwarding.answer, 'if required.kind == "FORWARD"', 'if required.kind == "FORWARD" or progress'),
+        both(
+            editing(Forwarding.answer, '"forward")', '"forward") or progress'),
+            editing(Forwarding._relay, "groups_of(granted.result)", '""'),
+        ),
         "a_user_signs_in_at_the_previous_server_until_enrolled",
     ),
     _process(

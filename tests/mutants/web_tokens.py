@@ -6,11 +6,11 @@ import pytest
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from cluster.state.users import identities
-from frontends.entra.service import EntraPages
 from frontends.oidc import acr, asked
 from frontends.oidc.service import OidcPages
+from frontends.sign_in.browser import WebSignIns
+from frontends.sign_in.questions import Answered
 from frontends.web import look
-from frontends.web.questions import Answered
 from frontends.web.second_factor import SecondFactor
 from frontends.web_server import connections, guard
 from frontends.web_server.connections import Connection
@@ -94,7 +94,7 @@ _ROWS: tuple[tuple[str, str, Patch, str, str], ...] = (
     (
         "bind_no_entra_account",
         OWN_FACTOR,
-        replacing(EntraPages, "_bind", _agree),
+        replacing(WebSignIns, "bind_account", _agree),
         "tests/web/test_entra.py::test_a_reused_name_does_not_get_the_former_holders_factors",
         "another account got in",
     ),

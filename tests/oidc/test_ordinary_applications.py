@@ -12,8 +12,8 @@ from cluster.state.core.results import Reason
 from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT, FAILURES
 from cluster.state.users.records import FRAUD_REPORTS
 from frontends.errors import ConfigurationError
+from frontends.sign_in.questions import Answered, FirstFactor, FirstProof, Question
 from frontends.web import claims
-from frontends.web.questions import Answered, FirstFactor, FirstProof, Question
 from tests.support.first_factor.directory import connector, id_of, ldap
 from tests.support.first_factor.wiki import Wiki, is_in, is_prompt, says
 from tests.support.oidc import flow

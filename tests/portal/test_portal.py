@@ -14,10 +14,10 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from frontends.errors import NoDecision
-from frontends.password import tries
 from frontends.password.results import RefusedPassword, RightPassword
 from frontends.portal.notices import DONE, WRONG
-from frontends.portal.password import Passwords
+from frontends.sign_in import tries
+from frontends.sign_in.sessions import Passwords
 from tests.support.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
 from tests.support.portal.visitor import MARKUP, Visitor, alert, title
 from tests.support.web.in_process import BASE, OWN, Web, web

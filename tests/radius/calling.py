@@ -16,7 +16,7 @@ from connectors.voice.configuration import load_configuration
 from connectors.voice.running import run
 from demo.telephones.behavior import Behavior
 from demo.telephones.telephone import Telephones
-from frontends.radius.cluster import WatchwordCluster
+from frontends.sign_in.cluster import WatchwordCluster
 from tests.support.app_phone import Phone
 from tests.support.end_to_end.running import Cluster
 from tests.support.radius.in_process import Running, serving

@@ -17,7 +17,7 @@ import pytest
 
 from agent.machine.client_files import making_files
 from factors.ms_chap import response_of
-from frontends.radius.cluster import Standing, WatchwordCluster
+from frontends.sign_in.cluster import Standing, WatchwordCluster
 from tests.radius.ms_chap import hidden_request
 from tests.support.debian_packages import program
 from tests.support.end_to_end.running import Cluster, Process, code, enrol

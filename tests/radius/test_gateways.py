@@ -10,7 +10,7 @@ from frontends.errors import ConfigurationError
 from frontends.radius.answers import Accepted
 from frontends.radius.first_factor import Authenticated, Refused
 from frontends.radius.packets import read
-from frontends.radius.sign_in import SignIn
+from frontends.radius.sign_in import AccessRequests
 from frontends.radius.upstream import Upstream
 from tests.radius.dialog import rounds
 from tests.radius.phones import APP, ASKS_IN_APP, CALL, CALLING, PRESSED, RINGS, TEXT, TEXTED, UPSTREAM
@@ -65,7 +65,7 @@ async def test_a_server_of_release_0_3_0_may_receive_the_same_packet(tmp_path, s
         as_released = partial(cluster.verify, "alice", code(0), application="vpn", address=address, request_id="same")
         if old_is_first:
             await as_released()
-        answer = await SignIn(cluster, bytes(32), configuration.options, {}).answer(request, vpn, "same")
+        answer = await AccessRequests(cluster, bytes(32), configuration.options, {}).answer(request, vpn, "same")
         assert isinstance(answer, Accepted), answer
         assert (await as_released()).accepted
 

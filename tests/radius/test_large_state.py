@@ -9,7 +9,7 @@ from frontends.radius.errors import StateTooLarge
 from frontends.radius.large_state import LargeStateSealer
 from frontends.radius.packets import PACKET_BYTES_MAX, VALUE_BYTES_MAX
 from frontends.radius.state import Progress, SplitProgress, StateSealer
-from frontends.sign_in_steps import Stage
+from frontends.sign_in.steps import Stage
 from tests.support.radius.in_process import FakeCluster
 from watchword import errors
 

@@ -14,7 +14,7 @@ from frontends.radius import packets
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
 from frontends.radius.configuration_warnings import warnings_about
 from frontends.radius.first_factor import Authenticated
-from frontends.radius.sign_in import SignIn
+from frontends.radius.sign_in import AccessRequests
 from tests.radius.upstreams import KEY, SlowUpstream, upstream
 from tests.support.radius.asking import access_request
 from tests.support.radius.in_process import FakeCluster, client, configured
@@ -52,7 +52,7 @@ async def answer_to(
     options = (WITHOUT_CODE,) if check in {"ldap", "radius"} else ()
     configuration = configured(directory, client(f'password = "{check}"', *options) + TABLES)
     people = None if found is None else Finding(found)
-    sign_in = SignIn(
+    sign_in = AccessRequests(
         cluster, KEY, configuration.options, {check: SlowUpstream(Authenticated(given, others=others))}, people
     )
     state = None
@@ -145,7 +145,7 @@ async def merged_answer(
     with_password = () if check == "passcode" else ('code_in_password = "end"',)
     ldap = '[ldap]\nservers = ["ldaps://127.0.0.1"]\nbind_as = "{user}"\n'
     configuration = configured(directory, client(f'password = "{check}"', *with_password) + tables + ldap + upstream(1))
-    sign_in = SignIn(
+    sign_in = AccessRequests(
         FakeCluster(codes={CODE}), KEY, configuration.options, {check: SlowUpstream(Authenticated(given))}, people
     )
     request = packets.read(access_request(name, "secret" * bool(with_password) + CODE).RequestPacket(), KEY)

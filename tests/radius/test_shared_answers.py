@@ -14,7 +14,7 @@ from frontends.radius.configuration import Configuration
 from frontends.radius.first_factor import Authenticated, Refused, UpstreamChallenge
 from frontends.radius.packets import Request
 from frontends.radius.shared_answers import SharedAnswers
-from frontends.radius.sign_in import SignIn
+from frontends.radius.sign_in import AccessRequests
 from frontends.radius.typed import Typed
 from tests.support.radius.asking import SECRET, access_request
 from tests.support.radius.in_process import UNAVAILABLE, FakeCluster, client, configured
@@ -43,9 +43,9 @@ class OnceOnly:
 
 def two_servers(
     directory: Path, cluster: FakeCluster, checker: OnceOnly, *options: str
-) -> tuple[Configuration, SignIn, SignIn]:
+) -> tuple[Configuration, AccessRequests, AccessRequests]:
     configuration = configured(directory, client('password = "radius"', *options) + UPSTREAM)
-    first, second = (SignIn(cluster, KEY, configuration.options, {"radius": checker}) for _ in range(2))
+    first, second = (AccessRequests(cluster, KEY, configuration.options, {"radius": checker}) for _ in range(2))
     return configuration, first, second
 
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from frontends.pins import old_pin_of
 from frontends.radius.errors import StateTooLarge
 from frontends.radius.state import Progress, StateSealer
-from frontends.sign_in_steps import Stage
+from frontends.sign_in.steps import Stage
 
 KEY = b"k" * 32
 

@@ -19,7 +19,7 @@ from frontends.radius.answers import Accepted, Challenged
 from frontends.radius.configuration import UpstreamServers
 from frontends.radius.first_factor import Authenticated, UpstreamChallenge
 from frontends.radius.options import UpstreamOptions
-from frontends.radius.sign_in import SignIn
+from frontends.radius.sign_in import AccessRequests
 from frontends.radius.typed import Typed
 from frontends.radius.upstream import Upstream
 from tests.radius.upstreams import KEY, SlowUpstream, upstream
@@ -208,7 +208,7 @@ async def test_a_slow_upstream_server_does_not_make_the_cluster_unavailable(tmp_
     options = 'password = "radius"', 'on_unavailable = "accept"', "timeout_s = 0.2", 'code_in_password = "end"'
     configuration = configured(tmp_path, client(*options) + upstream(1))
     late = SlowUpstream(Authenticated(attributes=((CLASS, b"x" * 250),)), after_s=0.18)
-    sign_in = SignIn(FakeCluster(fails=UNAVAILABLE), KEY, configuration.options, {"radius": late})
+    sign_in = AccessRequests(FakeCluster(fails=UNAVAILABLE), KEY, configuration.options, {"radius": late})
     for typed in ("x", "x755224"):
         request = packets.read(access_request("alice", typed).RequestPacket(), KEY)
         with pytest.raises(NoDecision):
@@ -221,7 +221,7 @@ async def test_a_hanging_cluster_is_unavailable_for_both_calls(tmp_path: Path) -
     configuration = configured(tmp_path, client(*options) + upstream(1))
     known = SlowUpstream(Authenticated("alice", ((CLASS, b"x" * 250),)))
     cluster = FakeCluster(hangs=True)
-    sign_in = SignIn(cluster, KEY, configuration.options, {"radius": known})
+    sign_in = AccessRequests(cluster, KEY, configuration.options, {"radius": known})
     request = packets.read(access_request("alice", "x").RequestPacket(), KEY)
     assert isinstance(await sign_in.answer(request, configuration.clients[0], "id"), Accepted)
 
@@ -229,7 +229,7 @@ async def test_a_hanging_cluster_is_unavailable_for_both_calls(tmp_path: Path) -
 async def test_a_user_without_an_upstream_name_is_asked_for_a_code(tmp_path: Path) -> None:
     """Otherwise a person could avoid the code with another spelling of the name."""
     configuration = configured(tmp_path, client('password = "radius"', "require_user_match = false") + upstream(1))
-    sign_in = SignIn(FakeCluster(), KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})
+    sign_in = AccessRequests(FakeCluster(), KEY, configuration.options, {"radius": SlowUpstream(Authenticated())})
     request = packets.read(access_request("alicé", "x").RequestPacket(), KEY)
     assert isinstance(await sign_in.answer(request, configuration.clients[0], "id"), Challenged)
 

@@ -12,7 +12,7 @@ from starlette.responses import Response
 
 from frontends.saml import contexts, service
 from frontends.saml.names import ASSERTION, REDIRECT
-from frontends.web.questions import Answered, FirstFactor, FirstProof
+from frontends.sign_in.questions import Answered, FirstFactor, FirstProof
 from tests.support.radius.in_process import written
 from tests.support.saml.documents import ACS, ENTITY, OTHER_ACS, context, deflated, encoded, request
 from tests.support.saml.responses import attribute, key_file, response_in, values

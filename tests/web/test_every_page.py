@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from frontends.password import tries
+from frontends.sign_in import tries
 from frontends.web.pages import TEMPLATES
 from tests.support.chromium import chromium
 from tests.support.console.fake import FakeConsoleCluster

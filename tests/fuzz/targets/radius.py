@@ -9,7 +9,7 @@ from frontends.radius.errors import Discarded
 from frontends.radius.packets import Code, Type
 from frontends.radius.state import Progress, StateSealer
 from frontends.radius.typed import CodePlace, address_of, name_of, split, static_challenge
-from frontends.sign_in_steps import Stage
+from frontends.sign_in.steps import Stage
 
 SECRET = b"a secret of enough bytes"
 PLACES: tuple[CodePlace, ...] = ("none", "end", "start")

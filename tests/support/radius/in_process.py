@@ -13,11 +13,11 @@ from pathlib import Path
 from cluster.node.logs import make_logger
 from factors.ms_chap import Exchange, authenticator_response, is_response_of, master_key
 from frontends.addresses import Address
-from frontends.radius.cluster import Standing
 from frontends.radius.configuration import Configuration, load_configuration
 from frontends.radius.running import sign_in_of
 from frontends.radius.server import Server
 from frontends.radius.sockets import listen
+from frontends.sign_in.cluster import Standing
 from tests.support.radius.asking import SECRET
 from watchword import errors
 from watchword.access import Requirement
@@ -65,7 +65,7 @@ class FakeCluster:
         return Requirement()
 
     async def verify(
-        self, user: str, passcode: str, *, application: str, address: str, request_id: str, access: object = None
+        self, user: str, passcode: str, *, application: str, address: str, request_id: str, **_details: object
     ) -> Verification:
         self.asked.append((user, passcode, application, address))
         await self._answers()
@@ -125,7 +125,7 @@ class FakeCluster:
         self.exempting.append(details)
         return EXEMPTED if user in self.exempted else REFUSED_CHALLENGE
 
-    async def await_(self, challenge_id: str, *, timeout_s: float) -> Challenge:
+    async def await_(self, challenge_id: str, *, timeout_s: float, attempt: int = 0) -> Challenge:
         """The next end that a test has prepared; without one the phone rings."""
         await self._answers()
         if self.ends:

@@ -8,7 +8,7 @@ from typing import Any
 import httpx
 from pyrad.packet import AuthPacket
 
-from frontends.radius.cluster import WatchwordCluster
+from frontends.sign_in.cluster import WatchwordCluster
 from tests.support.radius import freeradius
 from tests.support.radius.asking import CHALLENGE, REPLY_MESSAGE, STATE, Gateway, access_request
 from tests.support.radius.in_process import serving, written

@@ -15,6 +15,7 @@ import httpx
 from starlette.types import ASGIApp
 
 from cluster.node.logs import make_logger
+from frontends.sign_in.browser import WebSignIns
 from frontends.web.forms import FormSealer
 from frontends.web.site import Service, Site
 from frontends.web_server.application import application, services_of
@@ -154,6 +155,7 @@ class FakeCluster:
         application: str = "",
         address: str = "",
         access: AccessContext | None = None,
+        request_id: str | None = None,
     ) -> Challenge:
         if self.fails is not None:
             raise self.fails
@@ -285,14 +287,15 @@ def web(
     )
     configuration = load_configuration(file)
     log = io.StringIO()
-    cluster = cluster or FakeCluster()
+    cluster, logger = cluster or FakeCluster(), make_logger(log, "info")
     site = Site(
         base=BASE,
         directory=directory,
         cluster=cluster,
+        sign_ins=WebSignIns(cluster, logger),
         pages=pages_of(configuration),
         forms=FormSealer(configuration.state_keys, now_s),
-        log=make_logger(log, "info"),
+        log=logger,
         now_s=now_s,
     )
 

@@ -9,7 +9,7 @@ from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
 from frontends.password.results import RefusedPassword, RightPassword
-from frontends.password.tries import try_password
+from frontends.sign_in.tries import try_password
 from watchword.names import normalised_name
 from watchword.self_service_calls import SelfServiceCalls
 

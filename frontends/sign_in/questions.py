@@ -4,12 +4,7 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 
 import msgspec
-from starlette.requests import Request
 
-from frontends.web.pages import ANY_SITE
-from frontends.web.site import address_of, trusted_address_of
-from watchword.access import AccessContext
-from watchword.browser_calls import SignIn
 from watchword.methods import ALL, BY_PHONE, CODE
 
 VALID_S = 300  # from the first page to the last answer
@@ -79,16 +74,6 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     def phone_methods(self) -> tuple[str, ...]:
         """The methods that the page may start."""
         return tuple(each for each in self.methods if each in BY_PHONE and self.phones)
-
-    @property
-    def form_action(self) -> tuple[str, ...]:
-        """The other sites to which the page's forms may redirect."""
-        return (ANY_SITE, self.leads_to) if self.leads_to else ()
-
-    def sign_in(self, request: Request) -> SignIn:
-        """Describe the sign-in for the cluster. The IP address is that of each request, not of the first."""
-        access = AccessContext(self.key or self.application, trusted_address_of(request), not self.without_password)
-        return SignIn(self.user, access, self.application, address_of(request), self.needs_factor)
 
 
 @dataclass(frozen=True, slots=True)

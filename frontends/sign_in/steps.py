@@ -1,24 +1,24 @@
 """The steps of a sign-in after the first factor, and the function that chooses the next one. There is no I/O here.
 
-A front end takes a step, and passes the result to `next_step`: it shows an `Ask` and passes what the user `Entered`,
-or it sends a request to the cluster and passes the response. `Accept` and `Reject` end the sign-in. Between two
-requests, each protocol stores the last `Ask` in its own sealed format.
+`SignIn` sends a step's request to the cluster, and passes the response to `next_step`. A front end shows an `Ask`, and
+passes what the user `Entered` to `after_answer`. `Accept` and `Reject` end the sign-in. Between two requests, each
+protocol stores the last `Ask` in its own sealed format.
 
 After a checked password, the first step is `Assess`. The cluster enforces the access rules in every later request, and
 `Challenge.others` lists only the methods that they allow.
 """
 
-from collections.abc import Awaitable
 from enum import Enum, IntEnum, auto
 
 from msgspec import Struct
 
 from frontends.pins import PIN_LENGTH_MAX, may_be_passcode, old_pin_of, without_separators
-from watchword import errors
 from watchword.access import Requirement
 from watchword.challenge import Challenge
 from watchword.methods import ALL, BY_PHONE, TEXT
 from watchword.verification import Verification
+
+Answer = Verification | Challenge | Requirement  # of the cluster
 
 
 class Stage(IntEnum):
@@ -95,10 +95,11 @@ class Tell(_Value, frozen=True):
 
 
 class Verify(_Value, frozen=True):
-    """Have the cluster verify a passcode. `change_pin`: the front end can ask for a new PIN if one is due."""
+    """Have the cluster verify a passcode or a passkey. `change_pin`: the front end can ask for a new PIN."""
 
     passcode: str
     change_pin: bool = True
+    passkey: str = ""
 
 
 class Begin(_Value, frozen=True):
@@ -127,7 +128,7 @@ class ChangePin(_Value, frozen=True):
 class Accept(_Value, frozen=True):
     """The cluster has accepted the user."""
 
-    result: Verification | Challenge | Requirement
+    result: Answer
 
 
 class Reject(_Value, frozen=True):
@@ -146,14 +147,14 @@ class Entered(_Value, frozen=True):
 Step = Assess | Choose | Tell | Ask | Verify | Begin | Poll | ChangePin | Accept | Reject
 
 
-def next_step(step: Step, result: Entered | Verification | Challenge | Requirement | Problem) -> Step:
+def next_step(step: Step, result: Entered | Answer | Problem) -> Step:
     """Return the step that follows `step` and its result. Only an acceptance by the cluster leads to `Accept`."""
     match step, result:
         case Assess(methods), Requirement() as required:
             return _after_assessment(methods, required)
         case Ask() as asked, Entered() as entered:
-            return _after_answer(asked, entered)
-        case Verify(passcode, change_pin=True), Verification(accepted=True, advice="CHANGE_PIN"):
+            return after_answer(asked, entered)
+        case Verify(passcode, change_pin=True, passkey=""), Verification(accepted=True, advice="CHANGE_PIN"):
             return Ask(Stage.NEW_PIN, passcode=without_separators(passcode))
         case Verify() | ChangePin(), Verification(accepted=True) as accepted:
             return Accept(accepted)
@@ -174,7 +175,7 @@ def _after_assessment(offered: frozenset[str], required: Requirement) -> Step:
     return Tell(Obstacle.LOCKED if required.locked_until_ms else Obstacle.NO_FACTOR, required.locked_until_ms)
 
 
-def _after_answer(asked: Ask, entered: Entered) -> Step:  # noqa: PLR0911  # one case for each stage
+def after_answer(asked: Ask, entered: Entered) -> Verify | Begin | Poll | ChangePin | Ask | Reject:  # noqa: PLR0911
     pin = without_separators(entered.text)
     match asked.stage:
         case Stage.CODE | Stage.RINGING:
@@ -210,16 +211,3 @@ def _after_challenge(challenge: Challenge) -> Step:
     if challenge.advice == "ASK_PIN":
         return Ask(Stage.PIN, method=challenge.method)
     return Ask(Stage.CODE, Problem.UNANSWERED) if challenge.advice in {"OTHER_METHOD", "BEGIN_AGAIN"} else Reject()
-
-
-async def pin_change_result(call: Awaitable[Verification]) -> Verification | Problem:
-    """Await a `ChangePin` request. A refusal of the new PIN is returned as a result; other errors are raised."""
-    try:
-        return await call
-    except errors.InvalidArgument as error:
-        if error.field != "new_pin":
-            raise
-    except errors.FailedPrecondition as error:
-        if error.reason != "PIN_USED_BEFORE":
-            raise
-    return Problem.PIN_REFUSED

@@ -1,0 +1,55 @@
+"""Finds out whom a typed name stands for."""
+
+from typing import Protocol
+
+from frontends.errors import AmbiguousDomain
+from frontends.names import Domains, spellings
+from frontends.password.results import RefusedPassword, RightPassword
+
+
+class UserLookup(Protocol):
+    """A directory in which a user's name in the cluster can be looked up. See `Directory.look_up`."""
+
+    async def look_up(self, user: str, typed: str) -> RightPassword: ...
+
+
+class PasswordCheck(UserLookup, Protocol):
+    """A directory that also checks passwords. See `Directory.check`."""
+
+    async def check(self, user: str, password: str, typed: str) -> RightPassword | RefusedPassword: ...
+
+
+class Accounts:
+    """Resolves names by the option `domains`, and in the directory if there is one to look them up in."""
+
+    def __init__(self, domains: Domains, lookup: UserLookup | None) -> None:
+        self.domains = domains
+        self._lookup = lookup
+
+    def spellings(self, *names: str) -> tuple[str, ...]:
+        """All names that the cluster may have for the account with these names."""
+        return tuple(sorted({spelling for each in names if each for spelling in spellings(each, self.domains.table)}))
+
+    async def look_up(self, name: str) -> RightPassword:
+        """The directory's account for a user whose password Watchword has not checked there; empty if it has none.
+
+        Raises NoDecision or AmbiguousName, and AmbiguousDomain unless the directory knows the name with such a domain.
+        """
+
+        async def find(user: str) -> RightPassword:
+            return await self._lookup.look_up(user, name) if self._lookup else RightPassword()
+
+        if self.domains.is_ambiguous(name) and not (await find(name)).name:
+            raise AmbiguousDomain
+        return await find(self.domains.full_name(name))
+
+    async def identify(self, typed: str, checked: RightPassword, *, by_directory: bool) -> RightPassword:
+        """Complete the result of a password check. The name stays empty if only the typed one is known.
+
+        If users are looked up, the directory's name is used unchanged, because the directory connector imports the same
+        name. Any other name is treated like a typed one.
+        """
+        name = self.domains.full_name(checked.name) if checked.name else ""
+        found = checked if by_directory else await self.look_up(checked.name or typed)
+        others = self.spellings(checked.name, typed, *checked.others, *found.others)
+        return RightPassword((found.name if self._lookup else "") or name, others, found.directory_id)

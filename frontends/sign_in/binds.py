@@ -1,0 +1,188 @@
+"""The sign-in of one LDAP bind, which can't ask the user anything.
+
+A code comes with the password. Without one, the bind waits for a call or the app, neither of which can show a number.
+
+With `remember_s`, binds with the same application, user and password field are one sign-in. They use the same request
+ids and session, so the cluster checks one code or makes one call, and gives each of them its decision, at any server.
+"""
+
+import asyncio
+import hmac
+import secrets
+from collections import Counter
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Final
+
+from structlog.typing import FilteringBoundLogger
+
+from frontends.errors import AmbiguousName
+from frontends.password.directory import Directory
+from frontends.password.results import RightPassword
+from frontends.sign_in import steps
+from frontends.sign_in.dialog import NOT_POSSIBLE, Dialog, Phones
+from frontends.sign_in.sign_in import Address, Application, Outcome, Proved, Purpose, SignIn, SignIns, Turn
+from watchword import errors
+from watchword.challenge_calls import SESSION_BYTES
+from watchword.client import Client
+from watchword.methods import TEXT
+
+OTHER_NAMES_MAX: Final = 64
+POLL_S: Final = 1.0
+_PURPOSES: Final[dict[Purpose, str]] = {"verify": "code", "exempt": "bypass"}  # other calls get random request IDs
+
+
+class UnknownUser(Exception):
+    """The name in a bind leads to no user, or to several. The argument is the reason for the log."""
+
+
+@dataclass(frozen=True, slots=True)
+class BindDirectory:
+    """The directory of one application. `owns`: whether it is trusted for a user's name."""
+
+    directory: Directory
+    owns: Callable[[str], bool]
+
+    async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        return await self.directory.connect()
+
+    async def account_of(self, name: str) -> tuple[str, RightPassword]:
+        """The DN and the account for the name in a bind. Raises UnknownUser and NoDecision."""
+        try:
+            found = await self.directory.find_account(name)
+        except AmbiguousName:
+            raise UnknownUser("ambiguous_name") from None
+        if found is None or not self.owns(found[1].name):
+            raise UnknownUser("not_in_directory" if found is None else "name_outside_domains")
+        return found
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Attempt:
+    """A bind with a correct password.
+
+    `typed`: its whole password field. `method`: the one named there. `is_waiting`: the application still waits.
+    """
+
+    application: Application
+    remember_s: int
+    account: RightPassword
+    typed: bytes
+    passcode: str | None
+    method: str
+    is_waiting: Callable[[], bool]
+
+
+class Binds:
+    """`key` is the same on all servers, and keys the hash by which a bind is remembered."""
+
+    def __init__(self, cluster: Client, key: bytes, now_s: Callable[[], float], log: FilteringBoundLogger) -> None:
+        self._cluster = cluster
+        self._shared = SignIns(cluster, log)
+        self._key = key
+        self._now_s = now_s
+        self._waiting: Counter[str] = Counter()  # the binds at this server, by their challenge
+
+    def of(self, application: Application, user: str, proved: Proved) -> SignIn:
+        """A bind has no address, since the application's is not the user's."""
+        return SignIn(self._shared, user, application, Address("", ""), proved, Turn())
+
+    async def check(self, attempt: Attempt) -> Outcome:
+        """Raises WatchwordError if the cluster gives no decision."""
+        account = replace(attempt.account, others=attempt.account.others[:OTHER_NAMES_MAX])
+        dialog = Dialog(self.of(attempt.application, account.name, Proved.PASSWORD), Phones.HOLD, change_pin=False)
+        if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
+            return decided._replace(because="rule") if required.accepted else decided
+        attempt = replace(attempt, account=replace(account, name=dialog.sign_in.user))
+        if await self._is_remembered(attempt):
+            return Outcome(steps.Accept(required), "remembered")
+        dialog.sign_in = replace(dialog.sign_in, turn=self._turn(await self._sign_in_of(attempt)))
+        outcome = await dialog.second_factor(attempt.passcode, attempt.method)
+        if attempt.passcode is not None:
+            outcome = outcome._replace(because="code")
+        elif outcome.answer is not None and outcome.because != "bypass":
+            outcome = await self._wait(attempt, dialog.sign_in, outcome)
+        if isinstance(outcome.step, steps.Accept):
+            await self._remember(attempt)
+        return outcome
+
+    async def service_account(self, directory: BindDirectory, name: str) -> str:
+        """The DN of the account with this name. It is empty unless that is known to be no user's."""
+        with suppress(AmbiguousName, errors.InvalidArgument):
+            if found := await directory.directory.find_account(name):
+                entry, account = found
+                if await self._cluster.is_service_account(account.name, account.others, account.directory_id):
+                    return entry
+        return ""
+
+    def _turn(self, sign_in: str) -> Turn:
+        ids = {purpose: self._derived(sign_in, word).hex() for purpose, word in _PURPOSES.items()}
+        return Turn(ids.get, self._derived(sign_in, "session")[:SESSION_BYTES])
+
+    async def _wait(self, attempt: Attempt, sign_in: SignIn, outcome: Outcome) -> Outcome:
+        """Wait for the user. An abandoned challenge is canceled, or it would compete with the user's next one."""
+        begun, challenge_id = outcome.challenge, outcome.challenge.challenge_id
+        if begun.is_open and begun.method == TEXT:
+            return outcome._replace(because="text_sent")
+        if not begun.is_open and begun.advice in NOT_POSSIBLE:
+            return outcome
+        self._waiting[challenge_id] += 1
+        try:
+            while outcome.challenge.is_open and attempt.is_waiting():
+                with suppress(errors.NoAnswerInTime):  # a busy node misses a poll, but the phone still rings
+                    outcome = await sign_in.poll(challenge_id, POLL_S)
+        finally:
+            self._waiting -= Counter([challenge_id])
+        if not outcome.challenge.is_open:
+            return outcome._replace(because="phone")
+        if challenge_id not in self._waiting:
+            await sign_in.cancel(challenge_id)
+        return sign_in.refuse("phone_too_late")
+
+    async def _sign_in_of(self, attempt: Attempt) -> str:
+        """Return the id of the sign-in that this bind starts, or that the same bind started within `remember_s`.
+
+        Each period has one record, with the time of the first bind that asked for it. A bind also asks for the previous
+        period's, and thereby closes it, so that two binds on either side of the boundary agree.
+        """
+        seconds, now_s = attempt.remember_s, self._now_s()
+        for period in [int(now_s) // seconds + offset for offset in (-1, 0, 1)] if seconds else ():
+            sign_in = self._derived(self._memory_id(attempt, period), "sign-in").hex()
+            began_s = await self._first_time(sign_in, now_s, 2 * seconds)
+            if began_s is not None and began_s < (period + 1) * seconds and abs(now_s - began_s) < seconds:
+                return sign_in
+        return secrets.token_hex()
+
+    async def _first_time(self, record: str, now_s: float, seconds: int) -> float | None:
+        """Store a time unless the record has one, and return the stored one. None: the cluster has no room for it."""
+        try:
+            await self._cluster.put_continuation(record, str(now_s).encode(), seconds=seconds, request_id=record)
+        except (errors.InvalidArgument, errors.FailedPrecondition):  # the id was used with another time, or no room
+            found = await self._cluster.find_continuation(record, record)
+            return None if found is None else float(found)
+        return now_s
+
+    def _derived(self, source: str, purpose: str) -> bytes:
+        return hmac.digest(self._key, f"watchword ldap {purpose} 1\0{source}".encode(), "sha256")
+
+    # A remembered bind is a continuation with the time of the bind, since the cluster may keep it a minute longer.
+
+    async def _is_remembered(self, attempt: Attempt) -> bool:
+        for earlier in (0, 1) if attempt.remember_s else ():
+            period = int(self._now_s()) // attempt.remember_s - earlier
+            at = await self._cluster.find_continuation(attempt.account.name, self._memory_id(attempt, period))
+            if at and abs(self._now_s() - float(at)) < attempt.remember_s:
+                return True
+        return False
+
+    async def _remember(self, attempt: Attempt) -> None:
+        if seconds := attempt.remember_s:
+            with suppress(errors.WatchwordError):  # the user is accepted all the same
+                request_id, at = self._memory_id(attempt, int(self._now_s()) // seconds), str(self._now_s()).encode()
+                await self._cluster.put_continuation(attempt.account.name, at, seconds=seconds, request_id=request_id)
+
+    def _memory_id(self, attempt: Attempt, period: int) -> str:
+        """The id includes the period, because the cluster would take a later bind with the same id for a retry."""
+        head = f"watchword ldap bind 1\0{period}\0{attempt.application.key}\0{attempt.account.name}\0"
+        return hmac.digest(self._key, head.encode() + attempt.typed, "sha256").hex()

@@ -1,0 +1,124 @@
+"""The calls of sign-ins in a browser: SAML, OpenID Connect and Entra ID. `finishing` has those that end one."""
+
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+from structlog.typing import FilteringBoundLogger
+
+from frontends.password.results import RightPassword
+from frontends.sign_in.cluster import until_upgraded
+from frontends.sign_in.questions import Question
+from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, SignIns, Turn
+from frontends.sign_in.steps import Accept, Choose, Obstacle, Tell, Verify
+from watchword import browser_calls, errors
+from watchword.access import Requirement
+from watchword.client import Client
+from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
+
+_ANY_TURN: Final = Turn()
+
+
+class WebSignIns(SignIns):
+    """What the sign-ins of a web program share, and what it may ask about a user before one begins."""
+
+    cluster: Client
+    log: FilteringBoundLogger
+
+    def of(
+        self, question: Question, address: Address, turn: Turn = _ANY_TURN, offered: frozenset[str] | None = None
+    ) -> "BrowserSignIn":
+        """The sign-in for one request, with that request's address. `offered` narrows the question's methods."""
+        key, methods = question.key or question.application, frozenset(question.methods) if offered is None else offered
+        application = Application(key, question.application, methods, Screen.PAGE, question.needs_factor)
+        proved = Proved.NOTHING if question.without_password else Proved.PASSWORD
+        return BrowserSignIn(self, question.user, application, address, proved, turn, question)
+
+    async def passkey_options(self) -> str:
+        """The WebAuthn request options. Raises FailedPrecondition if the cluster has no domain for passkeys."""
+        return await self.cluster.begin_passkey()
+
+    async def permanent_id(self, user: str) -> str:
+        return await self.cluster.get_permanent_id(user)
+
+    async def acr_any_method(self) -> bool:
+        """The setting of this name. It is on in a cluster whose nodes don't know it yet."""
+        with until_upgraded():
+            return (await self.cluster.get_acr_rules()).any_method
+        return True
+
+    async def user_of_account(self, account: str, name: str) -> tuple[str, bool]:
+        """The user for an Entra ID account, or an empty string, and whether the two are bound already."""
+        with until_upgraded():
+            found = await self.cluster.find_account(account, name)
+            return found.user_id, found.bound
+        return name, False
+
+    async def bind_account(self, account: str, user: str) -> bool:
+        """Bind an Entra ID account at its first sign-in. False if another one got the user while the page was open."""
+        try:
+            with until_upgraded():
+                await self.cluster.bind_account(account, user)
+        except errors.FailedPrecondition:
+            return False
+        return True
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class BrowserSignIn(SignIn):
+    shared: WebSignIns
+    question: Question
+
+    @property
+    def described(self) -> browser_calls.SignIn:
+        """The sign-in as the client library takes it."""
+        name, needs_factor = self.application.name, self.application.needs_factor
+        return browser_calls.SignIn(self.user, self.access, name, self.address.recorded, needs_factor)
+
+    async def required(self) -> Accept | Tell | Choose:
+        """Without an answer from the cluster, any method is offered. The rules are enforced when it is used."""
+        required = Requirement()
+        if self.proved is Proved.PASSWORD:
+            try:
+                required = await self.assess(RightPassword())
+            except errors.WatchwordError as error:
+                self.shared.log.warning("no_decision", why=error.reason)
+        if required.disabled or required.blocked:
+            return Tell(Obstacle.DISABLED if required.disabled else Obstacle.BLOCKED)
+        return self.decide(required)
+
+    async def start(self) -> Accept | Tell | Choose:
+        """Like `required`. For a barred user it sends a passcode that is never valid, so that staff see the attempt."""
+        step = await self.required()
+        if isinstance(step, Tell) and step.obstacle in {Obstacle.DISABLED, Obstacle.BLOCKED}:
+            with suppress(errors.WatchwordError):
+                await self.take(Verify("-"))
+        return step
+
+    async def report_fraud(self) -> bool:
+        """Tell staff that someone else knows the user's password. Returns whether that has worked."""
+        try:
+            await self.shared.cluster.report_fraud(
+                self.user, application=self.application.name, address=self.address.recorded
+            )
+        except errors.WatchwordError as error:
+            self.shared.log.warning("fraud_not_reported", why=error.reason)
+            return False
+        return True
+
+    async def setup_link(self, request_id: str, *, by_email: bool) -> RequestSetupLinkResponse:
+        """Get the user a setup link. The cluster checks again that a rule offers it."""
+        return await self.shared.cluster.request_setup_link(self.described, by_email=by_email, request_id=request_id)
+
+    async def use_browser(self, secret: bytes) -> browser_calls.Remembered | None:
+        """Sign in by a remembered browser's secret. After None, the user is asked as usual."""
+        question = self.question
+        with suppress(errors.WatchwordError):
+            return await self.shared.cluster.use_browser(self.described, secret, question.methods, question.max_age_s)
+        return None
+
+    async def remember_browser(self, secret: bytes, method: str, name: str) -> int:
+        """Return until when the browser is remembered, or 0. The sign-in succeeds in either case."""
+        with suppress(errors.WatchwordError):
+            return await self.shared.cluster.remember_browser(self.described, secret, method, name)
+        return 0

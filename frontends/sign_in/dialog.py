@@ -1,0 +1,140 @@
+"""The order of a sign-in after the password, for front ends without a browser: RADIUS, the LDAP proxy and plug-ins."""
+
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, assert_never
+
+from frontends.password.results import RightPassword
+from frontends.sign_in.sign_in import Outcome, Proved, SignIn, exempted
+from frontends.sign_in.steps import Accept, Ask, Begin, ChangePin, Choose, Poll, Problem, Reject, Stage, Tell, Verify
+from watchword import errors
+from watchword.access import Requirement
+from watchword.challenge import Challenge
+from watchword.methods import BY_PHONE, CODE, TEXT
+
+ASK_FOR_CODE: Final = Outcome(Ask(Stage.CODE))
+NOT_POSSIBLE: Final = frozenset(
+    {"OTHER_METHOD", "ASK_PIN"}
+)  # the advice for a method that can't start without a prompt
+
+
+class Phones(StrEnum):
+    """How a front end offers calls, text messages and approval requests."""
+
+    NONE = "none"
+    ASK = "ask"  # the user chooses one at the prompt for a code
+    START = "start"  # the user's preferred method starts at once, and a code works too
+    HOLD = "hold"  # the user can't be asked anything, so the answer waits for the phone
+
+
+@dataclass(slots=True, repr=False)
+class Dialog:
+    """One turn of a sign-in. `change_pin`: the front end can ask for a new PIN.
+
+    `choice` is what the access rules leave the user, once this turn has asked the cluster.
+    """
+
+    sign_in: SignIn
+    phones: Phones
+    change_pin: bool
+    choice: Choose | None = None
+
+    async def start(self, account: RightPassword, passcode: str | None, method: str) -> Outcome:
+        """Begin after the password, if any. The user may have given a passcode already, or named a method."""
+        if self.sign_in.proved is Proved.PASSWORD:
+            with suppress(errors.Unavailable):  # the cluster enforces the rules with the second factor, too
+                if decided := self.apply(await self.sign_in.assess(account)):
+                    return decided
+        return await self.second_factor(passcode, method)
+
+    def apply(self, required: Requirement) -> Outcome | None:
+        """Return the outcome if the access rules decide the sign-in without a second factor."""
+        self.sign_in = self.sign_in.named(required.user_id)  # a rename may not be synchronized yet
+        match step := self.sign_in.decide(required):
+            case Accept():
+                return exempted(step)
+            case Tell():
+                return Outcome(step, step.obstacle.name.lower())
+            case Choose():
+                self.choice = step
+                return None
+
+    async def second_factor(self, passcode: str | None, method: str) -> Outcome:
+        """Verify the passcode, or start the named method and never another one, or else ask."""
+        if passcode is not None:
+            return await self._verify(Verify(passcode, self.change_pin))
+        if self.choice and not self.choice.requirement.disputed and (accepted := await self._exempt()):
+            return accepted
+        if self.phones is Phones.HOLD:
+            return await self._ring(method)
+        if self.phones is Phones.START or (self.phones is Phones.ASK and method and method in await self.offers()):
+            return await self._begin(Begin(method))
+        return Outcome(Ask(Stage.CODE, Problem.UNANSWERED)) if method else ASK_FOR_CODE
+
+    async def go_on(
+        self, step: Verify | Begin | Poll | ChangePin | Ask | Reject, challenge_id: str, wait_s: float
+    ) -> Outcome:
+        """Take the step that follows the user's answer to a prompt. `challenge_id` is that of the open challenge."""
+        match step:
+            case Verify():
+                return await self._verify(step)
+            case Begin():
+                await self.sign_in.cancel(challenge_id)
+                return await self._begin(step)
+            case Poll():
+                return await self.sign_in.poll(challenge_id, wait_s)
+            case ChangePin():
+                try:
+                    return await self.sign_in.take(step)
+                except errors.FailedPrecondition:
+                    return self.sign_in.refuse("pins_not_in_use")
+            case Ask() | Reject():
+                return Outcome(step, "decided")
+            case _:
+                assert_never(step)
+
+    async def offers(self) -> tuple[str, ...]:
+        """The user's methods other than codes that work now, the preferred one first."""
+        listed = self.choice.requirement.others if self.choice else None
+        return await self.sign_in.phone_methods() if listed is None else listed
+
+    async def _verify(self, step: Verify) -> Outcome:
+        return await self.sign_in.take(step)
+
+    async def _exempt(self) -> Outcome | None:
+        """A user who can't enter a code may have a bypass that needs none."""
+        if self.phones is not Phones.HOLD:
+            return None
+        return await self.sign_in.exempt(network=False, remembered_s=0, bypass=True)
+
+    async def _begin(self, step: Begin) -> Outcome:
+        if self.phones is not Phones.START:
+            return await self.sign_in.take(step)
+        if self.sign_in.proved is Proved.PASSWORD:
+            with suppress(errors.WatchwordError):  # for example from an older node; a code may still work
+                outcome = await self.sign_in.take(step)
+                match outcome.step:
+                    case Accept() | Ask(challenge=Challenge()):
+                        return outcome
+                    # A PIN can't be told from a code, so users with codes are asked for it only after a choice.
+                    case Ask(Stage.PIN) if step.method or (self.choice and CODE not in self.choice.methods):
+                        return outcome
+                    case Reject() if step.pin:
+                        return outcome
+        return ASK_FOR_CODE
+
+    async def _ring(self, named: str) -> Outcome:
+        """Start the first method that works without a prompt. A text message's code comes with the next sign-in."""
+        methods = self._startable() & ({named} if named else BY_PHONE - {TEXT})
+        if not methods:
+            return self.sign_in.refuse("method_not_possible" if named else "no_code")
+        usable = [] if named else [each for each in await self.offers() if each in methods]
+        for method in usable or [max(methods)]:  # if none works, the attempt shows the helpdesk why
+            outcome = await self.sign_in.take(Begin(method))
+            if outcome.challenge.is_open or outcome.challenge.advice not in NOT_POSSIBLE:
+                break
+        return outcome
+
+    def _startable(self) -> frozenset[str]:
+        return self.choice.methods if self.choice else self.sign_in.application.methods

@@ -1,0 +1,200 @@
+"""What a RADIUS gateway adds to a dialog: sign-ins without a password, forwarding, and the operator's exceptions.
+
+Every acceptance needs a decision of the cluster on this request. There are three exceptions, which an operator has to
+configure (`on_unavailable`, `require_user_match`, `require_token`), and all need a correct password. The last two apply
+only where no access rule matches.
+
+`on_unavailable = "accept"` applies only if the cluster has lost its quorum or can't be reached. A call that timed out
+doesn't prove that: it may have waited behind other requests, and anonymous requests to public pages can cause such a
+load. So the nodes are asked for their status before a user is accepted.
+"""
+
+import asyncio
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Final, NamedTuple
+
+from frontends.errors import AmbiguousDomain, AmbiguousName, CallEnded, ClusterOverloaded, NoDecision
+from frontends.password.results import RightPassword
+from frontends.pins import may_be_passcode, without_separators
+from frontends.sign_in.accounts import Accounts
+from frontends.sign_in.cluster import Standing, WatchwordCluster
+from frontends.sign_in.dialog import Dialog, Phones
+from frontends.sign_in.sign_in import Outcome, Proved, Purpose
+from frontends.sign_in.steps import Accept, Begin, Verify
+from watchword import errors
+from watchword.access import Requirement
+from watchword.methods import BY_PHONE, OATH_TOKEN, TEXT
+from watchword.ms_chap_calls import MsChapVerification
+
+STATUS_S_MAX: Final = 2.0
+BY_EXCEPTION: Final = Accept(Requirement())
+# The logged reason for accepting a user with the password alone, by enrollment status.
+EXEMPT: Final = {Standing.UNKNOWN: "unknown_user", Standing.NEVER_HAD_A_TOKEN: "no_token_yet"}
+
+
+class Gateway(NamedTuple):
+    """A gateway's options, as they apply to one request. `takes_codes`: a code may come with the password."""
+
+    timeout_s: float
+    takes_codes: bool
+    fails_open: bool
+    require_user_match: bool
+    require_token: bool
+    is_exempt_network: bool
+    remember_call_s: int
+
+
+def status_s(timeout_s: float, *, fails_open: bool) -> float:
+    """The part of a request's time that is reserved for asking the nodes for their status."""
+    return min(STATUS_S_MAX, timeout_s / 5) if fails_open else 0.0
+
+
+@dataclass(repr=False, kw_only=True)
+class GatewayDialog(Dialog):
+    """A dialog whose turn has a deadline. `has_time`: a timeout can't be blamed on a slow password check."""
+
+    cluster: WatchwordCluster
+    accounts: Accounts
+    gateway: Gateway
+    has_time: bool = True
+
+    async def resolve(self, typed: str) -> None:
+        """Take the user's name in the cluster, if a directory knows it. This is for sign-ins without a password."""
+        found = await self.sign_in.in_time(self.accounts.look_up(typed))
+        self.sign_in = self.sign_in.named(found.name)
+        if found.directory_id:
+            origin = self.sign_in.origin("resolve")
+            call = self.cluster.assess(self.sign_in.user, directory_id=found.directory_id, **origin)
+            self.sign_in = self.sign_in.named((await self.sign_in.in_time(call)).user_id)
+
+    async def without_password(self, passcode: str, chosen: Begin | None) -> Outcome:
+        """Begin with a passcode, a PIN alone, or a PIN and a method. The cluster checks the PIN before it calls."""
+        step = chosen or Begin("", "" if may_be_passcode(passcode) else passcode)
+        if self.phones is not Phones.NONE and (pin := without_separators(step.pin)).isdigit():
+            with suppress(errors.FailedPrecondition, errors.Unexpected):  # an older node
+                outcome = await self.sign_in.take(Begin(step.method, pin))
+                if step.method or outcome.challenge.method != OATH_TOKEN:
+                    return outcome
+        return await self.second_factor(passcode, "")
+
+    async def verify_ms_chap(self, challenge: bytes, nt_response: bytes) -> MsChapVerification | None:
+        """Have the cluster verify a code that is hidden in an MS-CHAPv2 response. None: a PIN is needed too."""
+        call = self.cluster.verify_ms_chap(self.sign_in.user, challenge, nt_response, **self.sign_in.origin("verify"))
+        try:
+            return await self.sign_in.in_time(call)
+        except errors.FailedPrecondition as error:
+            if error.reason != "PIN_REQUIRED":
+                raise
+            self.sign_in.refuse("pin_needs_pap")
+            return None
+
+    async def forwarded(self, name: str, purpose: Purpose, *, unknown_names: bool) -> Accept | None:
+        """The acceptance that the previous server may grant, if a rule forwards this name there."""
+        sign_in = replace(self.sign_in, proved=Proved.NOTHING)
+        if self.gateway.fails_open:  # time must be left for the password check
+            sign_in = sign_in.until(asyncio.get_running_loop().time() + self.gateway.timeout_s / 4)
+        try:
+            found = await sign_in.in_time(self.accounts.look_up(name)) if name else RightPassword()
+            call = self.cluster.assess(
+                found.name or self.accounts.domains.full_name(name),
+                other_names=self.accounts.spellings(name, found.name, *found.others),
+                directory_id=found.directory_id,
+                can_forward=True,
+                in_directory=bool(found.name),
+                forward_unknown=unknown_names,
+                **sign_in.origin(purpose),
+            )
+            required = await sign_in.in_time(call)
+        except (AmbiguousDomain, AmbiguousName, errors.InvalidArgument):
+            return None
+        except NoDecision:
+            if not self.gateway.fails_open:
+                raise
+            return None
+        return Accept(required) if required.kind == "FORWARD" else None
+
+    async def after_password(self, account: RightPassword, *, is_checked_here: bool) -> Outcome | None:
+        """Return the outcome if no second factor follows. `is_checked_here`: not only the gateway saw the password."""
+        self.has_time = self._left_s() >= self.gateway.timeout_s / 4
+        self.sign_in = self.sign_in.named(account.name)
+        because = await self._exception(account, account.name) if is_checked_here else ""
+        required = await self._required(account, is_excepted=bool(because))
+        if required is None:  # exemptions are looked up by name, which may belong to another account
+            return self.apply(Requirement(disputed=bool(account.directory_id)))
+        if because and required.user_id:
+            because = await self._exception(account, required.user_id)
+        if because and not required.rule and not required.ambiguous:
+            return Outcome(BY_EXCEPTION, because)
+        return self.apply(required)
+
+    async def without_decision(self, why: NoDecision) -> Outcome:
+        """Accept a user with a correct password if `on_unavailable` says so. Otherwise raise the error again."""
+        if not (self.gateway.fails_open and self.has_time) or isinstance(why, CallEnded | ClusterOverloaded):
+            raise why
+        if not await self.cluster.is_down(status_s(self.gateway.timeout_s, fails_open=True)):
+            raise why
+        return Outcome(BY_EXCEPTION, "unavailable")
+
+    def _left_s(self) -> float:
+        assert self.sign_in.turn.deadline is not None
+        return self.sign_in.turn.deadline - asyncio.get_running_loop().time()
+
+    async def _required(self, account: RightPassword, *, is_excepted: bool) -> Requirement | None:
+        """None if the cluster doesn't answer in half the time. It enforces the rules with the second factor, too."""
+        sooner = self.sign_in.until(asyncio.get_running_loop().time() + self._left_s() / 2)
+        try:
+            return await sooner.assess(account, only_by_rule=is_excepted or self.gateway.is_exempt_network)
+        except NoDecision:
+            if is_excepted and not self.gateway.fails_open:
+                raise
+            return None
+
+    async def _exception(self, account: RightPassword, name: str) -> str:
+        """Return the reason why the gateway's options need no code from this user, or an empty string.
+
+        `name` comes from the directory or upstream server, and may be empty. The typed name never grants an exception:
+        directories accept many spellings of a name (case, accents), and the cluster knows only one, so another spelling
+        would avoid the second factor. For the same reason, a code is needed if any other name of this sign-in belongs
+        to a user who needs one.
+        """
+        options = self.gateway
+        if not name or (options.require_user_match and options.require_token):
+            return ""
+        needed = {Standing.UNKNOWN: options.require_user_match, Standing.NEVER_HAD_A_TOKEN: options.require_token}
+        try:
+            standing = await self.sign_in.in_time(self.cluster.standing(name))
+            if needed.get(standing, True):
+                return ""
+            for other in sorted({*self.accounts.spellings(name), *account.others} - {name}):
+                found = await self.sign_in.in_time(self.cluster.standing(other))
+                if found is not Standing.UNKNOWN and needed.get(found, True):
+                    return ""
+        except NoDecision:
+            if not options.fails_open:
+                raise
+            return ""  # the next call to the cluster fails too, and `on_unavailable` applies there
+        return EXEMPT[standing]
+
+    async def _verify(self, step: Verify) -> Outcome:
+        try:
+            return await self.sign_in.take(step)
+        except NoDecision as why:
+            return await self.without_decision(why)
+
+    async def _exempt(self) -> Outcome | None:
+        in_network, remembered_s = self.gateway.is_exempt_network, self.gateway.remember_call_s
+        holds = self.phones is Phones.HOLD
+        if not (in_network or remembered_s or holds):
+            return None
+        try:
+            return await self.sign_in.exempt(network=in_network, remembered_s=remembered_s, bypass=holds)
+        except errors.NotAllowed as error:
+            if not in_network:
+                raise
+            if log := self.sign_in.shared.log:
+                log.warning("exemption_refused", client=self.sign_in.application.key, advice=error.advice)
+            return await self.sign_in.exempt(network=False, remembered_s=remembered_s, bypass=holds)
+
+    def _startable(self) -> frozenset[str]:
+        return BY_PHONE if self.gateway.takes_codes else BY_PHONE - {TEXT}

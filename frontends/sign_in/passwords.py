@@ -1,0 +1,75 @@
+"""The password on the sign-in page of SAML and OpenID Connect."""
+
+import asyncio
+from pathlib import Path
+from typing import NamedTuple
+
+from structlog.typing import FilteringBoundLogger
+
+from frontends.errors import BindUnanswered, NoDecision
+from frontends.password.access import ldap_accesses
+from frontends.password.directories import Directories
+from frontends.password.options import LdapTables, tables_of
+from frontends.password.results import RefusedPassword, RightPassword
+from frontends.sign_in.browser import BrowserSignIn
+from frontends.sign_in.tries import Pace, try_password
+from watchword import errors
+
+
+class Checked(NamedTuple):
+    """The user whose password was correct."""
+
+    user: str
+    directory_id: str
+    permanent_id: str
+
+
+class PagePasswords:
+    """Checks passwords at the directories of the `[ldap]` tables. Raises ConfigurationError."""
+
+    def __init__(self, ldap: LdapTables, folder: Path, log: FilteringBoundLogger) -> None:
+        self.directories = Directories(tables_of(ldap), ldap_accesses(ldap, folder), log)
+        self._pace = Pace()
+
+    async def check(self, sign_in: BrowserSignIn, name: str, password: str) -> Checked | RefusedPassword:
+        """The sign-in has a user only if a passkey has identified one. Raises NoDecision and WatchwordError."""
+        began_s, own = asyncio.get_running_loop().time(), _Allowance(sign_in, name)
+        try:
+            found = await try_password(self.directories, own, name, password, sign_in.question.shown)
+        except BindUnanswered as error:
+            if sign_in.user:
+                raise
+            sign_in.shared.log.warning("no_directory", why=str(error))
+            found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
+        except (NoDecision, errors.WatchwordError):
+            await self._pace.wait(began_s)
+            raise
+        if isinstance(found, RightPassword):
+            return Checked(own.user, found.directory_id, own.permanent_id)
+        await self._pace.wait(began_s)
+        return found
+
+
+class _Allowance:
+    """A front end's calls for one password. They also name the account's `user`, and that user's `permanent_id`."""
+
+    def __init__(self, sign_in: BrowserSignIn, name: str) -> None:
+        self._cluster, self._sign_in, self._name = sign_in.shared.cluster, sign_in, name
+        self.user = self.permanent_id = ""
+
+    async def reserve(self, account: RightPassword, request_id: str) -> str:
+        answer = await self._cluster.reserve_password_try(
+            account.name or self._name,
+            account.directory_id,
+            request_id=request_id,
+            user_address=self._sign_in.address.trusted,
+            passkey_user_id=self._sign_in.user,
+        )
+        self.user = answer.user_id
+        return "" if answer.allowed else "no_tries_left" if self.user else "account_not_synchronized"
+
+    async def release(self, request_id: str, accepted: RightPassword | None) -> None:
+        self.permanent_id = await self._cluster.release_password_try(self.user, request_id, accepted=bool(accepted))
+
+    async def without_account(self) -> None:
+        await self._cluster.get_permanent_id(self._name)
