@@ -39,10 +39,17 @@ class ConsoleCalls(ScopeCalls):
         application: str = "",
         address: str = "",
         access: AccessContext | None = None,
+        account_name: str = "",
+        directory_id: str = "",
         request_id: str | None = None,
     ) -> console.StaffSignInResponse:
         """Open a console session. It is valid only if `decision` is DECISION_ACCEPT."""
-        request = console.StaffSignInRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))
+        request = console.StaffSignInRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            account_name=text("account_name", account_name),
+            directory_id=text("directory_id", directory_id),
+        )
         if passkey:
             request.passkey = text("passkey", passkey)
         else:

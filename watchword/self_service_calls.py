@@ -37,6 +37,8 @@ class SelfServiceCalls(Calls):
         application: str = "",
         address: str = "",
         access: AccessContext | None = None,
+        account_name: str = "",
+        directory_id: str = "",
         request_id: str | None = None,
     ) -> portal.OpenSessionResponse:
         """Sign a user in with exactly one proof. `user_id` is needed only with a passcode.
@@ -48,7 +50,12 @@ class SelfServiceCalls(Calls):
             raise errors.InvalidArgument(
                 "a session must be opened with exactly one proof", field="proof", advice="give only one"
             )
-        request = portal.OpenSessionRequest(request_id=self._request_id(request_id), user_id=text("user_id", user_id))
+        request = portal.OpenSessionRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            account_name=text("account_name", account_name),
+            directory_id=text("directory_id", directory_id),
+        )
         if link is not None:
             request.link.CopyFrom(link)
         elif passkey:

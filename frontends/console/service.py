@@ -17,7 +17,7 @@ from frontends.console.connectors import ConnectorPages
 from frontends.console.groups import GroupPages
 from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
-from frontends.console.pages import START, Console
+from frontends.console.pages import APPLICATION, START, Console
 from frontends.console.reports import Reports
 from frontends.console.rules import RulePages
 from frontends.console.servers import ServerPages
@@ -68,7 +68,7 @@ PARTS: Final = (
 def console_service(options: ConsoleOptions, site: Site) -> Service:
     """Build the console's routes. Raises ConfigurationError."""
     client = cast("Client", site.cluster)  # tests have a substitute
-    passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, client, site.log)
+    passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
     visits = Visits(site.forms, Console.service, Visit, VISIT_S, "/" if options.own_host_name else "/console")
     console = Console(site, visits, client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())

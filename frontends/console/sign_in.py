@@ -11,9 +11,10 @@ from starlette.routing import Route
 from frontends.console.pages import APPLICATION, PASSWORD, SIGN_IN, START, Console
 from frontends.console.visit import Visit
 from frontends.errors import NoDecision
+from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.web.forms import form_of
-from frontends.web.site import origin_at
+from frontends.web.site import origin_at, sign_in_address
 from watchword import errors
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, PROOF_PASSKEY
 from watchword.v1.console_pb2 import StaffSignInResponse
@@ -45,10 +46,13 @@ class SignIn:
         user, code = form.get("user", "").strip(), without_separators(form.get("code", ""))
         if not user or not code:
             return self.console.go(SIGN_IN, visit.but(notice="no_code"))
+        account = await self.console.passwords.account_of(user) if self.console.passwords else NO_ACCOUNT
         try:
             opened = await self.console.client.sign_in_staff(
                 user,
                 passcode=code,
+                account_name=account.name,
+                directory_id=account.directory_id,
                 **origin_at(APPLICATION, request),
                 request_id=self.console.request_id(form, user, code),
             )
@@ -108,7 +112,9 @@ class SignIn:
             return self.console.go(SIGN_IN, visit)
         password = form.get("password", "")
         try:
-            refusal = await self.console.passwords.refusal(visit.user, password, session=visit.session)
+            refusal = await self.console.passwords.refusal(
+                visit.user, password, sign_in_address(request), visit.session
+            )
         except NoDecision as error:
             self.console.site.log.warning("no_directory", why=str(error))
             return self.console.go(PASSWORD, visit.but(notice="no_directory"))

@@ -24,6 +24,7 @@ from frontends.ldap_proxy.requests import Action, Bind, Refusal
 from frontends.ldap_proxy.responses import BindResult
 from frontends.ldap_proxy.streams import ApplicationStream, Stream
 from frontends.password.options import BIND_S
+from frontends.password.results import RightPassword
 from frontends.radius.errors import Discarded
 from frontends.radius.typed import Typed
 from frontends.sign_in import sign_in, steps
@@ -153,12 +154,16 @@ class Connection:
         except (Refused, UnknownUser) as refused:
             self._log.info("ldap_bind", accepted=False, because=str(refused))
             if isinstance(refused, UnknownUser):
+                self._record(str(refused), RightPassword(bind.name))
                 return await self._as_wrong_password(request)
             return frames.response_frame(request, Code.INVALID_CREDENTIALS)
         because = "service_account" if listed else "anonymous"
         self._log.info("ldap_bind", accepted=not result.code, because=because, why=result.why)
         self._use(upstream, is_bound=bool(listed) and not result.code)
         return result.frame
+
+    def _record(self, why: str, account: RightPassword) -> None:
+        self._context.binds.of(self._context.signs_in_to, account.name, sign_in.Proved.NOTHING).refuse(why, account)
 
     async def _checked_account(self, name: str) -> str:
         """The DN of an account in `checked_service_accounts`. It is empty unless that is known to be no user's."""
@@ -192,6 +197,7 @@ class Connection:
                 self._log.info(
                     "ldap_bind", accepted=False, because="directory_refused", result=result.code, why=result.why
                 )
+                self._record(result.why, account)
                 return result.frame
             attempt = Attempt(
                 self._context.signs_in_to,
@@ -209,6 +215,7 @@ class Connection:
             self._use(upstream, is_bound=True)
             self._bound_password = BoundPassword(bind.password, fields.password)
         except errors.InvalidArgument:
+            self._record("unusable_name_or_code", account)
             raise Refused("unusable_name_or_code") from None
         finally:
             if upstream is not self._upstream:

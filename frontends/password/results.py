@@ -19,6 +19,9 @@ class RightPassword:
     directory_id: str = field(default="", compare=False)
 
 
+NO_ACCOUNT = RightPassword()
+
+
 @dataclass(frozen=True, slots=True)
 class RefusedPassword:
     """A rejected password. `because` is the reason for the log, such as `password_expired`.
@@ -29,7 +32,7 @@ class RefusedPassword:
 
     because: str = "wrong_password"
     is_barred: bool = field(default=False, compare=False)
-    account: RightPassword = field(default=RightPassword(), compare=False, repr=False)
+    account: RightPassword = field(default=NO_ACCOUNT, compare=False, repr=False)
 
     @property
     def is_wrong(self) -> bool:

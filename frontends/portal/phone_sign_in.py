@@ -20,7 +20,7 @@ from frontends.portal.visit import Visit
 from frontends.sign_in.steps import Ask, Begin, Stage, next_step
 from frontends.sign_in.tries import Pace
 from frontends.web.forms import form_of
-from frontends.web.site import origin_at, trusted_address_of
+from frontends.web.site import origin_at, sign_in_address
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import APP, CALL, TEXT
@@ -74,7 +74,8 @@ class PhoneSignIn:
             return None  # the cluster takes a request without a PIN to mean that a password was checked
         try:
             if self.portal.passwords is not None and not by_pin:
-                refusal = await self.portal.passwords.refusal(visit.user, secret, address=trusted_address_of(request))
+                visit = visit.but(user=(await self.portal.passwords.account_of(visit.user)).name or visit.user)
+                refusal = await self.portal.passwords.refusal(visit.user, secret, sign_in_address(request))
                 has_password = refusal is None
                 if refusal is not None:
                     return visit.but(call="", notice="password_expired") if refusal.is_expired else None

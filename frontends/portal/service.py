@@ -5,7 +5,7 @@ from frontends.portal.enrollment import Enrollment
 from frontends.portal.first_pin import FirstPin
 from frontends.portal.options import PortalOptions
 from frontends.portal.own_page import OwnPage
-from frontends.portal.pages import Portal
+from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.phone_app import PhoneApp
 from frontends.portal.phone_sign_in import PhoneSignIn
 from frontends.portal.phones import Phones
@@ -21,7 +21,7 @@ from frontends.web.visits import Visits
 def portal_service(options: PortalOptions, site: Site) -> Service:
     """Build the portal's routes. Raises ConfigurationError."""
     cluster = site.sign_ins.cluster
-    passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, cluster, site.log)
+    passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
     visits, passkey_domain = Visits(site.forms, Portal.service, Visit, VISIT_S), PasskeyDomain(cluster.begin_passkey)
     portal = Portal(site, visits, cluster, passkey_domain, passwords, options.phones)
     sign_in = SignIn(portal)

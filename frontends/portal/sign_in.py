@@ -7,11 +7,12 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.errors import NoDecision
+from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import Visit
 from frontends.web.forms import form_of
-from frontends.web.site import origin_at
+from frontends.web.site import origin_at, sign_in_address
 from watchword import errors
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT
 from watchword.v1.self_service_pb2 import OpenSessionResponse
@@ -51,10 +52,13 @@ class SignIn:
         code = without_separators(form.get("code", "") or form.get("other", ""))
         if not code or not visit.user:
             return self.portal.go("/code", visit.but(notice="no_code"))
+        account = await self.portal.passwords.account_of(visit.user) if self.portal.passwords else NO_ACCOUNT
         try:
             opened = await self.portal.cluster.open_session(
                 visit.user,
                 passcode=code,
+                account_name=account.name,
+                directory_id=account.directory_id,
                 **origin_at(APPLICATION, request),
                 request_id=self.portal.request_id(form, visit.user, code),
             )
@@ -110,7 +114,9 @@ class SignIn:
         if not visit.session or self.portal.passwords is None:
             return self.portal.go("/", visit)
         try:
-            refusal = await self.portal.passwords.refusal(visit.user, form.get("password", ""), session=visit.session)
+            refusal = await self.portal.passwords.refusal(
+                visit.user, form.get("password", ""), sign_in_address(request), visit.session
+            )
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
             return self.portal.go("/password", visit.but(notice="no_directory"))

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from frontends.password.results import RightPassword
+from frontends.password.results import NO_ACCOUNT, RightPassword
 from frontends.radius.packets import Attribute, Request, Type
 from frontends.radius.typed import Typed, name_of
 from frontends.sign_in.accounts import PasswordCheck
@@ -32,6 +32,7 @@ class Refused:
 
     because: str = "wrong_password"
     attributes: tuple[Attribute, ...] = ()
+    account: RightPassword = field(default=NO_ACCOUNT, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,5 +71,5 @@ class DirectoryCheck:
         return (
             Authenticated(found.name, others=found.others, directory_id=found.directory_id)
             if isinstance(found, RightPassword)
-            else Refused(found.because)
+            else Refused(found.because, account=found.account)
         )

@@ -80,6 +80,7 @@ class Forwarding:
         challenge = UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes))) if progress else None
         match await await_until(attempt.deadline, self._previous.check(attempt.user, typed, request, challenge)):
             case Refused() as refused:
+                self._sign_in.dialog(attempt).sign_in.refuse("refused_by_previous_server")
                 return Rejected("forwarded", refused.attributes)
             case UpstreamChallenge() as further:
                 state = attribute_bytes(each for each in further.attributes if each[0] == Type.STATE)

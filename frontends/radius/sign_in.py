@@ -193,8 +193,14 @@ class AccessRequests:
     async def _check(self, attempt: Attempt, challenge: UpstreamChallenge | None) -> Answer:
         first_factor = self._first_factors[attempt.client.options.password]
         check = first_factor.check(attempt.user, attempt.typed, attempt.request, challenge)
-        match await await_until(attempt.deadline, check):
+        try:
+            checked = await await_until(attempt.deadline, check)
+        except NoDecision:
+            self.dialog(attempt).sign_in.refuse("no_directory")
+            raise
+        match checked:
             case Refused() as refused:
+                self.dialog(attempt).sign_in.refuse(refused.because, refused.account)
                 return Rejected(refused.because, refused.attributes)
             case Authenticated() as account:
                 return await self._after_password(attempt, account)

@@ -80,6 +80,7 @@ class WatchwordCluster:
         self.get_continuation = client.get_continuation
         self.take_continuation = client.take_continuation
         self.find_continuation = client.find_continuation
+        self.record_refusals = client.record_refusals
         self._client = client
 
     async def standing(self, user: str) -> Standing:

@@ -73,3 +73,6 @@ class _Allowance:
 
     async def without_account(self) -> None:
         await self._cluster.get_permanent_id(self._name)
+
+    def refuse(self, why: str, account: RightPassword) -> None:
+        self._sign_in.named(self._name).refuse(why, account)

@@ -1,40 +1,57 @@
-"""Checks users' passwords against the directory, within the cluster's rate limit."""
+"""Names and passwords at the portal and the console, which have their own sessions and policies."""
 
+import asyncio
+from contextlib import suppress
 from pathlib import Path
+from typing import Final
 from uuid import uuid4
 
-from structlog.typing import FilteringBoundLogger
-
+from frontends.errors import AmbiguousName, NoDecision
+from frontends.names import Domains
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
-from frontends.password.results import RefusedPassword, RightPassword
+from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
+from frontends.sign_in.accounts import Accounts
+from frontends.sign_in.browser import WebSignIns
+from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, Turn
 from frontends.sign_in.tries import try_password
+from watchword.methods import ALL
 from watchword.names import normalised_name
 from watchword.self_service_calls import SelfServiceCalls
+
+LOOK_UP_S: Final = 5.0  # long enough to leave one silent server; staff must also get in while the directory is down
 
 
 class Passwords:
     """Checks passwords. The cluster counts each attempt first, since directories lock accounts after failures."""
 
-    def __init__(self, directory: Directories, cluster: SelfServiceCalls) -> None:
+    def __init__(self, directory: Directories, shared: WebSignIns, application: str) -> None:
         self._directory = directory
-        self._cluster = cluster
+        self._accounts = Accounts(Domains({}, {}), directory)
+        self._shared = shared
+        self._application = Application(application, application, ALL, Screen.PAGE, needs_factor=True)
 
     @classmethod
-    def of(cls, option: LdapTables, place: Path, cluster: SelfServiceCalls, log: FilteringBoundLogger) -> "Passwords":
+    def of(cls, option: LdapTables, place: Path, shared: WebSignIns, application: str) -> "Passwords":
         """Create the checker from the `[ldap]` tables. Raises ConfigurationError."""
-        return cls(Directories(tables_of(option), ldap_accesses(option, place), log), cluster)
+        return cls(Directories(tables_of(option), ldap_accesses(option, place), shared.log), shared, application)
 
-    async def refusal(
-        self, user: str, password: str, *, session: bytes = b"", address: str = ""
-    ) -> RefusedPassword | None:
-        """Check the password of a user, who has a `session` or else only an IP `address`. None means correct.
+    async def account_of(self, typed: str) -> RightPassword:
+        """The account with this logon name or email address. Without one, only the name in the cluster works."""
+        with suppress(AmbiguousName, NoDecision, TimeoutError):
+            async with asyncio.timeout(LOOK_UP_S):
+                return await self._accounts.look_up(typed)
+        return NO_ACCOUNT
+
+    async def refusal(self, user: str, password: str, address: Address, session: bytes = b"") -> RefusedPassword | None:
+        """Check the password of a user, who may have a `session` already. None means correct.
 
         Raises NoDecision if no directory responds.
         """
         user = normalised_name(user)
-        found = await try_password(self._directory, _Allowance(self._cluster, user, session, address), user, password)
+        sign_in = SignIn(self._shared, user, self._application, address, Proved.NOTHING, Turn())
+        found = await try_password(self._directory, _Allowance(self._shared.cluster, sign_in, session), user, password)
         if isinstance(found, RefusedPassword):
             return found
         return None if _is_name(user, found.name) else RefusedPassword()
@@ -42,17 +59,17 @@ class Passwords:
     async def confirm(self, session: bytes) -> bool:
         """Confirm a session whose user entered the correct password before a phone method. Returns True on success."""
         request_id = uuid4().hex
-        if not (await self._cluster.begin_password(session=session, request_id=request_id)).allowed:
+        if not (await self._shared.cluster.begin_password(session=session, request_id=request_id)).allowed:
             return False
-        await self._cluster.finish_password(request_id, session=session)
+        await self._shared.cluster.finish_password(request_id, session=session)
         return True
 
 
 class _Allowance:
     """The calls of the portal and the console for one password. An accepted one also confirms the session."""
 
-    def __init__(self, cluster: SelfServiceCalls, user: str, session: bytes, address: str) -> None:
-        self._cluster, self._user, self._session, self._address = cluster, user, session, address
+    def __init__(self, cluster: SelfServiceCalls, sign_in: SignIn, session: bytes) -> None:
+        self._cluster, self._user, self._session, self._sign_in = cluster, sign_in.user, session, sign_in
         self._directory_id = ""
 
     async def reserve(self, account: RightPassword, request_id: str) -> str:
@@ -64,7 +81,7 @@ class _Allowance:
             session=self._session,
             user_id=self._user,
             directory_id=self._directory_id,
-            user_address=self._address,
+            user_address=self._sign_in.address.trusted,
             request_id=request_id,
         )
         return "" if begun.allowed and begun.user_id == self._user else "no_tries_left"
@@ -77,6 +94,9 @@ class _Allowance:
 
     async def without_account(self) -> None:
         await self.reserve(RightPassword(), uuid4().hex)
+
+    def refuse(self, why: str, account: RightPassword) -> None:
+        self._sign_in.refuse(why, account if _is_name(self._user, account.name) else NO_ACCOUNT)
 
 
 def _is_name(wanted: str, found: str) -> bool:

@@ -7,8 +7,9 @@ from typing import Any, Literal, NamedTuple, TypeVar, assert_never
 
 from structlog.typing import FilteringBoundLogger
 
-from frontends.password.results import RightPassword
+from frontends.password.results import NO_ACCOUNT, RightPassword
 from frontends.sign_in.cluster import WatchwordCluster, await_until
+from frontends.sign_in.refusals import Refusals
 from frontends.sign_in.steps import (
     Accept,
     Ask,
@@ -105,6 +106,7 @@ class SignIns:
     def __init__(self, cluster: Client | WatchwordCluster, log: FilteringBoundLogger | None) -> None:
         self.cluster = cluster
         self.log = log
+        self.refusals = Refusals(cluster, log)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -142,8 +144,15 @@ class SignIn:
     async def in_time(self, answer: Awaitable[T]) -> T:
         return await (answer if self.turn.deadline is None else await_until(self.turn.deadline, answer))
 
-    def refuse(self, why: str, account: RightPassword | None = None) -> Outcome:
+    def refuse(self, why: str, account: RightPassword = NO_ACCOUNT) -> Outcome:
         """End the sign-in for a reason that the cluster has not seen, and record that in the user's history."""
+        self.shared.refusals.note(
+            why,
+            user=account.name or self.user,
+            directory_id=account.directory_id,
+            application=self.application.name,
+            address=self.address.recorded,
+        )
         return Outcome(Reject(), why)
 
     async def assess(self, account: RightPassword, *, only_by_rule: bool = False) -> Requirement:

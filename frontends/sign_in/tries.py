@@ -15,9 +15,9 @@ import asyncio
 from typing import Final, Protocol
 from uuid import uuid4
 
-from frontends.errors import AmbiguousName
+from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
 from frontends.password.directories import Directories
-from frontends.password.results import PASSWORD_MAX, RefusedPassword, RightPassword
+from frontends.password.results import NO_ACCOUNT, PASSWORD_MAX, RefusedPassword, RightPassword
 
 REFUSED_AFTER_S = 2.0  # no password is refused sooner, so that timing doesn't reveal who exists
 _SLOW_KEPT_S: Final = 15 * 60
@@ -36,6 +36,9 @@ class Allowance(Protocol):
     async def without_account(self) -> None:
         """Ask the cluster something, so that unknown names fail like others while it is down."""
 
+    def refuse(self, why: str, account: RightPassword) -> None:
+        """Record a refusal for the account, or for the typed name if none was found."""
+
 
 async def try_password(
     directories: Directories, allowance: Allowance, name: str, password: str, typed: str = ""
@@ -43,9 +46,11 @@ async def try_password(
     """Check a password within the allowance. Raises NoDecision, which includes BindUnanswered, and WatchwordError."""
     request_id = uuid4().hex  # a form that arrives twice causes two binds, and so needs two tries
     obstacle: str | None = None
+    tried = NO_ACCOUNT
 
     async def reserve(account: RightPassword) -> str:
-        nonlocal obstacle
+        nonlocal obstacle, tried
+        tried = account
         obstacle = await allowance.reserve(account, request_id)
         return obstacle
 
@@ -55,6 +60,11 @@ async def try_password(
         found = await directories.check(name, password, typed, before_bind=reserve)
     except AmbiguousName:
         found = RefusedPassword("ambiguous_name")
+    except NoDecision as error:
+        allowance.refuse("bind_not_answered" if isinstance(error, BindUnanswered) else "no_directory", tried)
+        raise
+    if isinstance(found, RefusedPassword):
+        allowance.refuse(found.because, found.account)
     if obstacle is None:
         await allowance.without_account()
     elif not obstacle and not (isinstance(found, RefusedPassword) and found.is_wrong):

@@ -9,11 +9,14 @@ import pytest
 
 from cluster.state.restored_state import Options, Successor, reincarnate
 from connectors.ldap import Session
-from frontends.password import directory, tries
+from frontends.password import directory
 from frontends.password.access import LdapAccess
 from frontends.password.directories import Directories
 from frontends.password.options import LdapOptions
+from frontends.sign_in import tries
+from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.sessions import Passwords
+from frontends.sign_in.sign_in import Address
 from frontends.web import sign_in_flow as pages
 from tests.support.first_factor.directory import connector, id_of, ldap, passkey_of
 from tests.support.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
@@ -269,18 +272,22 @@ async def test_two_browsers_with_the_same_request_do_not_share_a_call(org, wiki,
 @pytest.fixture
 async def passwords(org, ldap):
     options = LdapOptions((ldap.tls,), bind_name="cn=service,dc=example", base="dc=example", timeout_s=30)
-    return Passwords(Directories([options], [LdapAccess(ldap.ca_file, SERVICE_PASSWORD)]), org.role("portal"))
+    return Passwords(
+        Directories([options], [LdapAccess(ldap.ca_file, SERVICE_PASSWORD)]),
+        WebSignIns(org.role("portal"), None),
+        "portal",
+    )
 
 
 async def test_the_portal_refuses_the_password_of_a_new_account_with_the_users_name(org, connector, passwords):
     await connector.put("thomas", id_of("a former employee"))
     await connector.put("alice", id_of("alice"))
     await org.operator.set_settings(Settings(passwords_by_name=False))
-    assert await passwords.refusal("alice", PASSWORD, session=await org.session_by_link("alice")) is None
+    assert await passwords.refusal("alice", PASSWORD, Address("", ""), await org.session_by_link("alice")) is None
     session = await org.session_by_link("thomas")
-    assert await passwords.refusal("thomas", PASSWORD, session=session), LET_IN
+    assert await passwords.refusal("thomas", PASSWORD, Address("", ""), session), LET_IN
     await org.operator.set_settings(Settings(passwords_by_name=True))
-    assert await passwords.refusal("thomas", PASSWORD, session=session) is None
+    assert await passwords.refusal("thomas", PASSWORD, Address("", ""), session) is None
 
 
 async def test_the_portal_binds_only_to_the_users_own_account_and_within_the_allowance(org, wiki, passwords, binds):
@@ -289,5 +296,5 @@ async def test_the_portal_binds_only_to_the_users_own_account_and_within_the_all
     for user, total in (("alice@example.test", 1), ("asmith", 4)):
         session = await org.session_by_link(user)
         for _ in range(4):
-            assert await passwords.refusal(user, "guess", session=session)
+            assert await passwords.refusal(user, "guess", Address("", ""), session)
         assert len(binds) == total, LET_IN

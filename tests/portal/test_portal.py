@@ -331,6 +331,9 @@ class Directory:
     def __init__(self) -> None:
         self.right, self.asked, self.is_there = "a password", 0, True
 
+    async def look_up(self, _user: str, _typed: str) -> RightPassword:
+        return RightPassword()
+
     async def check(self, _user: str, password: str, _typed: str, before_bind) -> RightPassword | RefusedPassword:
         if not self.is_there:
             raise NoDecision("no directory answers")
@@ -349,7 +352,7 @@ def directory() -> Directory:
 def with_password(
     tmp_path: Path, cluster: FakePortalCluster, directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> Web:
-    monkeypatch.setattr(Passwords, "of", lambda *_: Passwords(directory, cluster))  # type: ignore[arg-type]
+    monkeypatch.setattr(Passwords, "of", lambda _tables, _folder, *rest: Passwords(directory, *rest))
     return web(tmp_path, WITH_LDAP, cluster)
 
 

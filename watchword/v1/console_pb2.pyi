@@ -448,6 +448,8 @@ class StaffSignInRequest(_message.Message):
     PASSCODE_FIELD_NUMBER: _builtins.int
     PASSKEY_FIELD_NUMBER: _builtins.int
     CLIENT_FIELD_NUMBER: _builtins.int
+    ACCOUNT_NAME_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """As in VerifyRequest."""
     user_id: _builtins.str
@@ -458,6 +460,9 @@ class StaffSignInRequest(_message.Message):
     """The browser's response, as JSON: see Authentication.BeginPasskey. Check first that it was made on your own page
     (`origin` in its clientDataJSON): otherwise another page of the cluster could relay a response.
     """
+    account_name: _builtins.str
+    """As in OpenSessionRequest."""
+    directory_id: _builtins.str
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
     def __init__(
@@ -468,10 +473,12 @@ class StaffSignInRequest(_message.Message):
         passcode: _builtins.str = ...,
         passkey: _builtins.str = ...,
         client: _authentication_pb2.ClientInfo | None = ...,
+        account_name: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account_name", b"account_name", "client", b"client", "directory_id", b"directory_id", "passcode", b"passcode", "passkey", b"passkey", "proof", b"proof", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_proof: _TypeAlias = _typing.Literal["passcode", "passkey"]  # noqa: Y015
     _WhichOneofArgType_proof: _TypeAlias = _typing.Literal["proof", b"proof"]  # noqa: Y015

@@ -144,6 +144,8 @@ class OpenSessionRequest(_message.Message):
     LINK_FIELD_NUMBER: _builtins.int
     CLIENT_FIELD_NUMBER: _builtins.int
     PIN_LINK_FIELD_NUMBER: _builtins.int
+    ACCOUNT_NAME_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """As in VerifyRequest."""
     user_id: _builtins.str
@@ -156,6 +158,11 @@ class OpenSessionRequest(_message.Message):
     """The browser's response, as JSON: see Authentication.BeginPasskey."""
     challenge_id: _builtins.str
     """An accepted call that this client began."""
+    account_name: _builtins.str
+    """With a passcode: the name and permanent ID of the directory account that has `user_id` as a logon name or email
+    address. They find the user if none is named `user_id`. Nodes before release 0.5 ignore them.
+    """
+    directory_id: _builtins.str
     @_builtins.property
     def link(self) -> Global___Link:
         """A link for setting up a first device."""
@@ -179,10 +186,12 @@ class OpenSessionRequest(_message.Message):
         link: Global___Link | None = ...,
         client: _authentication_pb2.ClientInfo | None = ...,
         pin_link: Global___Link | None = ...,
+        account_name: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["challenge_id", b"challenge_id", "client", b"client", "link", b"link", "passcode", b"passcode", "passkey", b"passkey", "pin_link", b"pin_link", "proof", b"proof"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["challenge_id", b"challenge_id", "client", b"client", "link", b"link", "passcode", b"passcode", "passkey", b"passkey", "pin_link", b"pin_link", "proof", b"proof", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["account_name", b"account_name", "challenge_id", b"challenge_id", "client", b"client", "directory_id", b"directory_id", "link", b"link", "passcode", b"passcode", "passkey", b"passkey", "pin_link", b"pin_link", "proof", b"proof", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType_proof: _TypeAlias = _typing.Literal["passcode", "passkey", "challenge_id", "link"]  # noqa: Y015
     _WhichOneofArgType_proof: _TypeAlias = _typing.Literal["proof", b"proof"]  # noqa: Y015

@@ -4,6 +4,7 @@ from typing import Any, TypeAlias
 
 from grpc import aio
 
+from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
@@ -16,7 +17,8 @@ from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OpenByCode, OpenByPasskey
 from cluster.state.sessions.records import SESSIONS, Session
 from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey
-from cluster.state.users.resolver import is_local
+from cluster.state.users import resolver
+from cluster.state.users.records import USERS
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.console_pb2 import StaffSignInRequest
 from watchword.v1.self_service_pb2 import OpenSessionRequest, ProveCallerRequest
@@ -49,13 +51,21 @@ class SessionOpening:
         origin = origin_of(request.request_id, context, access_of(request.client))
         match request.WhichOneof("proof"):
             case "passcode":
-                user_id, passcode = fields.user_id(request.user_id), fields.passcode("passcode", request.passcode)
+                user_id, passcode = self._user_of(request), fields.passcode("passcode", request.passcode)
                 return await self._sign_ins.verify(self._by_code(user_id, passcode, "", application, address), origin)
             case "passkey":
                 answer = await self._passkeys.check(request.passkey, origin, self._role)
                 command = self._by_passkey("", answer.token_id, answer.challenge, application, address)
                 return await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
         return None
+
+    def _user_of(self, request: Request) -> str:
+        """A user's own name comes first, so that no directory account can take it away."""
+        typed, state = fields.user_id(request.user_id), self._gateway.state
+        if isinstance(request, ProveCallerRequest) or not request.account_name or state.packed(USERS, typed.encode()):
+            return typed
+        directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+        return resolver.resolve(state, fields.user_id(request.account_name), directory_id).user_id
 
     def opened(self, result: Result) -> Session | None:
         """Return the session that a command opened, unless it has since been closed."""
@@ -72,6 +82,6 @@ class SessionOpening:
             "user_id": session.user_id,
             "method": session.proof,
             "confirmed": session.confirmed,
-            "local": is_local(self._gateway.state, session.user_id.encode()),
+            "local": resolver.is_local(self._gateway.state, session.user_id.encode()),
             "advice": advice_of(result),
         }

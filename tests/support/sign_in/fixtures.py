@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from factors import pin
-from frontends.password import tries
+from frontends.sign_in import tries
 
 
 @pytest.fixture(autouse=True)
