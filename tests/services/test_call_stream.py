@@ -178,7 +178,8 @@ async def test_a_silent_node_loses_its_stream_and_the_next_one_gets_the_call(nod
         client._policy = FailoverPolicy(attempt_s_max=0.3)
         [served], [stream] = node.streams._streams, client._stubs_of(node.server.address).channel._streams
         served._answer = lambda _result: None
-        await client.verify("alice", "1", request_id="r")
+        other.go_on.set()  # the first node stays silent on a new stream, too, if the other is slow to connect
+        await client.verify("slow", "1", request_id="r")
         assert stream.is_retired, "calls would pile up"
         await until(lambda: served not in node.streams._streams)
     assert other.seen[0][0] == "r"

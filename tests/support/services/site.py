@@ -16,7 +16,8 @@ from tests.support.services.direct_node import DirectNode, first_state
 from tests.support.services.issuing import EC_KEY, ISSUING, NOW_MS, ROOT, key_pem, request_of
 from tests.support.services.running_server import RunningServer, reason_of
 from watchword import errors
-from watchword.client import Client
+from watchword.client import TIMEOUT_S_MAX, Client
+from watchword.failover import FailoverPolicy
 from watchword.profile import Profile
 from watchword.v1 import site_pb2 as messages
 from watchword.v1.site_pb2_grpc import SiteStub
@@ -64,7 +65,9 @@ class Site:
         for path, data in ((ca, ROOT.chain_pem), (certificate, leaf.certificate_pem), (key, leaf.key_pem)):
             path.touch(0o600)
             path.write_bytes(data)
-        client = Client(Profile((self.server.address,), ca, certificate, key))
+        # There is no other node to turn to, and on a busy machine, a further attempt would hash a PIN from the start.
+        patient = FailoverPolicy(attempt_s_max=TIMEOUT_S_MAX)
+        client = Client(Profile((self.server.address,), ca, certificate, key), timeout_s=TIMEOUT_S_MAX, policy=patient)
         self._stack.push_async_callback(client.close)
         return client
 
