@@ -15,6 +15,8 @@ DONE: Final[Mapping[str, str]] = {
     "unblocked": said("The user was unblocked, and can sign in again."),
     "phones_released": said("The phone number gets calls and text messages again."),
     "link_sent": said("The link is being sent. It can be used once."),
+    "marked_local": said("The user was marked as local."),
+    "unmarked_local": said("The user is no longer marked as local."),
     "mail_retried": said("Delivery is being retried."),
     "unremembered": said("The browser is no longer remembered."),
     "device_removed": said("The device was removed."),
@@ -64,6 +66,8 @@ WRONG: Final[Mapping[str, str]] = {
     "password_expired": PASSWORD_EXPIRED,
     "no_directory": said("Your password can’t be checked at the moment. Try again in a minute."),
     "session_over": said("Your session has expired. Sign in again."),
+    "has_account": said("The directory has an account with this name, so the user can’t be local."),
+    "account_unknown": said("The console can’t ask the directory. Try again, or run “watchword user local”."),
     "proof_needed": said("To create a bypass code, confirm your identity."),
     "not_allowed": said("Your role doesn’t allow this action."),
     "protected_user": said("Only an operator can change this user, who is in a protected group."),
@@ -120,6 +124,7 @@ WRONG: Final[Mapping[str, str]] = {
 # The notice for each error reason from the cluster.
 REFUSED: Final[Mapping[str, str]] = {
     "NO_SUCH_USER": "no_user",
+    "SYNCHRONIZED_USER": "has_account",
     "HAS_FACTOR": "has_factor",
     "NO_MAIL_ADDRESS": "no_mail",
     "USER_DISABLED": "user_disabled",

@@ -15,6 +15,7 @@ from frontends.console.checklist import Checklist
 from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
 from frontends.console.groups import GroupPages
+from frontends.console.local_users import LocalUserPages
 from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
 from frontends.console.pages import APPLICATION, START, Console
@@ -53,6 +54,7 @@ PARTS: Final = (
     AuditPages,
     Reports,
     ConnectorPages,
+    LocalUserPages,
     SettingsPages,
     ImportPages,
     TokenStock,

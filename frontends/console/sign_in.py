@@ -86,7 +86,7 @@ class SignIn:
             return self.console.go(SIGN_IN, visit.but(notice=notice))
         if visit.session:
             await self.console.client.close_session(visit.session)
-        if not opened.confirmed and self.console.passwords is None:
+        if not opened.confirmed and (self.console.passwords is None or opened.local):
             await self.console.client.close_session(opened.session)
             return self.console.go(SIGN_IN, Visit(next=visit.next, notice="code_alone"))
         signed_in = Visit(

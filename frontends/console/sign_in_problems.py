@@ -158,7 +158,7 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("The user may be missing from a group. Only an operator can change the rules."),
     ),
     "RULE_METHOD": Plain(
-        said("An access rule does not allow this method: %(detail)s."),
+        said("The application does not accept this method."),
         said("The user needs another method here. A new passkey may need an operator’s approval."),
     ),
     "REPORTED": Plain(
@@ -282,6 +282,10 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("Push notifications are currently unavailable."),
         said("Approval requests still appear when the user opens the app."),
     ),
+    "RULE_METHOD": Plain(
+        said("An access rule does not allow this method: %(detail)s."),
+        said("The user needs another method here. A new passkey may need an operator’s approval."),
+    ),
     "NO_PASSWORD_TRIES unfamiliar": Plain(
         said("No password tries left until %(until)s, except from familiar IP addresses."),
         said("Elsewhere, the user can verify the second factor first. Unlocking restores the tries."),
@@ -323,6 +327,14 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
     "REFUSED NO_LONGER_VALID": Plain(
         said("The sign-in took too long, or the account changed meanwhile."),
         said("Ask the user to start again from the application."),
+    ),
+    "REFUSED USER_UNMATCHED": Plain(
+        said("This user is neither synchronized nor marked as local."),
+        said("If the user has no directory account, an operator can mark the user as local."),
+    ),
+    "REFUSED REQUEST_NOT_MET": Plain(
+        said("The sign-in did not meet the application’s requirements."),
+        said("It asked for another user or method, or needs an email address that only this user has."),
     ),
     "REFUSED GROUPS_UNKNOWN": Plain(
         said("The application needs groups that have not been synchronized."),

@@ -23,6 +23,7 @@ from watchword.client import Client
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
+from watchword.v1.identities_pb2 import STANDING_LOCAL, STANDING_UNMATCHED
 
 THE_DEVICE: Final = said("The device")  # without a name, at the beginning of a sentence
 # While a setup link is on its way, the button that sends another one is not emphasized.
@@ -100,6 +101,8 @@ class UserPage:
             found=found,
             refusal=WRONG[REFUSED.get(found.refusal, "not_allowed")] if found.refusal else "",
             hindrances=shown,
+            is_local=found.user.standing == STANDING_LOCAL,
+            is_unmatched=found.user.standing == STANDING_UNMATCHED,
             is_invited=any(each.kind in INVITED for each in found.hindrances),
             further=remedies.further(offered, found.may, found.user),
             others=request.query_params.get("others", "")[:9],

@@ -15,13 +15,15 @@ from frontends.entra.clouds import Cloud, cloud_of
 from frontends.entra.hint_keys import FileKeys, HintKeys, MicrosoftKeys
 from frontends.entra.options import EntraOptions
 from frontends.entra.users import UsersFile, bound_otherwise
+from frontends.sign_in import finishing
 from frontends.sign_in.questions import VALID_S, Answered, Question
+from frontends.web.claims import Unmet, outcome_of
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
 from frontends.web.sign_in_page import SignInPage
 from frontends.web.signing import SigningKeys
-from frontends.web.site import Service, Site
+from frontends.web.site import Service, Site, sign_in_address
 from watchword.errors import Unavailable
 
 DISCOVERY = "/entra/.well-known/openid-configuration"
@@ -150,11 +152,19 @@ class EntraPages:
         """Handle the user's input, and respond to Microsoft once the sign-in is complete."""
         return await self.page.answer(request)
 
-    async def _finish(self, _request: Request, answered: Answered) -> Response:
+    async def _finish(self, request: Request, answered: Answered) -> Response:
         wanted = msgspec.msgpack.decode(answered.question.context, type=Asked)
         if not answered.accepted or not answered.method:  # Microsoft takes any token for a second factor
             return self._back("web/pages/onward.html", wanted, error="access_denied")
-        if wanted.unbound and not await self.site.sign_ins.bind_account(wanted.unbound, answered.question.user):
+        site, question, address = self.site, answered.question, sign_in_address(request)
+        is_bound = not wanted.unbound or await finishing.bind(site.sign_ins, address, answered, wanted.unbound)
+        terms = finishing.Terms(frozenset(question.methods), unsuitable=not is_bound)
+        found = outcome_of(
+            site, question, await finishing.finish(site.sign_ins, address, answered, terms, None, site.now_s())
+        )
+        if isinstance(found, Response):
+            return found
+        if isinstance(found, Unmet):
             return self._refuse(bound_otherwise())
         return self._back("entra/pages/accepted.html", wanted, id_token=self._token(wanted, answered))
 

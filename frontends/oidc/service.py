@@ -19,9 +19,10 @@ from frontends.oidc.options import OidcOptions
 from frontends.oidc.pushed import PREFIX, PushedRequests
 from frontends.oidc.refusals import Refusals
 from frontends.oidc.tokens import AUTHENTICATION_METHODS, Tokens
+from frontends.sign_in.finishing import Terms
 from frontends.sign_in.questions import VALID_S, Question
 from frontends.sign_in.questions import Answered as AnsweredQuestion
-from frontends.web.claims import amr_of, claims_of
+from frontends.web.claims import Unmet, amr_of
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
@@ -31,6 +32,7 @@ from frontends.web.signing import SigningKeys
 from frontends.web.site import Service, Site
 from watchword.methods import CODE, FALLBACKS, methods_of
 from watchword.names import is_visible, normalised_name
+from watchword.v1.browsers_pb2 import WantedClaims
 
 ISSUER = "/oidc"
 AUTHORIZE, NAME, ANSWER = f"{ISSUER}/authorize", f"{ISSUER}/name", f"{ISSUER}/answer"
@@ -212,7 +214,7 @@ class OidcPages:
         """Handle the user's input, and respond to the application once the sign-in is complete."""
         return await self._flow.answer(request)
 
-    async def _finish(self, _request: Request, answered: AnsweredQuestion) -> Response:
+    async def _finish(self, request: Request, answered: AnsweredQuestion) -> Response:
         question = answered.question
         wanted = msgspec.msgpack.decode(question.context, type=Asked)
         client = self._clients.get(wanted.client)
@@ -220,24 +222,30 @@ class OidcPages:
             return expired(self._site)
         if not answered.accepted:
             return self._back(wanted, error="access_denied")
-        is_allowed = answered.is_allowed(methods_of(client.options.methods), passwordless=client.options.passwordless)
-        if not is_allowed or self._has_first_factor(wanted) != (question.first is not None):
+        if self._has_first_factor(wanted) != (question.first is not None):
             return expired(self._site)  # the application was changed during the sign-in
         if question.first is not None and client.options.subject == "permanent_id":
             wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
-        if not await self._is_wanted_user(wanted, question):
-            return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
+        is_wanted_user = await self._is_wanted_user(wanted, question)
         method, earning = answered.method, await self._acrs.methods(strict=question.first is not None)
         if question.first and answered.remembered_s:  # a cookie is no passkey
             earning = {acr: each for acr, each in earning.items() if not is_phishing_resistant(acr)}
         acr = next((each for each in wanted.acrs or (wanted.acr,) if method in earning.get(each, ())), "")
-        if wanted.essential and not acr:
+        terms = Terms(
+            methods_of(client.options.methods),
+            client.options.passwordless,
+            WantedClaims(groups=client.options.groups) if wanted.claims else None,
+            unsuitable=not is_wanted_user or (wanted.essential and not acr),
+        )
+        found = await self._flow.conclude(request, answered, terms)
+        if isinstance(found, Response):
+            return found
+        if not is_wanted_user:
+            return self._refuse(wanted, "login_required", "the user who signed in is not the requested user")
+        if isinstance(found, Unmet):
             return self._refuse(wanted, UNMET, "the user's method does not earn this acr")
         claims: user_claims.UserClaims = {"amr": tuple(amr_of(answered))} if question.first else {}
         if wanted.claims:
-            found = await claims_of(self._site, question, client.options.groups)
-            if isinstance(found, Response):
-                return found
             claims |= user_claims.released(found, wanted.claims)
         contents = Answered(
             wanted.client,
@@ -266,7 +274,7 @@ class OidcPages:
         """
         if not wanted.permanent_id:
             return not wanted.subject or normalised_name(wanted.subject) == question.user
-        # After its own first factor, `SignInFlow` has just confirmed the ID.
+        # After its own first factor, `SignInFlow.conclude` confirms the ID.
         now = question.permanent_id if question.first else await self._site.sign_ins.permanent_id(question.user)
         return now == wanted.permanent_id and wanted.subject in {"", now}
 

@@ -48,6 +48,17 @@ class Directories:
             raise AmbiguousName
         return found
 
+    async def has_account(self, user: str) -> bool:
+        """Whether an account has this name, even a disabled one. Raises NoDecision if that can't be found out."""
+        index = responsible(self._tables, user)
+        if index is not None and not self._tables[index].bind_name:
+            raise NoDecision("without ldap.bind_name, accounts can't be looked up")
+        try:
+            found = await self.look_up(user)
+        except AmbiguousName:
+            return True
+        return bool(found.directory_id or found.others)
+
     async def is_enabled(self, user: str, directory_id: str, now_s: float) -> bool:
         index = responsible(self._tables, user)
         if index is None:

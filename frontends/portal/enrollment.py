@@ -139,13 +139,13 @@ class Enrollment:
         if not visit.is_new:
             return self.portal.go("/me", visit.but(notice=notice))
         own = await self.portal.cluster.get_self(visit.session)
-        page = "/pin" if self.portal.needs_first_pin(own) else "/add/second"
+        page = "/pin" if self.portal.needs_first_pin(own, visit) else "/add/second"
         return self.portal.go(page, visit.but(notice=notice, has_first=True))
 
     @signed_in
     async def portal_second(self, _: Request, visit: Visit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
-        return self.portal.show("second", visit, own=own, advice=self.portal.advice(own))
+        return self.portal.show("second", visit, own=own, advice=self.portal.advice(own, visit))
 
     @signed_in
     async def portal_codes(self, _: Request, visit: Visit) -> Response:
@@ -165,7 +165,7 @@ class Enrollment:
 
     @signed_in
     async def portal_done(self, _: Request, visit: Visit) -> Response:
-        if visit.is_new and self.portal.advice(await self.portal.cluster.get_self(visit.session)).cannot_return:
+        if visit.is_new and self.portal.advice(await self.portal.cluster.get_self(visit.session), visit).cannot_return:
             return self.portal.go("/add/second", visit)
         if visit.then:
             await self.portal.cluster.close_session(visit.session)

@@ -41,13 +41,17 @@ class Portal(FormPages[Visit]):
     passwords: Passwords | None = None
     phones: bool = False
 
-    def needs_first_pin(self, own: Self) -> bool:
-        """Whether the user should choose a PIN now: for signing in, or as the second proof in this portal."""
-        return not own.has_pin and (own.needs_pin or (own.needs_portal_pin and self.passwords is None))
+    def asks_password(self, visit: Visit) -> bool:
+        return self.passwords is not None and not visit.is_local
 
-    def advice(self, own: Self) -> Advice:
+    def needs_first_pin(self, own: Self, visit: Visit) -> bool:
+        """Whether the user should choose a PIN now: for signing in, or as the second proof in this portal."""
+        return not own.has_pin and (own.needs_pin or (own.needs_portal_pin and not self.asks_password(visit)))
+
+    def advice(self, own: Self, visit: Visit) -> Advice:
         """A phone opens this portal only after a password or a PIN."""
-        return advice_for(own, phones_open_portal=self.phones and (self.passwords is not None or own.has_pin))
+        has_secret = own.has_pin if self.passwords is None else not visit.is_local
+        return advice_for(own, phones_open_portal=self.phones and has_secret)
 
     def show(self, page: str, visit: Visit, **values: Any) -> Response:
         return FormPages.show(
@@ -58,7 +62,7 @@ class Portal(FormPages[Visit]):
         match error.reason:
             case "SESSION_OVER":
                 return self.go("/", Visit(notice="session_over"))
-            case "PASSWORD_NEEDED" if self.passwords is not None:
+            case "PASSWORD_NEEDED" if self.asks_password(visit):
                 return self.go("/password", visit.but(password_due=True))
             case "PASSWORD_NEEDED":
                 return self.go("/confirm", visit)

@@ -98,10 +98,12 @@ class SignIn:
         """Continue with a new session. Returns None if the sign-in was rejected."""
         if opened.decision != DECISION_ACCEPT:
             return None
-        due = self.portal.passwords is not None and not opened.confirmed
+        due = self.portal.passwords is not None and not opened.local and (opened.needs_password or not opened.confirmed)
         if due and has_password and self.portal.passwords is not None:
             due = not await self.portal.passwords.confirm(opened.session)
-        visit = Visit(session=opened.session, user=opened.user_id, password_due=due, for_pin=for_pin)
+        visit = Visit(
+            session=opened.session, user=opened.user_id, password_due=due, for_pin=for_pin, is_local=opened.local
+        )
         if from_link is not None:
             visit = visit.but(is_new=True, then=from_link.then, methods=from_link.methods)
         return self.portal.go("/password" if due else next_page(visit), visit)

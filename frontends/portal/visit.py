@@ -29,6 +29,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     - `by_fallback`: the sign-in page asks for a recovery code or a bypass.
     - `then`: the service whose sign-in page sent the user to enroll, and continues afterwards. `methods`: those that
       it accepts.
+    - `is_local`: the session's user has no directory password.
     - `notice`: the message for the next page; see `notices.py`.
     """
 
@@ -51,6 +52,7 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
     by_fallback: bool = False
     then: str = ""
     methods: tuple[str, ...] = ()
+    is_local: bool = False
 
     def __repr__(self) -> str:
         return "Visit()"  # without names and secrets

@@ -19,8 +19,9 @@ from frontends.saml import contexts, writing
 from frontends.saml.names import NAME_ID_FORMATS, POST, urls_of
 from frontends.saml.options import SamlClientOptions, SamlOptions
 from frontends.saml.reading import AuthnRequest, Unreadable, request_in
+from frontends.sign_in.finishing import Terms
 from frontends.sign_in.questions import Answered, Question
-from frontends.web.claims import Claims, check_groups, claims_of
+from frontends.web.claims import Claims, Unmet, check_groups
 from frontends.web.forms import fields_of, form_of
 from frontends.web.languages import said
 from frontends.web.pages import POLICY
@@ -29,6 +30,7 @@ from frontends.web.sign_in_flow import SignInFlow
 from frontends.web.signing import read_key_file
 from frontends.web.site import Service, Site
 from watchword.methods import methods_of
+from watchword.v1.browsers_pb2 import WantedClaims
 
 ANSWER: Final = "/saml/answer"
 RELAY_STATE_BYTES_MAX: Final = 1024  # the standard has 80, but service providers put whole URLs there
@@ -168,7 +170,7 @@ class SamlPages:
         )
         return await self._flow.start(question, request, passwordless=options.passwordless and not demands.password)
 
-    async def _finish(self, _: Request, answered: Answered) -> Response:
+    async def _finish(self, request: Request, answered: Answered) -> Response:
         asked = msgspec.msgpack.decode(answered.question.context, type=Asked)
         provider = self._providers.get(answered.question.key)
         if provider is None or not asked.is_registered(provider.options):  # it has changed during the sign-in
@@ -177,22 +179,26 @@ class SamlPages:
             return self._site.pages.problem(200, said("Sign-in canceled"))
         if not answered.accepted:
             return self._refuse(provider, asked, "AuthnFailed", "the user has canceled the sign-in")
-        return await self._accept(provider, asked, answered)
+        return await self._accept(request, provider, asked, answered)
 
-    async def _accept(self, provider: Provider, asked: Asked, answered: Answered) -> Response:
+    async def _accept(self, request: Request, provider: Provider, asked: Asked, answered: Answered) -> Response:
         options, proofs = provider.options, contexts.proofs_of(answered)
-        if not answered.is_allowed(methods_of(options.methods), passwordless=options.passwordless):
-            return expired(self._site)
-        if (context_class := contexts.earned(asked.classes, proofs)) is None:
-            return self._refuse(provider, asked, "NoAuthnContext", "the sign-in earns no requested class")
-        claims = await claims_of(self._site, answered.question, options.groups)
+        question, context_class = answered.question, contexts.earned(asked.classes, proofs)
+        name_id = {"name": question.user, "permanent_id": question.permanent_id}.get(options.name_id)
+        wanted = WantedClaims(groups=options.groups)
+        if name_id is None:  # only the cluster knows the email address
+            wanted.needs_email, wanted.email = True, asked.subject
+        is_other = name_id is not None and asked.subject.lower() not in {"", name_id.lower()}
+        terms = Terms(methods_of(options.methods), options.passwordless, wanted, context_class is None or is_other)
+        claims = await self._flow.conclude(request, answered, terms)
         if isinstance(claims, Response):
             return claims
-        name_id = {"name": claims.user, "email": claims.email, "permanent_id": claims.permanent_id}[options.name_id]
-        if not name_id:
-            return self._stop(provider, "no_name_id", "the user has no email address that may be sent", INCOMPLETE)
-        if asked.subject.lower() not in {"", name_id.lower()}:
+        if context_class is None:
+            return self._refuse(provider, asked, "NoAuthnContext", "the sign-in earns no requested class")
+        if isinstance(claims, Unmet) and not claims.lacks_email:
             return self._refuse(provider, asked, "UnknownPrincipal", "another user than the Subject signed in")
+        if isinstance(claims, Unmet) or not (name_id := name_id or claims.email):
+            return self._stop(provider, "no_name_id", "the user has no email address that may be sent", INCOMPLETE)
         envelope, attributes = self._envelope(asked), _attributes(options, claims, proofs)
         statement = writing.Statement(
             name_id, NAME_ID_FORMATS[options.name_id], context_class, answered.remembered_s or answered.at_s, attributes

@@ -12,7 +12,7 @@ from frontends.sign_in.questions import Question
 from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, SignIns, Turn
 from frontends.sign_in.steps import Accept, Choose, Obstacle, Tell, Verify
 from watchword import browser_calls, errors
-from watchword.access import Requirement
+from watchword.access import AccessContext, Requirement
 from watchword.client import Client
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
 
@@ -68,6 +68,11 @@ class WebSignIns(SignIns):
 class BrowserSignIn(SignIn):
     shared: WebSignIns
     question: Question
+
+    @property
+    def access(self) -> AccessContext:
+        has_password = self.proved is Proved.PASSWORD
+        return AccessContext(self.application.key, self.address.trusted, has_password, self.question.methods)
 
     @property
     def described(self) -> browser_calls.SignIn:

@@ -1,11 +1,109 @@
 """The calls that end a sign-in in a browser. A page may have been held back, so the cluster is asked again."""
 
-from collections.abc import Sequence
+import asyncio
+from hashlib import blake2b
+from typing import Final, NamedTuple
 
+import msgspec
+
+from frontends.errors import AmbiguousName, NoDecision
+from frontends.password.directories import Directories
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
 from frontends.sign_in.cluster import until_upgraded
-from frontends.sign_in.questions import FirstProof, Question
-from watchword.v1.identities_pb2 import GetClaimsResponse
+from frontends.sign_in.questions import Answered, FirstProof, Question
+from frontends.sign_in.sign_in import Address
+from watchword.methods import CODE, FALLBACKS
+from watchword.v1 import browsers_pb2 as browsers
+from watchword.v1.authentication_pb2 import Proof
+
+# Causes of refusals, as the cluster names them.
+ENDED: Final = "no_longer_valid"
+GROUPS_UNKNOWN: Final = "groups_unknown"
+NO_EMAIL: Final = "no_email_address"
+UNSUITABLE: Final = "request_not_met"
+_ASK_DIRECTORY: Final = "ask_directory"
+_BY_DIRECTORY: Final = {
+    browsers.ACCOUNT_CHECK_DISABLED: "account_disabled",
+    browsers.ACCOUNT_CHECK_NO_ANSWER: "no_directory",
+}
+_SIGN_IN_ID_BYTES: Final = 8
+
+
+class Terms(NamedTuple):
+    """What an application demands now. The question has its options from the beginning of the sign-in.
+
+    `unsuitable`: the protocol has found that the sign-in doesn't meet the request, so it ends with a refusal.
+    """
+
+    methods: frozenset[str]
+    passwordless: bool = False
+    claims: browsers.WantedClaims | None = None
+    unsuitable: bool = False
+
+
+async def finish(
+    shared: WebSignIns,
+    address: Address,
+    answered: Answered,
+    terms: Terms,
+    directories: Directories | None,
+    now_s: float,
+) -> browsers.FinishSignInResponse:
+    """Have the cluster decide and record a sign-in. No acceptance may be issued without this. Raises WatchwordError.
+
+    A local user must get in while the directory is down, so a name is looked up only if the cluster asks for that.
+    """
+    methods = terms.methods.intersection(answered.question.methods) or terms.methods
+    sign_in = shared.of(msgspec.structs.replace(answered.question, methods=tuple(sorted(methods))), address)
+    request = _request(answered, terms)
+    if _skips_password(answered):
+        request.account_check = await _check_account(sign_in, request.directory_id, directories, now_s)
+    with until_upgraded():
+        found = await shared.cluster.finish_sign_in(sign_in.described, request)
+        if found.cause != _ASK_DIRECTORY:
+            return found
+        request.account_check = await _check_account(sign_in, request.directory_id, directories, now_s)
+        return await shared.cluster.finish_sign_in(sign_in.described, request)
+    return await _as_released(sign_in, answered, terms, request.account_check)
+
+
+def _request(answered: Answered, terms: Terms) -> browsers.FinishSignInRequest:
+    question, first = answered.question, answered.question.first
+    once = (question.key, question.context, first and first.nonce, answered.at_s, answered.method, answered.visit)
+    request = browsers.FinishSignInRequest(
+        method=Proof.Value(f"PROOF_{answered.method or 'UNSPECIFIED'}"),
+        proved_ms=answered.proved_ms,
+        sign_in_id=blake2b(msgspec.msgpack.encode(once), digest_size=_SIGN_IN_ID_BYTES).digest(),
+        remembered=bool(answered.remembered_s),
+        permanent_id=question.permanent_id,
+        passwordless=terms.passwordless,
+        claims=terms.claims,
+        unsuitable=terms.unsuitable,
+    )
+    if first is not None:
+        request.first = browsers.FirstProof.Value(f"FIRST_PROOF_{first.proof.name}")
+        request.directory_id, request.passkey_id = first.directory_id, first.passkey_id
+    return request
+
+
+def _skips_password(answered: Answered) -> bool:
+    """Whether a synchronized user has given only a passkey."""
+    first = answered.question.first
+    return first is not None and first.proof is FirstProof.PASSKEY and bool(first.directory_id)
+
+
+async def _check_account(
+    sign_in: BrowserSignIn, directory_id: str, directories: Directories | None, now_s: float
+) -> browsers.AccountCheck.ValueType:
+    """Ask whether the account with this ID is enabled, or without an ID, the one with the user's name."""
+    assert directories is not None, "a page that asks for the first factor has them"
+    try:
+        account = directory_id or (await directories.look_up(sign_in.user)).directory_id
+        is_enabled = not account or await directories.is_enabled(sign_in.user, account, now_s)
+    except (AmbiguousName, NoDecision) as error:
+        sign_in.shared.log.warning("no_directory", why=str(error))
+        return browsers.ACCOUNT_CHECK_NO_ANSWER
+    return browsers.ACCOUNT_CHECK_PASSED if is_enabled else browsers.ACCOUNT_CHECK_DISABLED
 
 
 async def first_factor_stands(shared: WebSignIns, question: Question) -> bool:
@@ -18,12 +116,46 @@ async def first_factor_stands(shared: WebSignIns, question: Question) -> bool:
 async def recheck(sign_in: BrowserSignIn, method: str, proved_ms: int) -> int | None:
     """The cluster's time if the second factor still stands, or else None. It is 0 until all nodes are upgraded."""
     with until_upgraded():
-        proved = await sign_in.shared.cluster.recheck_sign_in(sign_in.described, method, proved_ms)
-        if proved is None:
-            sign_in.shared.log.warning("sign_in_refused", why="no_longer_valid", application=sign_in.question.key)
-        return proved
+        return await sign_in.shared.cluster.recheck_sign_in(sign_in.described, method, proved_ms)
     return 0
 
 
-async def claims(shared: WebSignIns, question: Question, groups: Sequence[str]) -> GetClaimsResponse:
-    return await shared.cluster.get_claims(question.user, groups)
+async def bind(shared: WebSignIns, address: Address, answered: Answered, account: str) -> bool:
+    """Bind an Entra ID account before its first sign-in is finished. A revoked sign-in binds none."""
+    stands = await recheck(shared.of(answered.question, address), answered.method, answered.proved_ms) is not None
+    return stands and await shared.bind_account(account, answered.question.user)
+
+
+async def _as_released(
+    sign_in: BrowserSignIn, answered: Answered, terms: Terms, check: browsers.AccountCheck.ValueType
+) -> browsers.FinishSignInResponse:
+    """Decide as release 0.4.0 did, with its calls. Nothing records the outcome."""
+    question, wanted = answered.question, terms.claims
+    if cause := _BY_DIRECTORY.get(check) or await _refusal_as_released(sign_in, answered, terms):
+        return browsers.FinishSignInResponse(cause=cause)
+    if wanted is None:
+        return browsers.FinishSignInResponse(accepted=True)
+    found = await sign_in.shared.cluster.get_claims(question.user, wanted.groups)
+    faults = {
+        ENDED: not found.signed_in or question.permanent_id != found.permanent_id,
+        GROUPS_UNKNOWN: bool(found.unknown_groups),
+        NO_EMAIL: wanted.needs_email and not found.email,
+        UNSUITABLE: wanted.email.lower() not in {"", found.email.lower()},
+    }
+    cause = next((each for each, applies in faults.items() if applies), "")
+    return browsers.FinishSignInResponse(accepted=not cause, cause=cause, claims=found)
+
+
+async def _refusal_as_released(sign_in: BrowserSignIn, answered: Answered, terms: Terms) -> str:
+    async def second_factor_stands() -> bool:
+        is_just_decided = not answered.method or bool(answered.remembered_s)
+        return is_just_decided or await recheck(sign_in, answered.method, answered.proved_ms) is not None
+
+    # Calls that leave together share a log entry.
+    second, first = await asyncio.gather(second_factor_stands(), first_factor_stands(sign_in.shared, answered.question))
+    if second and answered.pin_checked and not (first and answered.method in {CODE, *FALLBACKS}):
+        return "pin_not_sufficient"
+    is_allowed = answered.method in {"", *terms.methods} and (terms.passwordless or not _skips_password(answered))
+    if not (first and second and is_allowed):
+        return ENDED
+    return UNSUITABLE if terms.unsuitable else ""

@@ -4,7 +4,6 @@ from typing import NamedTuple
 
 from frontends.password.results import RightPassword
 from frontends.sign_in.browser import BrowserSignIn
-from frontends.sign_in.passwords import PagePasswords
 from watchword import errors
 from watchword.methods import PASSKEY
 
@@ -12,7 +11,7 @@ from watchword.methods import PASSKEY
 class Identified(NamedTuple):
     """The user of a valid passkey.
 
-    - `proved_ms`: the cluster's time of the passkey if it counts as the second factor, or else 0.
+    - `proved_ms`, `token_id`: the cluster's time and ID of the passkey, only if it counts as the second factor.
     - `is_enough`: no password follows.
     - `refused`: why the sign-in can't go on, or empty.
     """
@@ -20,14 +19,13 @@ class Identified(NamedTuple):
     user: str
     directory_id: str
     proved_ms: int
+    token_id: str
     is_enough: bool
     refused: str
 
 
-async def identify(
-    sign_in: BrowserSignIn, passwords: PagePasswords, passkey: str, now_s: float, *, passwordless: bool
-) -> Identified | None:
-    """Return None if the passkey is not valid. Raises NoDecision and WatchwordError."""
+async def identify(sign_in: BrowserSignIn, passkey: str, *, passwordless: bool) -> Identified | None:
+    """Return None if the passkey is not valid. Raises WatchwordError."""
     try:
         found = await sign_in.shared.cluster.identify_by_passkey(
             sign_in.described, passkey, request_id=sign_in.turn.id_for("verify")
@@ -37,12 +35,11 @@ async def identify(
     if not found.user_id:
         return None
     user, account, refused = found.user_id, found.directory_id, ""
-    counts = found.accepted and PASSKEY in sign_in.question.methods
+    counts = found.accepted and PASSKEY in sign_in.question.methods  # nodes check this from version 9 on
     is_enough = counts and found.sufficient and (passwordless or not account)
-    if is_enough and account and not await passwords.directories.is_enabled(user, account, now_s):
-        refused = "account_disabled"
-    elif not is_enough and not account:
-        refused = "passkey_not_sufficient"
-    if refused:
-        sign_in.refuse(refused, RightPassword(user))
-    return Identified(user, account, found.proved_ms if counts else 0, is_enough and not refused, refused)
+    if not is_enough and not account:
+        refused = "user_unmatched" if found.unmatched else "passkey_not_sufficient"
+        if found.accepted:  # otherwise the cluster has recorded its own refusal
+            sign_in.refuse(refused, RightPassword(user))
+    proved_ms, token_id = (found.proved_ms, found.token_id) if counts else (0, "")
+    return Identified(user, account, proved_ms, token_id, is_enough, refused)

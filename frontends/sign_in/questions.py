@@ -27,6 +27,7 @@ class FirstFactor(msgspec.Struct, frozen=True, array_like=True):
     passwordless: bool
     proof: FirstProof = FirstProof.NONE
     directory_id: str = ""
+    passkey_id: str = ""  # the token id of the passkey that was accepted in this sign-in
 
 
 class Question(msgspec.Struct, frozen=True, array_like=True):
@@ -78,7 +79,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """The result of a question.
+    """The result of a question. An accepted one still needs `finishing.finish`.
 
     - `accepted`: if false, the user has clicked "This wasn't me", or has `given_up`. `SignInPage` reports fraud.
     - `at_s`: when the answered page was shown. If the form arrives twice, it is the same, and so is the token.
@@ -87,7 +88,6 @@ class Answered:
     - `remember_s`: for how long the user may now have the browser remembered.
     - `visit`: random for each visit that needed no answer, since two of those may fall into the same second.
     - `proved_ms`: for a form that was accepted earlier, the time after which a revocation ends the sign-in.
-    - `first_stands`: the cluster has confirmed the first factor during this request.
     """
 
     accepted: bool
@@ -99,13 +99,6 @@ class Answered:
     given_up: bool = False
     visit: bytes = field(default=b"", repr=False)
     proved_ms: int = 0
-    first_stands: bool = False
-
-    def is_allowed(self, methods: frozenset[str], *, passwordless: bool) -> bool:
-        """Whether the application's present options allow this sign-in. The question has those of its beginning."""
-        first = self.question.first
-        skips_password = first is not None and first.proof is FirstProof.PASSKEY and bool(first.directory_id)
-        return self.method in {"", *methods} and (passwordless or not skips_password)
 
     @property
     def password_checked(self) -> bool:

@@ -44,6 +44,10 @@ class Passwords:
                 return await self._accounts.look_up(typed)
         return NO_ACCOUNT
 
+    async def has_account(self, user: str) -> bool:
+        """Raises NoDecision."""
+        return await self._directory.has_account(normalised_name(user))
+
     async def refusal(self, user: str, password: str, address: Address, session: bytes = b"") -> RefusedPassword | None:
         """Check the password of a user, who may have a `session` already. None means correct.
 

@@ -387,7 +387,7 @@ def _saml(tables: Tables) -> Tables:
 
 def directories_in(tables: Tables) -> dict[str, Tables]:
     """By the name of each directory's program, which is also the default name of its lease."""
-    further = {f"directory-{name}": each for name, each in tables["directories"].items()}
+    further = {f"directory-{name}": each for name, each in tables.get("directories", {}).items()}
     return ({"directory": tables["directory"]} if "directory" in tables else {}) | further
 
 

@@ -14,6 +14,7 @@ from frontends.web.second_factor import expired
 from frontends.web.site import Site
 from watchword.methods import AMR, APP, BYPASS, PASSKEY
 from watchword.names import normalised_name
+from watchword.v1.browsers_pb2 import FinishSignInResponse
 
 
 class Claims(Struct, frozen=True):
@@ -24,6 +25,12 @@ class Claims(Struct, frozen=True):
     name: str
     email: str
     groups: tuple[str, ...]
+
+
+class Unmet(Struct, frozen=True):
+    """The user is who they say, but the sign-in is not what the application needs."""
+
+    lacks_email: bool
 
 
 def check_groups(groups: Sequence[str], where: str) -> None:
@@ -47,21 +54,24 @@ def _name_of(group: str) -> str:
     return group.partition(":")[2].strip(" ")
 
 
-async def claims_of(site: Site, question: Question, groups: Sequence[str]) -> Claims | Response:
-    """Read the claims after an acceptance, or return the page that says why there are none. Raises WatchwordError.
+def no_longer_valid(site: Site, question: Question) -> Response:
+    site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
+    return expired(site)
 
-    An application takes a missing group for "not a member", so an unknown membership ends the sign-in.
-    """
-    found = await finishing.claims(site.sign_ins, question, groups)
-    if not found.signed_in or question.permanent_id != found.permanent_id:
-        site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
-        return expired(site)
-    if found.unknown_groups:
+
+def outcome_of(site: Site, question: Question, finished: FinishSignInResponse) -> Claims | Unmet | Response:
+    """The claims of an accepted sign-in, or else what the protocol must refuse, or the page that says why it ended."""
+    found = finished.claims
+    if finished.accepted:
+        return Claims(question.user, found.permanent_id, found.name, found.email, tuple(map(_name_of, found.groups)))
+    if finished.cause in {finishing.UNSUITABLE, finishing.NO_EMAIL}:
+        return Unmet(lacks_email=finished.cause == finishing.NO_EMAIL)
+    if finished.cause == finishing.GROUPS_UNKNOWN:
         cause = f"not read from the directory: {'; '.join(found.unknown_groups)}"
         site.log.warning("sign_in_refused", why="groups_unknown", application=question.key, cause=cause)
         advice = said("We can’t check your groups right now. Try again in a few minutes, or contact your helpdesk.")
         return site.pages.problem(503, said("We couldn’t sign you in"), advice)
-    return Claims(question.user, found.permanent_id, found.name, found.email, tuple(map(_name_of, found.groups)))
+    return no_longer_valid(site, question)
 
 
 def amr_of(answered: Answered) -> list[str]:

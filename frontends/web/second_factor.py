@@ -266,6 +266,9 @@ class SecondFactor:
             name = METHODS[method].name if method in METHODS else method
             outcome = f"{ACCEPTED if isinstance(step, steps.Accept) else PIN_DUE}{BY}{name}".encode()
             self._keep_outcome(outcome, request_id)
+            if passkey and question.first is not None:
+                first = replace(question.first, passkey_id=verification.token_id)
+                page = replace(page, question=replace(question, first=first))
         state, _, name = outcome.decode().partition(BY)
         method = next((each for each, row in METHODS.items() if row.name == name), name or expected)
         if code and state == PIN_DUE and method in question.methods:

@@ -19,6 +19,7 @@ from frontends.sign_in import finishing, passkeys
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.questions import VALID_S, Answered, FirstFactor, FirstProof, Question
 from frontends.sign_in.sign_in import Turn
+from frontends.web.claims import Claims, Unmet, outcome_of
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.pages import leading_to
@@ -27,7 +28,7 @@ from frontends.web.second_factor import NOT_ALLOWED, NOT_BY_PASSKEY, expired
 from frontends.web.sign_in_page import Finish, SignInPage
 from frontends.web.site import Site, sign_in_address
 from watchword import errors
-from watchword.methods import CODE, FALLBACKS, PASSKEY
+from watchword.methods import CODE, PASSKEY
 from watchword.names import is_visible, normalised_name
 
 NAME_BYTES_MAX: Final = 256
@@ -43,6 +44,12 @@ NOT_ENABLED: Final = said("Your account can’t be used to sign in. Contact your
 NOT_ALONE: Final = said("This passkey isn’t enough to sign in here. Contact your helpdesk.")
 NOT_BY_PIN: Final = said("You can’t sign in here with a PIN and code. Use your password or a passkey.")
 NO_NAME: Final = said("This isn’t a valid user name.")
+_PROBLEMS: Final = {
+    "account_disabled": NOT_ENABLED,
+    "user_unmatched": NOT_ENABLED,
+    "passkey_not_sufficient": NOT_ALONE,
+    "pin_not_sufficient": NOT_BY_PIN,
+}
 
 
 class _Page(msgspec.Struct, frozen=True, array_like=True):
@@ -76,7 +83,7 @@ class SignInFlow:
         self._domains = domains
         self._passwords = PagePasswords(ldap, site.directory, site.log)
         self._passkey_domain = PasskeyDomain(site.sign_ins.passkey_options)
-        self.prompt = SignInPage(site, purpose, action, self._finished)
+        self.prompt = SignInPage(site, purpose, action, finish)
 
     async def start(self, question: Question, _request: Request, *, passwordless: bool = False) -> Response:
         """Respond to the application's request. `question.shown` only fills in the field for the name."""
@@ -102,7 +109,7 @@ class SignInFlow:
     def _first_page(self, question: Question, first: FirstFactor) -> _Page:
         now_s = int(self._site.now_s())
         unproved = replace(question, user="", without_password=True, phones=False, passkeys=False, first=None)
-        return _Page(unproved.dated(now_s), first, now_s)
+        return _Page(unproved.dated(now_s), replace(first, passkey_id=""), now_s)
 
     async def _take(self, page: _Page, form: dict[str, str], request: Request) -> Response:
         if form.get("do") == "back":
@@ -133,16 +140,14 @@ class SignInFlow:
         request_id = self._site.forms.request_id("identify", page.first.nonce.hex(), str(page.shown_s), passkey)
         sign_in = self._site.sign_ins.of(page.question, sign_in_address(request), Turn(lambda _: request_id))
         now_s = self._site.now_s()
-        found = await passkeys.identify(sign_in, self._passwords, passkey, now_s, passwordless=page.first.passwordless)
+        found = await passkeys.identify(sign_in, passkey, passwordless=page.first.passwordless)
         if found is None:
             return await self._show(page, NOT_BY_PASSKEY)
         if found.refused:
-            problem = (
-                NOT_ENABLED if found.refused == "account_disabled" else NOT_ALONE if found.proved_ms else NOT_ALLOWED
-            )
-            return await self._refuse(page, found.refused, problem)
+            return await self._refuse(page, found.refused, _PROBLEMS[found.refused] if found.proved_ms else NOT_ALLOWED)
         named = replace(page.question, user=found.user, shown=found.user)
-        identified = replace(page, question=named, passkey_ms=found.proved_ms)
+        first = replace(page.first, passkey_id=found.token_id)
+        identified = replace(page, question=named, first=first, passkey_ms=found.proved_ms)
         if found.is_enough:
             question = await self._question(identified, found.user, FirstProof.PASSKEY, found.directory_id)
             return await self._accept_passkey(identified, question, request)
@@ -160,16 +165,17 @@ class SignInFlow:
             Answered(True, question, page.shown_s, PASSKEY, visit=page.first.nonce, proved_ms=page.passkey_ms), request
         )
 
-    async def _finished(self, request: Request, answered: Answered) -> Response:
-        """Every path ends here. Only now may a user learn that a PIN is not enough."""
-        question = answered.question
-        if answered.accepted and question.first is not None:
-            stands = answered.first_stands or await finishing.first_factor_stands(self._site.sign_ins, question)
-            if answered.pin_checked and not (stands and answered.method in {CODE, *FALLBACKS}):
-                return await self._refuse(self._first_page(question, question.first), "pin_not_sufficient", NOT_BY_PIN)
-            if not stands:
-                return expired(self._site)
-        return await self._finish(request, answered)
+    async def conclude(self, request: Request, answered: Answered, terms: finishing.Terms) -> Claims | Unmet | Response:
+        """Decide a sign-in for the service's `finish`. Only now may a user learn that a PIN is not enough."""
+        site, question, directories = self._site, answered.question, self._passwords.directories
+        found = await finishing.finish(
+            site.sign_ins, sign_in_address(request), answered, terms, directories, site.now_s()
+        )
+        if question.first is not None and found.cause == "no_directory":
+            return await self._show(self._first_page(question, question.first), NO_ANSWER, 503)
+        if question.first is not None and found.cause in _PROBLEMS:
+            return await self._refuse(self._first_page(question, question.first), found.cause, _PROBLEMS[found.cause])
+        return outcome_of(site, question, found)
 
     async def _refuse(self, page: _Page, why: str, problem: str) -> Response:
         self._site.log.warning("sign_in_refused", why=why, application=page.question.key)

@@ -7,10 +7,8 @@ A sealed page proves when the password or the second factor was given, and permi
 asked again in each step that issues a result.
 """
 
-import asyncio
 import os
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from typing import Any
 from urllib.parse import urlencode
 
@@ -24,6 +22,7 @@ from frontends.sign_in.questions import ASKED_S, VALID_S, Answered, Question
 from frontends.sign_in.steps import Obstacle
 from frontends.web import sign_in_cookies as cookies
 from frontends.web.browsers import browser_name
+from frontends.web.claims import no_longer_valid
 from frontends.web.form_pages import shown_time
 from frontends.web.forms import form_of
 from frontends.web.languages import said
@@ -188,17 +187,14 @@ class SignInPage:
                 return await self._report(question, request)
         if not result.accepted:
             return await self._finish(request, result)
-        proved_ms, first_stands = await asyncio.gather(  # calls that leave together share a log entry
-            finishing.recheck(self._sign_in(question, request), result.method, result.proved_ms),
-            finishing.first_factor_stands(self._site.sign_ins, question),
-        )
-        if proved_ms is None:
-            return expired(self._site)
         if result.remember_s and result.method in ALL - FALLBACKS:
+            proved_ms = await finishing.recheck(self._sign_in(question, request), result.method, result.proved_ms)
+            if proved_ms is None:
+                return self._ended(question, request)
             secret = os.urandom(cookies.SECRET_BYTES)
             step = _Step(question, result.at_s + VALID_S, secret, result.method, result.at_s, proved_ms)
             return self._show("remember", step, until=shown_time(int(self._site.now_s() + result.remember_s) * 1000))
-        answer = await self._finish(request, replace(result, first_stands=first_stands))
+        answer = await self._finish(request, result)
         if question.without_password and result.method in {CODE, PASSKEY}:
             put(answer, cookies.METHOD, result.method, cookies.METHOD_S)
         return answer
@@ -206,15 +202,19 @@ class SignInPage:
     async def _remembered(self, step: _Step, request: Request, *, wanted: bool) -> Response:
         """End the sign-in. It succeeds even if the browser can't be remembered."""
         question, until_ms = step.question, 0
-        if await finishing.recheck(self._sign_in(question, request), step.method, step.proved_ms) is None:
-            return expired(self._site)
         if wanted:
+            if await finishing.recheck(self._sign_in(question, request), step.method, step.proved_ms) is None:
+                return self._ended(question, request)
             name = browser_name(request.headers.get("user-agent", ""))
             until_ms = await self._sign_in(question, request).remember_browser(step.secret, step.method, name)
-        answer = await self._finish(request, Answered(True, question, step.at_s, step.method))
+        answer = await self._finish(request, Answered(True, question, step.at_s, step.method, proved_ms=step.proved_ms))
         if until_ms:
             cookies.remember(answer, question, step.secret, until_ms // 1000 - int(self._site.now_s()))
         return answer
+
+    def _ended(self, question: Question, request: Request) -> Response:
+        self._sign_in(question, request).refuse(finishing.ENDED)
+        return no_longer_valid(self._site, question)
 
     def _sealed(self, step: _Step) -> str:
         now_s = int(self._site.now_s())

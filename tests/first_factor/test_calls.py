@@ -72,5 +72,5 @@ async def test_a_browser_with_a_password_and_then_a_code(org, ldap, messages, tm
     assert "id_token" in (await wiki._request("POST", "/oidc/token", data=form)).json()
     assert [each for each in messages if each != "BeginPasskey"] == [  # its answer is cached
         *("ReservePasswordTry", "ReleasePasswordTry", "Assess", "Begin"),
-        *("Verify", "PutContinuation + RecheckSignIn + RecheckFirstFactor", "PutContinuation", "TakeContinuation"),
+        *("Verify", "FinishSignIn + PutContinuation", "PutContinuation", "TakeContinuation"),
     ]

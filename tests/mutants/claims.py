@@ -33,7 +33,7 @@ MUTANTS = tuple(
     for name, function, old, new, (test, complaint) in (
         ("earlier-application", asked._wanted_claims, "client.options.first_factor", "True", _ASKED),
         ("shared-email", stored.email_of, "== 1", ">= 1", _EMAIL),
-        ("unread-group", claims.claims_of, "if found.unknown_groups", "if False", _UNREAD),
+        ("unread-group", claims.outcome_of, "if finished.accepted", "if True", _UNREAD),
         ("without-sign-in", stored.may_be_read, "len(recent) == ATTEMPTS_KEPT", "True", _READ),
         ("disabled-user", stored.may_be_read, " or not user.enabled", "", _READ),
         ("namesake", stored.membership, "group.source not in {LOCAL, source}", "False", _READ),

@@ -2,7 +2,7 @@
 
 from cluster.services.sign_in.refusals import _user_of
 from cluster.services.site import site
-from cluster.state.browsers import remembering
+from cluster.state.browsers import finishing, remembering
 from cluster.state.first_factor import allowance, deciding, policies
 from cluster.state.rules import requirements
 from cluster.state.sessions import portal_sign_ins
@@ -12,12 +12,11 @@ from cluster.state.tokens import account_links
 from frontends.oidc.service import OidcPages
 from frontends.password.connections import Connections
 from frontends.password.directory import Directory
+from frontends.sign_in.finishing import _check_account, finish
 from frontends.sign_in.passkeys import identify
 from frontends.sign_in.passwords import PagePasswords
-from frontends.sign_in.questions import Answered
 from frontends.sign_in.sessions import _Allowance
 from frontends.sign_in.tries import Pace, try_password
-from frontends.web import claims
 from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_flow import SignInFlow as Flow
 from frontends.web.sign_in_page import SignInPage
@@ -78,28 +77,28 @@ MUTANTS = (
     _row("portal_takes_namesake", portal_sign_ins._is_other_account, "return is_compared", "return False", _NAMESAKE),
     _row("node_takes_new_options", site._packed_facts, "upgrades.oldest_in_use(state)", "None", _WAIT),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
-    _row("passes_with_the_name", Flow._finished, "if not stands", "if False", _NAME),
+    _row("passes_with_the_name", finishing.finish_sign_in, "if not cause", "if True", _NAME),
     _row("enrolls_the_next_user", SignInPage._set_up, "if not await", "if False and await", _NAME),
-    _row("code_without_pin", deciding.stands, "not by_pin or", "True or", _PIN),
-    _row("pin_for_password", deciding.stands, "== directory_id", "is not None", _PIN),
-    _row("passkey_for_pin", Flow._finished, "{CODE,", "{CODE, PASSKEY,", _PIN),
+    _row("code_without_pin", finishing._check_first_factor, "context.rules.pin_required", "True", _PIN),
+    _row("pin_for_password", finishing._check_first_factor, "if account or not", "if not", _PIN),
+    _row("passkey_for_pin", finishing._check_first_factor, "_TYPED_WITH_PIN", "Proof", _PIN),
     _row("pin_unlocks_rules", Flow._first_page, "without_password=True", "without_password=False", _PIN),
     _row("always_passwordless", Flow._by_passkey, "page.first.passwordless", "True", _EARNS),
-    _row("passkey_not_rechecked", SignInPage.accept, "_after(answered, request)", "_finish(request, answered)", _EARNS),
-    _row("directory_not_asked", identify, "is_enough and account", "False", _ENABLED),
+    _row("passkey_not_rechecked", finishing.finish_sign_in, "_check_second_factor(", "0 and (", _EARNS),
+    _row("directory_not_asked", _check_account, "not account or", "True or", _ENABLED),
     _row("deleted_account", Directory.is_enabled, "return False", "return True", _ENABLED),
     _row("any_passkey", account_links.is_enough, "device_trust.is_trusted(passkey)", "True", _TRUST),
-    _row("any_method", identify, "PASSKEY in sign_in.question.methods", "True", _METHOD),
+    _row("any_method", identify, "counts = found.accepted", "counts = True or found.accepted", _METHOD),
     _row("replay_earns_a_try", deciding.identify_by_passkey, "context) is Reason.ACCEPTED", "context)", _METHOD),
     _row("outage_reveals_names", try_password, "await allowance.without_account()", "pass", _EXISTS),
     _row("time_reveals_names", Pace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
     _row("outage_is_quick", PagePasswords.check, "(NoDecision, errors.WatchwordError)", "()", _EXISTS),
     _row("slow_bind_reveals_names", Pace.wait, "self._slowest_s) -", "0) -", _SLOW),
     _row("lost_bind_reveals_names", PagePasswords.check, "if sign_in.user", "if True", _LOST),
-    _row("stays_passwordless", Answered.is_allowed, "not skips_password", "True", _OPEN),
-    _row("keeps_its_methods", Answered.is_allowed, "*methods", "*ALL", _OPEN),
+    _row("stays_passwordless", finishing._check_first_factor, "command.passwordless", "True", _OPEN),
+    _row("keeps_its_methods", finish, "terms.methods", "set(answered.question.methods)", _OPEN),
     _row("keeps_its_redirect", OidcPages._finish, "client.may_redirect_to(wanted.redirect_uri)", "True", _OPEN),
-    _row("claims_of_the_next_user", claims.claims_of, "!= found.permanent_id", "is None", _CLAIMS),
+    _row("claims_of_the_next_user", finishing.is_same_user, "not is_compared", "True", _CLAIMS),
     _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
     _row("reaches_threshold", policies.limit_of, "lockout_threshold - 1", "lockout_threshold", _SEQUENCE),
     _row("trickle", allowance._counting, "tries[-1]", "tries[0]", _SEQUENCE),

@@ -1,7 +1,7 @@
 """Mutants for the guards of sealed pages, of devices that users add, and against wrong API keys."""
 
 from cluster.state.app import app_devices, approvals, store_app
-from cluster.state.browsers import forgetting, rechecking
+from cluster.state.browsers import finishing, forgetting, rechecking
 from cluster.state.challenges import challenges
 from cluster.state.rules import enforcement
 from cluster.state.sessions import own_details, own_devices
@@ -41,7 +41,7 @@ MUTANTS = (
     _row("body_for_a_revoked_key", KEYS, Api._call, "self._accepted.discard(caller)", "pass", _BODY),
     _row("endless_wrong_keys", KEYS, Api._call, "self._wrong_keys.allows(address, monotonic())", "pass",
          "wrong_keys_are_limited_for_each_address"),
-    _row("remember_page_decides", SEALED, SignInPage._remembered, "_ms) is None", "_ms) == -1", _HELD),
+    _row("remember_page_decides", SEALED, finishing.finish_sign_in, "if not cause", "if True", _HELD),
     _row("repeated_form_decides", SEALED, SignInPage._after, "if proved_ms is None", "if False", _HELD),
     _row("outlasts_revocation", SEALED, forgetting.forget_all, "key, context.now_ms)", "key, 0)", _HELD),
     _row("outlasts_its_rule", SEALED, rechecking.recheck_sign_in, "refusal(verdict.rule", "refusal(None", _HELD),

@@ -39,7 +39,7 @@ _ROWS = {
         ("another_subject", _ACCEPT, "asked.subject.lower()", '""'),
     ],
     ("responses", "the_name_id_and_the_attributes_are_as_configured", _SENT): [
-        ("empty_name_id", _ACCEPT, "if not name_id:", "if False:"),
+        ("empty_name_id", _ACCEPT, "claims.lacks_email", "False"),
     ],
     ("responses", "only_a_passkey_is_reported_as_phishing_resistant", _UNTRUE): [
         ("any_class", contexts.earned, "CLASSES[each] in {NOTHING, *proofs}", "True"),

@@ -76,7 +76,9 @@ class Application(Wiki):
 
 async def passkey_of(org, user):
     session = (await org.role("portal").open_session(user, passcode=org.code(user))).session
-    return (await org.add_passkey(session))[0]
+    device, token_id = await org.add_passkey(session)
+    await org.operator.approve_devices(user, [token_id])
+    return device
 
 
 def id_token(tokens):

@@ -3,6 +3,7 @@
 import html
 import re
 import time
+from unittest.mock import AsyncMock
 
 import pytest
 from msgspec.structs import replace
@@ -13,6 +14,7 @@ from starlette.responses import Response
 from frontends.saml import contexts, service
 from frontends.saml.names import ASSERTION, REDIRECT
 from frontends.sign_in.questions import Answered, FirstFactor, FirstProof
+from frontends.web.sign_in_flow import SignInFlow
 from tests.support.radius.in_process import written
 from tests.support.saml.documents import ACS, ENTITY, OTHER_ACS, context, deflated, encoded, request
 from tests.support.saml.responses import attribute, key_file, response_in, values
@@ -41,8 +43,10 @@ class Provider:
             f'entity_ids = ["{ENTITY}"]\nacs_urls = {[*urls]}\nfirst_factor = "directory"\npasswordless = true\n{more}',
         )
         self.web.cluster.get_claims = self._claims
+        self.web.cluster.recheck_first_factor = AsyncMock(return_value=True)
 
-    def _flow(self, _site, _purpose, _action, finish, *_):
+    def _flow(self, site, purpose, action, finish, *more):
+        self.conclude = SignInFlow(site, purpose, action, finish, *more).conclude
         self._finish = finish
         return self
 

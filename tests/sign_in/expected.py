@@ -6,6 +6,7 @@ Only the sets at the top name paths. A new path that is in none of them must beh
 from collections import Counter
 from typing import NamedTuple
 
+from cluster.state.core.features import LINKED_PASSKEYS
 from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED
 from watchword.methods import APP, BY_PHONE, CALL, CODE, PASSKEY, TEXT
 
@@ -23,6 +24,8 @@ AFTER_PASSWORD = {"plugin", "oidc-second", "entra"}
 WITHOUT_PASSWORD = {"radius-passcode"}
 # The factor opens a session, with this event. The password follows unless a passkey or a required PIN was given.
 SESSIONS = {"portal": "session_opened", "console": "console_opened"}
+# Neither a PIN nor a new passkey replaces the password, and the password links that passkey to the account.
+LINKS_PASSKEYS = {"saml", "oidc", "portal"}
 # It starts at most three challenges for a user in 15 minutes.
 WITH_OWN_LIMIT = {"portal"}
 # Microsoft sends the user principal name, and the first sign-in binds the account to the user.
@@ -73,7 +76,7 @@ def names(path: str) -> list[str]:
 def proofs(row: Row) -> set[str]:
     """What the user must give."""
     has_pin = row.method != PASSKEY if row.pins == PIN_REQUIRED else row.pins == PIN_MODE and row.method in BY_PHONE
-    is_enough = _opens_session_first(row) and (has_pin or row.method == PASSKEY)
+    is_enough = _opens_session_first(row) and (has_pin or row.method == PASSKEY) and not _links(row)
     has_password = row.path not in AFTER_PASSWORD | WITHOUT_PASSWORD and not is_enough
     return {"factor", *["pin"] * has_pin, *["password"] * has_password}
 
@@ -93,6 +96,10 @@ def outcome(row: Row) -> Outcome:
     return Outcome(True, Counter(_accepted(row)))
 
 
+def _links(row: Row) -> bool:
+    return row.path in LINKS_PASSKEYS and row.version >= LINKED_PASSKEYS
+
+
 def _opens_session_first(row: Row) -> bool:
     return row.path in SESSIONS and row.method not in BY_PHONE
 
@@ -109,6 +116,7 @@ def _accepted(row: Row) -> list[str]:
     events = [*_asked_for_pin(row), "challenge_begun"] * (row.method in BY_PHONE)
     events += ["challenge_ended ACCEPTED" if row.method in {CALL, APP} else "verify ACCEPTED"]
     events += ["challenge_ended CANCELLED"] * (row.method == TEXT)
+    events += ["passkey_linked"] * (row.method == PASSKEY and _links(row) and row.wrong != "password")
     events += ["account_bound"] * (row.path in BINDS_ACCOUNTS)
     return events + ([SESSIONS[row.path]] if row.path in SESSIONS else [])
 

@@ -59,7 +59,7 @@ async def _check_directories(session: Session, client: "Client", user: str, conf
     tables = {} if config else directories_in(parsed((await client.get_site()).file))
     programs = [""] if config else [name for name, table in tables.items() if table.get("items")]
     if not programs and (tables or found.standing == STANDING_UNMATCHED):
-        advice = "add --config with the file of a directory connector, or mark the user in the console"
+        advice = "add --config with the file of a directory connector"
         raise FailedPrecondition("the site file synchronizes no directory that could be asked", advice=advice)
     for program in programs:
         async with options_file(session, config, "directory", program) as file:

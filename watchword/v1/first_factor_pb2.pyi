@@ -220,6 +220,7 @@ class IdentifyByPasskeyResponse(_message.Message):
     SUFFICIENT_FIELD_NUMBER: _builtins.int
     PROVED_MS_FIELD_NUMBER: _builtins.int
     TOKEN_ID_FIELD_NUMBER: _builtins.int
+    UNMATCHED_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     """Empty after a rejection, like all other fields."""
     directory_id: _builtins.str
@@ -232,6 +233,8 @@ class IdentifyByPasskeyResponse(_message.Message):
     """For RecheckSignInRequest."""
     token_id: _builtins.str
     """For FinishSignInRequest."""
+    unmatched: _builtins.bool
+    """It isn't sufficient, because the user is neither synchronized nor marked as local."""
     def __init__(
         self,
         *,
@@ -241,10 +244,11 @@ class IdentifyByPasskeyResponse(_message.Message):
         sufficient: _builtins.bool = ...,
         proved_ms: _builtins.int = ...,
         token_id: _builtins.str = ...,
+        unmatched: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "directory_id", b"directory_id", "proved_ms", b"proved_ms", "sufficient", b"sufficient", "token_id", b"token_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["accepted", b"accepted", "directory_id", b"directory_id", "proved_ms", b"proved_ms", "sufficient", b"sufficient", "token_id", b"token_id", "unmatched", b"unmatched", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -12,6 +12,7 @@ from cluster.state.apply import State
 from cluster.state.core.results import Reason, Result
 from cluster.state.first_factor import deciding
 from cluster.state.first_factor.commands import IdentifyByPasskey, PasskeyWorth, ReleasePasswordTry, ReservePasswordTry
+from cluster.state.users import standing
 from cluster.state.users.identities import permanent_id
 from cluster.state.users.resolver import bound_account
 from watchword.v1 import authentication_pb2_grpc
@@ -80,4 +81,5 @@ def identified(state: State, result: Result, token_id: str) -> messages.Identify
         sufficient=worth is PasskeyWorth.BOTH_FACTORS,
         proved_ms=proved_ms,
         token_id=token_id,
+        unmatched=standing.needs_mark(state, user_id),
     )

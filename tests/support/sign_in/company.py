@@ -16,7 +16,7 @@ from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES, Challe
 from cluster.state.core.codec import pack
 from cluster.state.core.commands import VERSION
 from cluster.state.mail.records import MAILS, USER_MAILS
-from cluster.state.members.commands import RaiseVersion
+from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.settings.declarations import DECLARATIONS
 from cluster.state.settings.records import Settings
 from demo.directory.entries import BASE, SERVICE_ACCOUNT
@@ -135,6 +135,8 @@ class Company:
 
     async def raise_version(self) -> None:
         node = f"watchword://{CLUSTER_ID}/node/{MEMBER_ID}"
+        held = self.org.node.state.identity.command_version
+        await self.org.node.propose(pack(ReportMember(VERSION, "new"), request_id="new", client=node, version=held), 1)
         await self.org.node.propose(pack(RaiseVersion(VERSION), request_id="raise", client=node, version=VERSION), 1)
         assert self.org.node.state.identity.command_version == VERSION
 

@@ -97,6 +97,9 @@ class FakeCluster:
         self._since(8)
         return int(time.time() * 1000)
 
+    async def finish_sign_in(self, sign_in: SignIn, proved: object) -> None:
+        self._since(9)
+
     async def request_setup_link(
         self, sign_in: SignIn, *, by_email: bool, request_id: str | None = None
     ) -> RequestSetupLinkResponse:
