@@ -1,12 +1,13 @@
 """Reports the sign-ins that a front end has refused to the cluster, in the background.
 
-A refusal is sent at once, and those of the next second go together, so a flood doesn't cost a log entry for each try.
+A few refusals are sent at once. Further ones go together once a second, so a flood doesn't cost a log entry for each.
 A typed name may be a password. It is never logged, and the node drops it unless a user has it.
 """
 
 import asyncio
 from collections import Counter
 from collections.abc import Sequence
+from math import inf
 from typing import Final, NamedTuple, Protocol
 
 from structlog.typing import FilteringBoundLogger
@@ -17,6 +18,7 @@ from watchword.identity_calls import CLUSTER_VERSION
 from watchword.v1.first_factor_pb2 import RefusedSignIn
 
 PAUSE_S: Final = 1.0
+BURST: Final = 3  # the pauses that are left out after a quiet time
 WAITING_MAX: Final = 2_048  # different refusals; further ones are dropped
 # With these limits, a full batch fits into one request.
 _NAME_BYTES_MAX: Final = 256
@@ -46,6 +48,7 @@ class Refusals:
         self._waiting = Counter[_Refusal]()
         self._dropped = 0
         self._sending = asyncio.Lock()
+        self._due_s = -inf
         self._task: asyncio.Task[None] | None = None
 
     def note(self, why: str, *, user: str, directory_id: str, application: str, address: str) -> None:
@@ -79,7 +82,9 @@ class Refusals:
     async def _run(self) -> None:
         while self._waiting:
             await self.flush()
-            await asyncio.sleep(PAUSE_S)
+            now_s = asyncio.get_running_loop().time()
+            self._due_s = max(self._due_s, now_s - BURST * PAUSE_S) + PAUSE_S
+            await asyncio.sleep(self._due_s - now_s)
 
     def _log_lost(self, why: str, count: int) -> None:
         if count and self._log is not None:

@@ -15,6 +15,7 @@ from frontends.sign_in import refusals as recording
 from tests.support.first_factor.wiki import CAFE, HOME
 from tests.support.rules.directory import Connector
 from tests.support.rules.organization import DAY_MS
+from tests.support.web.in_process import FakeCluster
 from watchword import errors
 from watchword.v1.first_factor_pb2 import RefusedSignIn
 
@@ -139,6 +140,16 @@ async def test_the_recorder_is_bounded_and_outlives_errors(monkeypatch, reason, 
             note(recorder, name)
         assert await batches.get() == [2, 2]
     assert [each.kwargs["count"] for each in log.calls] == lost * 2
+
+
+async def test_a_few_refusals_go_at_once_and_the_rest_together(monkeypatch):
+    monkeypatch.setattr(recording, "PAUSE_S", 3600)
+    recorder = recording.Refusals(cluster := FakeCluster())
+    for _ in range(100):
+        note(recorder)
+        await asyncio.sleep(0)
+    await recorder.flush()
+    assert [each.count for each in cluster.refused_sign_ins] == [1, 1, 1, 1, 96], FLOODED
 
 
 def problems(org):
