@@ -324,6 +324,9 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("The application can’t ask for the user’s second factor."),
         said("The user may have to enter a code together with the password, or needs another method."),
     ),
+    "REFUSED NO_TOKEN": Plain(
+        said("None of the user’s methods works in this application."), said("The user needs another method.")
+    ),
     "REFUSED NO_LONGER_VALID": Plain(
         said("The sign-in took too long, or the account changed meanwhile."),
         said("Ask the user to start again from the application."),

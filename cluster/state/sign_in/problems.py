@@ -275,9 +275,7 @@ def _disabled(details: UserDetails) -> Problem:
 
 
 # These have problems of their own, for as long as their cause lasts.
-_OF_THE_PRESENT: Final = frozenset(
-    {Reason.NO_TRIES_LEFT, Reason.NO_TOKEN, Reason.LOCKED, Reason.DISABLED, Reason.BLOCKED}
-)
+_OF_THE_PRESENT: Final = frozenset({Reason.NO_TRIES_LEFT, Reason.LOCKED, Reason.DISABLED, Reason.BLOCKED})
 
 
 def _of_allowance(case: _Case) -> Iterator[Problem]:
