@@ -38,6 +38,7 @@ from bench.priority import FIRST, LAST, WEB, weigh, weighing
 from bench.stream import profile_of
 from frontends.site.texts import dumped
 from frontends.web.signing import new_key_file
+from tests.support.web.browsers import AsyncBrowser
 from tests.support.web.entra import StandIn, form_in
 from tools.site import changes
 from watchword.client import Client
@@ -181,7 +182,7 @@ async def web_program(
 
 def browser_at(base: str) -> httpx.AsyncClient:
     headers = {"sec-fetch-site": "same-origin"}
-    return httpx.AsyncClient(base_url=base, verify=False, headers=headers, timeout=WAIT_S)
+    return AsyncBrowser(base_url=base, verify=False, headers=headers, timeout=WAIT_S)
 
 
 async def _answers(browser: httpx.AsyncClient) -> bool:

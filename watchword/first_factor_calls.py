@@ -6,8 +6,8 @@ from typing import Final
 from watchword.browser_calls import SignIn
 from watchword.calls import Calls, newer_call
 from watchword.v1 import first_factor_pb2 as messages
-from watchword.v1.authentication_pb2 import IdentifyByPasskeyRequest
-from watchword.verification import describe_client, text
+from watchword.v1.authentication_pb2 import IdentifyByCodeRequest, IdentifyByPasskeyRequest, Proof
+from watchword.verification import describe_client, name_of, text
 
 REFUSALS_MAX: Final = 64  # in one call
 
@@ -16,7 +16,14 @@ class FirstFactorCalls(Calls):
     """A part of `watchword.client.Client`. first_factor.proto describes the arguments."""
 
     async def reserve_password_try(
-        self, user_id: str, directory_id: str, *, request_id: str, user_address: str = "", passkey_user_id: str = ""
+        self,
+        user_id: str,
+        directory_id: str,
+        *,
+        request_id: str,
+        user_address: str = "",
+        passkey_user_id: str = "",
+        by_code: bool = False,
     ) -> messages.ReservePasswordTryResponse:
         """Count one bind at the directory. Send it only if the response has `allowed` set."""
         request = messages.ReservePasswordTryRequest(
@@ -25,6 +32,7 @@ class FirstFactorCalls(Calls):
             directory_id=text("directory_id", directory_id),
             user_address=text("user_address", user_address),
             passkey_user_id=text("passkey_user_id", passkey_user_id),
+            by_code=by_code,
         )
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.ReservePasswordTry, request)
@@ -57,6 +65,21 @@ class FirstFactorCalls(Calls):
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
         with newer_call():
             return await self._call(lambda stubs: stubs.authentication.IdentifyByPasskey, request)
+
+    async def identify_by_code(
+        self, sign_in: SignIn, directory_id: str, passcode: str, *, request_id: str | None = None
+    ) -> tuple[str, str]:
+        """Verify a passcode before the password. Returns its user if it is correct, and its method if it counts."""
+        request = IdentifyByCodeRequest(
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", sign_in.user_id),
+            directory_id=text("directory_id", directory_id),
+            passcode=text("passcode", passcode),
+        )
+        describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
+        with newer_call():
+            found = await self._call(lambda stubs: stubs.authentication.IdentifyByCode, request)
+        return found.user_id, name_of(Proof, found.method, "PROOF_")
 
     async def recheck_first_factor(self, user_id: str, permanent_id: str, directory_id: str, *, by_pin: bool) -> bool:
         """Whether a first factor still counts for the user who has this name now."""

@@ -47,6 +47,7 @@ class RuleCalls(Calls):
         forward_unknown: bool = False,
         without_passkeys: bool = False,
         only_by_rule: bool = False,
+        after_failure: bool = False,
         request_id: str | None = None,
     ) -> Requirement:
         """Ask what the user must do to sign in. challenges.proto describes the arguments, in AssessRequest.
@@ -64,6 +65,7 @@ class RuleCalls(Calls):
             forward_unknown=forward_unknown,
             without_passkeys=without_passkeys,
             only_by_rule=only_by_rule,
+            after_failure=after_failure,
         )
         describe_client(request.client, application or access.key, address or access.user_address, access)
         try:

@@ -100,6 +100,7 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import (
     ChangePin,
     Exempt,
+    IdentifyByCode,
     ImportPin,
     IssueBypass,
     IssueRecoveryCodes,
@@ -197,6 +198,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ReservePasswordTry": ReservePasswordTry.ACCESS,
         "ReleasePasswordTry": ReleasePasswordTry.ACCESS,
         "RecordRefusals": RecordRefusals.ACCESS,
+        "IdentifyByCode": IdentifyByCode.ACCESS,
         "IdentifyByPasskey": IdentifyByPasskey.ACCESS,
         "RecheckFirstFactor": allow(Role.FRONTEND),
         "GetPermanentId": allow(Role.FRONTEND),

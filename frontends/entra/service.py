@@ -19,6 +19,7 @@ from frontends.sign_in import finishing
 from frontends.sign_in.questions import VALID_S, Answered, Question
 from frontends.web.claims import Unmet, outcome_of
 from frontends.web.forms import form_of
+from frontends.web.history import History
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
 from frontends.web.sign_in_page import SignInPage
@@ -76,6 +77,10 @@ class EntraPages:
     def page(self) -> SignInPage:
         return SignInPage(self.site, "entra", ANSWER, self._finish)
 
+    @cached_property
+    def history(self) -> History:
+        return History(self.site, "entra", ANSWER)
+
     @property
     def issuer(self) -> str:
         return f"{self.site.base}/entra"
@@ -115,7 +120,7 @@ class EntraPages:
             question = await self._question(form)
         except NotAsked as why:
             return self._refuse(why, _uuid(form.get("client-request-id")))
-        return await self.page.ask(question, request)
+        return await self.history.start(question, request, self.page.ask)
 
     def _refuse(self, why: NotAsked, correlation_id: str = "") -> Response:
         self.site.log.warning("sign_in_refused", why=why.reason, application=self._name, correlation_id=correlation_id)
@@ -150,7 +155,7 @@ class EntraPages:
 
     async def entra_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to Microsoft once the sign-in is complete."""
-        return await self.page.answer(request)
+        return await self.history.answer(request, self.page.answer)
 
     async def _finish(self, request: Request, answered: Answered) -> Response:
         wanted = msgspec.msgpack.decode(answered.question.context, type=Asked)

@@ -1,5 +1,6 @@
 """The pages of the authorization code flow: the request, the user name, the second factor, and the redirect."""
 
+from functools import partial
 from urllib.parse import urlencode, urlsplit
 
 import msgspec
@@ -24,6 +25,7 @@ from frontends.sign_in.questions import VALID_S, Question
 from frontends.sign_in.questions import Answered as AnsweredQuestion
 from frontends.web.claims import Unmet, amr_of
 from frontends.web.forms import FormError, form_of
+from frontends.web.history import History
 from frontends.web.languages import said
 from frontends.web.pages import ANY_SITE
 from frontends.web.second_factor import expired
@@ -82,6 +84,7 @@ class OidcPages:
             site.log.warning("ambiguous_domains", domains=", ".join(sorted(self._domains.ambiguous)))
         self._signing_keys = SigningKeys.load(options.signing_keys, site.directory, "oidc.signing_keys", site.now_s)
         self._flow = SignInFlow(site, "oidc", ANSWER, self._finish, options.ldap, self._domains)
+        self._history = History(site, "oidc", ANSWER)
         self._codes = Codes(site.forms, site.cluster)
         self._acrs = AcrValues(options, site.sign_ins)
         self.origins = browser_origins(self._clients.values())
@@ -207,12 +210,14 @@ class OidcPages:
         if not await self._flow.prompt.is_answerable(question):
             return self._refuse(wanted, UNMET, "none of the methods that this request allows is available")
         if has_first_factor:
-            return await self._flow.start(question, request, passwordless=client.passwordless)
-        return await self._flow.prompt.ask(question, request)
+            return await self._history.start(
+                question, request, partial(self._flow.start, passwordless=client.passwordless)
+            )
+        return await self._history.start(question, request, self._flow.prompt.ask)
 
     async def oidc_answer(self, request: Request) -> Response:
         """Handle the user's input, and respond to the application once the sign-in is complete."""
-        return await self._flow.answer(request)
+        return await self._history.answer(request, self._flow.answer)
 
     async def _finish(self, request: Request, answered: AnsweredQuestion) -> Response:
         question = answered.question

@@ -4,6 +4,7 @@ import asyncio
 import base64
 import os
 from collections.abc import Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 import msgspec
@@ -23,6 +24,7 @@ from frontends.sign_in.finishing import Terms
 from frontends.sign_in.questions import Answered, Question
 from frontends.web.claims import Claims, Unmet, check_groups
 from frontends.web.forms import fields_of, form_of
+from frontends.web.history import History
 from frontends.web.languages import said
 from frontends.web.pages import POLICY
 from frontends.web.second_factor import expired
@@ -98,6 +100,7 @@ class SamlPages:
         if len(self._providers) < len(options.clients):
             raise ConfigurationError("saml.clients: two have the same application_key; rename one")
         domains = Domains(options.domains, options.domain_aliases)
+        self._history = History(site, "saml", ANSWER)
         self._flow = SignInFlow(site, "saml", ANSWER, self._finish, options.ldap, domains)
 
     def _provider_of(self, request: Request) -> Provider:
@@ -142,7 +145,7 @@ class SamlPages:
         return await self._begin(request, provider, AuthnRequest("", options.entity_ids[0]), options.relay_state)
 
     async def saml_answer(self, request: Request) -> Response:
-        return await self._flow.answer(request)
+        return await self._history.answer(request, self._flow.answer)
 
     async def _begin(self, request: Request, provider: Provider, wanted: AuthnRequest, relay_state: str) -> Response:
         options, classes = provider.options, contexts.acceptable(wanted.classes, wanted.comparison)
@@ -168,7 +171,8 @@ class SamlPages:
             needs_factor=demands.second_factor,
             max_age_s=0 if wanted.force_authn or demands.fresh else None,
         )
-        return await self._flow.start(question, request, passwordless=options.passwordless and not demands.password)
+        start = partial(self._flow.start, passwordless=options.passwordless and not demands.password)
+        return await self._history.start(question, request, start)
 
     async def _finish(self, request: Request, answered: Answered) -> Response:
         asked = msgspec.msgpack.decode(answered.question.context, type=Asked)

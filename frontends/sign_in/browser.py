@@ -6,7 +6,7 @@ from typing import Final
 
 from structlog.typing import FilteringBoundLogger
 
-from frontends.password.results import RightPassword
+from frontends.password.results import NO_ACCOUNT
 from frontends.sign_in.cluster import until_upgraded
 from frontends.sign_in.questions import Question
 from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, SignIns, Turn
@@ -24,6 +24,7 @@ class WebSignIns(SignIns):
 
     cluster: Client
     log: FilteringBoundLogger
+    is_upgraded = True  # false while the cluster reports that a machine may still run release 0.4.0
 
     def of(
         self, question: Question, address: Address, turn: Turn = _ANY_TURN, offered: frozenset[str] | None = None
@@ -80,12 +81,12 @@ class BrowserSignIn(SignIn):
         name, needs_factor = self.application.name, self.application.needs_factor
         return browser_calls.SignIn(self.user, self.access, name, self.address.recorded, needs_factor)
 
-    async def required(self) -> Accept | Tell | Choose:
+    async def required(self, *, after_failure: bool) -> Accept | Tell | Choose:
         """Without an answer from the cluster, any method is offered. The rules are enforced when it is used."""
         required = Requirement()
         if self.proved is Proved.PASSWORD:
             try:
-                required = await self.assess(RightPassword())
+                required = await self.assess(NO_ACCOUNT, after_failure=after_failure)
             except errors.WatchwordError as error:
                 self.shared.log.warning("no_decision", why=error.reason)
         if required.disabled or required.blocked:
@@ -94,7 +95,7 @@ class BrowserSignIn(SignIn):
 
     async def start(self) -> Accept | Tell | Choose:
         """Like `required`. For a barred user it sends a passcode that is never valid, so that staff see the attempt."""
-        step = await self.required()
+        step = await self.required(after_failure=False)
         if isinstance(step, Tell) and step.obstacle in {Obstacle.DISABLED, Obstacle.BLOCKED}:
             with suppress(errors.WatchwordError):
                 await self.take(Verify("-"))

@@ -1,16 +1,18 @@
 """The password on the sign-in page of SAML and OpenID Connect."""
 
 import asyncio
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
 from structlog.typing import FilteringBoundLogger
 
-from frontends.errors import BindUnanswered, NoDecision
+from frontends.errors import AmbiguousName, BindUnanswered, NoDecision
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
-from frontends.password.results import RefusedPassword, RightPassword
+from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
 from frontends.sign_in.browser import BrowserSignIn
 from frontends.sign_in.tries import Pace, try_password
 from watchword import errors
@@ -31,9 +33,24 @@ class PagePasswords:
         self.directories = Directories(tables_of(ldap), ldap_accesses(ldap, folder), log)
         self._pace = Pace()
 
-    async def check(self, sign_in: BrowserSignIn, name: str, password: str) -> Checked | RefusedPassword:
-        """The sign-in has a user only if a passkey has identified one. Raises NoDecision and WatchwordError."""
-        began_s, own = asyncio.get_running_loop().time(), _Allowance(sign_in, name)
+    async def identify(self, sign_in: BrowserSignIn, name: str, passcode: str) -> tuple[str, str]:
+        """Verify a code, to open the tries that are kept for familiar addresses. See `Client.identify_by_code`."""
+        account = NO_ACCOUNT
+        with suppress(AmbiguousName):
+            account = await self.directories.look_up(name, sign_in.question.shown)
+        described, request_id = replace(sign_in.described, user_id=account.name or name), sign_in.turn.id_for("verify")
+        try:
+            return await sign_in.shared.cluster.identify_by_code(
+                described, account.directory_id, passcode, request_id=request_id
+            )
+        except errors.InvalidArgument:  # too long, or with control characters
+            return "", ""
+
+    async def check(
+        self, sign_in: BrowserSignIn, name: str, password: str, *, by_code: bool
+    ) -> Checked | RefusedPassword:
+        """The sign-in has a user only after a passkey or a code. Raises NoDecision and WatchwordError."""
+        began_s, own = asyncio.get_running_loop().time(), _Allowance(sign_in, name, by_code=by_code)
         try:
             found = await try_password(self.directories, own, name, password, sign_in.question.shown)
         except BindUnanswered as error:
@@ -53,8 +70,9 @@ class PagePasswords:
 class _Allowance:
     """A front end's calls for one password. They also name the account's `user`, and that user's `permanent_id`."""
 
-    def __init__(self, sign_in: BrowserSignIn, name: str) -> None:
+    def __init__(self, sign_in: BrowserSignIn, name: str, *, by_code: bool) -> None:
         self._cluster, self._sign_in, self._name = sign_in.shared.cluster, sign_in, name
+        self._by_code = by_code
         self.user = self.permanent_id = ""
 
     async def reserve(self, account: RightPassword, request_id: str) -> str:
@@ -64,6 +82,7 @@ class _Allowance:
             request_id=request_id,
             user_address=self._sign_in.address.trusted,
             passkey_user_id=self._sign_in.user,
+            by_code=self._by_code,
         )
         self.user = answer.user_id
         return "" if answer.allowed else "no_tries_left" if self.user else "account_not_synchronized"

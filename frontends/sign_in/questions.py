@@ -45,6 +45,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     - `max_age_s`: a remembered browser counts only if its second factor is more recent than this.
     - `asked_s`: when the request arrived, with its proof of the password. Pages of release 0.3.0 lack it.
     - `first`: set only by `SignInFlow`. `permanent_id` is the user's before the second factor; claims need it.
+    - `tab`: names the sign-in's cookie; see `web.history`.
     """
 
     user: str
@@ -62,6 +63,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
     asked_s: int = 0
     first: FirstFactor | None = None
     permanent_id: str = ""
+    tab: str = ""
 
     def dated(self, now_s: float) -> "Question":
         """The question with the time of its arrival, which never changes once it is set."""

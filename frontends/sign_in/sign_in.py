@@ -155,7 +155,9 @@ class SignIn:
         )
         return Outcome(Reject(), why)
 
-    async def assess(self, account: RightPassword, *, only_by_rule: bool = False) -> Requirement:
+    async def assess(
+        self, account: RightPassword, *, only_by_rule: bool = False, after_failure: bool = False
+    ) -> Requirement:
         """Ask what the access rules require after a correct password."""
         call = self.shared.cluster.assess(
             self.user,
@@ -164,6 +166,7 @@ class SignIn:
             needs_factor=self.application.needs_factor,
             without_passkeys=self.application.screen is not Screen.PAGE,
             only_by_rule=only_by_rule,
+            after_failure=after_failure,
             **self.origin("assess"),
         )
         return await self.in_time(call)

@@ -7,6 +7,7 @@ from typing import Any
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
+from msgspec import Struct
 from starlette.responses import HTMLResponse
 
 from frontends.web import languages
@@ -57,6 +58,19 @@ def templates() -> Environment:
     return environment
 
 
+class View(Struct, frozen=True, array_like=True):
+    """What a page is rendered from: the arguments of `Pages.answer`."""
+
+    template: str
+    status: int
+    form_action: tuple[str, ...]
+    values: dict[str, Any]
+
+
+class Page(HTMLResponse):
+    view: View
+
+
 class Pages:
     """Renders pages. `shared` has the values that all templates get, such as the organization's name.
 
@@ -75,8 +89,20 @@ class Pages:
         self, template: str, status: int = 200, *, form_action: Iterable[str] = (), **values: Any
     ) -> HTMLResponse:
         """Render a template, such as `web/pages/code.html`. Its forms may post to this site and to `form_action`."""
-        text = self._templates.get_template(template).render(self._shared | values)
-        return HTMLResponse(text, status, {"content-security-policy": " ".join([POLICY, *form_action])})
+        return self.show(View(template, status, tuple(form_action), values))
+
+    def show(self, view: View) -> Page:
+        page = Page(self._text(view), view.status, {"content-security-policy": " ".join([POLICY, *view.form_action])})
+        page.view = view
+        return page
+
+    def amend(self, page: Page, **values: Any) -> None:
+        """Render a page again with further values, and keep its headers."""
+        page.body = self._text(page.view, **values).encode()
+        page.headers["content-length"] = str(len(page.body))
+
+    def _text(self, view: View, **values: Any) -> str:
+        return self._templates.get_template(view.template).render(self._shared | view.values | values)
 
     def problem(self, status: int, title: str, *paragraphs: str, reference: str = "") -> HTMLResponse:
         """Render an error page. `reference` is an identifier to search for in the logs."""

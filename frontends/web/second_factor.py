@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import assert_never
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
@@ -451,7 +451,7 @@ class SecondFactor:
             shown=page.question.shown,
             application=page.question.application,
             may_report=not page.question.without_password,
-            phone=page.phone,
+            phone=asdict(page.phone),
             view=view,
             is_chosen=is_chosen,
             options=[each for each in _options(page) if each != view or each == TEXT],

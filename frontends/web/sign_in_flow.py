@@ -15,6 +15,7 @@ from frontends.errors import NoDecision
 from frontends.names import Domains
 from frontends.password.options import LdapTables
 from frontends.password.results import RefusedPassword
+from frontends.pins import without_separators
 from frontends.sign_in import finishing, passkeys
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.questions import VALID_S, Answered, FirstFactor, FirstProof, Question
@@ -24,7 +25,7 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said
 from frontends.web.pages import leading_to
 from frontends.web.passkeys import PasskeyDomain
-from frontends.web.second_factor import NOT_ALLOWED, NOT_BY_PASSKEY, expired
+from frontends.web.second_factor import CHECK_ENTRY, NOT_ALLOWED, NOT_BY_PASSKEY, expired
 from frontends.web.sign_in_page import Finish, SignInPage
 from frontends.web.site import Site, sign_in_address
 from watchword import errors
@@ -34,9 +35,10 @@ from watchword.names import is_visible, normalised_name
 NAME_BYTES_MAX: Final = 256
 _NONCE_BYTES: Final = 16
 
-WRONG: Final = said(
-    "Your user name or password is incorrect. After repeated attempts, you’ll have to wait, use a passkey, or sign in"
-    " from a network that you’ve used before."
+WRONG: Final = said("Your user name or password is incorrect, or there were too many attempts.")
+WRONG_PASSWORD: Final = said("Your password is incorrect.")
+NO_TRIES: Final = said(
+    "There were too many incorrect passwords. Try again later, or ask your helpdesk to unlock your account."
 )
 PASSWORD_EXPIRED: Final = said("Your password has expired. Change it on your work computer, or contact your helpdesk.")
 NO_ANSWER: Final = said("Sign-in is temporarily unavailable. Try again in a minute.")
@@ -53,15 +55,18 @@ _PROBLEMS: Final = {
 
 
 class _Page(msgspec.Struct, frozen=True, array_like=True):
-    """The sealed state of the first page. The question has a user once a passkey has identified one.
+    """The sealed state of the first page. The question has a user once a passkey or a code has identified one.
 
-    `passkey_ms` is the cluster's time of that passkey, if it counts as the second factor.
+    `passkey_ms` is the cluster's time of that passkey, if it counts as the second factor. After a code, `code_ms` is a
+    time before it was given, and `code_method` is set if it counts.
     """
 
     question: Question
     first: FirstFactor
     shown_s: int
     passkey_ms: int = 0
+    code_ms: int = 0
+    code_method: str = ""
 
     def __repr__(self) -> str:
         return "_Page()"  # without names
@@ -118,23 +123,44 @@ class SignInFlow:
             return await self._by_passkey(page, passkey, request)
         name = page.question.user or self._domains.full_name(page.question.shown)
         user = normalised_name(name)
-        if not user or not is_visible(user) or len(user.encode()) > NAME_BYTES_MAX:
-            return await self._show(page, NO_NAME)
+        is_name = user and is_visible(user) and len(user.encode()) <= NAME_BYTES_MAX
+        if not is_name or form.get("do") == "password":
+            return await self._show(page, "" if is_name else NO_NAME)
         if form.get("do") == "pin":
             return await self.prompt.ask(await self._question(page, user, FirstProof.PIN, ""), request)
+        if form.get("do") == "code" and not page.question.user:
+            return await self._by_code(
+                page, name, without_separators(form.get("code") or form.get("other", "")), request
+            )
         return await self._by_password(page, name, form.get("password", ""), request)
 
     async def _by_password(self, page: _Page, name: str, password: str, request: Request) -> Response:
         sign_in = self._site.sign_ins.of(page.question, sign_in_address(request))
-        found = await self._passwords.check(sign_in, name, password)
+        found = await self._passwords.check(sign_in, name, password, by_code=bool(page.code_ms))
         if isinstance(found, RefusedPassword):
-            problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else WRONG
+            wrong = WRONG if not sign_in.user else NO_TRIES if found.because == "no_tries_left" else WRONG_PASSWORD
+            problem = PASSWORD_EXPIRED if found.is_expired else NOT_ENABLED if found.is_barred else wrong
             return await self._refuse(page, found.because, problem)
         question = await self._question(page, found.user, FirstProof.PASSWORD, found.directory_id, found.permanent_id)
         question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
-        if page.passkey_ms:
-            return await self._accept_passkey(page, question, request)
+        if page.passkey_ms or page.code_method:
+            return await self._accept(page, question, request)
         return await self.prompt.ask(question, request)
+
+    async def _by_code(self, page: _Page, name: str, passcode: str, request: Request) -> Response:
+        """Ask for a code before the password, or verify it."""
+        again = replace(page, shown_s=int(self._site.now_s()))
+        if not passcode:
+            return await self._show(again, asks_code=True)
+        request_id = self._site.forms.request_id(
+            "code first", page.first.nonce.hex(), str(page.shown_s), name, passcode
+        )
+        sign_in = self._site.sign_ins.of(page.question, sign_in_address(request), Turn(lambda _: request_id))
+        user, method = await self._passwords.identify(sign_in, name, passcode)
+        if not user:
+            return await self._show(again, CHECK_ENTRY, asks_code=True)
+        named = replace(page.question, user=user, shown=user)
+        return await self._show(replace(again, question=named, code_ms=page.shown_s * 1000, code_method=method))
 
     async def _by_passkey(self, page: _Page, passkey: str, request: Request) -> Response:
         request_id = self._site.forms.request_id("identify", page.first.nonce.hex(), str(page.shown_s), passkey)
@@ -147,10 +173,10 @@ class SignInFlow:
             return await self._refuse(page, found.refused, _PROBLEMS[found.refused] if found.proved_ms else NOT_ALLOWED)
         named = replace(page.question, user=found.user, shown=found.user)
         first = replace(page.first, passkey_id=found.token_id)
-        identified = replace(page, question=named, first=first, passkey_ms=found.proved_ms)
+        identified = _Page(named, first, page.shown_s, found.proved_ms)
         if found.is_enough:
             question = await self._question(identified, found.user, FirstProof.PASSKEY, found.directory_id)
-            return await self._accept_passkey(identified, question, request)
+            return await self._accept(identified, question, request)
         return await self._show(replace(identified, shown_s=int(now_s)))
 
     async def _question(
@@ -160,9 +186,10 @@ class SignInFlow:
         permanent_id = permanent_id or await self._site.sign_ins.permanent_id(user)
         return replace(page.question, user=user, permanent_id=permanent_id, first=first)
 
-    async def _accept_passkey(self, page: _Page, question: Question, request: Request) -> Response:
+    async def _accept(self, page: _Page, question: Question, request: Request) -> Response:
+        method, proved_ms = (PASSKEY, page.passkey_ms) if page.passkey_ms else (page.code_method, page.code_ms)
         return await self.prompt.accept(
-            Answered(True, question, page.shown_s, PASSKEY, visit=page.first.nonce, proved_ms=page.passkey_ms), request
+            Answered(True, question, page.shown_s, method, visit=page.first.nonce, proved_ms=proved_ms), request
         )
 
     async def conclude(self, request: Request, answered: Answered, terms: finishing.Terms) -> Claims | Unmet | Response:
@@ -181,7 +208,7 @@ class SignInFlow:
         self._site.log.warning("sign_in_refused", why=why, application=page.question.key)
         return await self._show(page, problem)
 
-    async def _show(self, page: _Page, problem: str = "", status: int = 200) -> Response:
+    async def _show(self, page: _Page, problem: str = "", status: int = 200, *, asks_code: bool = False) -> Response:
         question, now_s = page.question, int(self._site.now_s())
         left_s = (
             min(question.left_s(now_s), page.shown_s + VALID_S - now_s) if question.user else question.left_s(now_s)
@@ -191,7 +218,7 @@ class SignInFlow:
         except errors.WatchwordError:
             has_passkeys = False
         return self._site.pages.answer(
-            "web/pages/first-factor.html",
+            "web/pages/code-first.html" if asks_code else "web/pages/first-factor.html",
             status,
             form_action=leading_to(question.leads_to),
             action=self._action,
@@ -199,6 +226,8 @@ class SignInFlow:
             application=question.application,
             shown=question.shown,
             is_identified=bool(question.user),
+            by_code=bool(page.code_ms),
+            offers_code=problem == WRONG and self._site.sign_ins.is_upgraded,
             has_passkeys=has_passkeys,
             autofill=has_passkeys and page.first.passwordless,
             has_codes=CODE in question.methods,

@@ -142,7 +142,8 @@ class SignInPage:
 
     async def _obstacle(self, question: Question, request: Request) -> Response | None:
         """After a failed attempt: the page that says why another one can't succeed, such as a lockout."""
-        decided = await self._sign_in(question, request, await self._factor.possible(question)).required()
+        sign_in = self._sign_in(question, request, await self._factor.possible(question))
+        decided = await sign_in.required(after_failure=True)
         return self._tell(self._step(question), decided) if isinstance(decided, steps.Tell) else None
 
     def _tell(self, step: _Step, told: steps.Tell, problem: str = "") -> Response:

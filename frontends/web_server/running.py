@@ -10,6 +10,7 @@ import uvicorn
 from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
 
+from cluster.state.core import features
 from connectors.certificates import cluster_client
 from connectors.reporting import reporting
 from frontends.addresses import listen
@@ -53,7 +54,7 @@ async def run(
         sockets += [listen_for_proxy(configuration.socket)] if configuration.socket else []
         server = server_of(app, configuration)
         background = [asyncio.create_task(work()) for service in services for work in service.background]
-        background.append(asyncio.create_task(follow_pin_setting(client, site.pages)))
+        background.append(asyncio.create_task(follow_status(client, site)))
         serving = asyncio.create_task(server.serve(sockets))
         log.info("listening", addresses=list(configuration.options.listen))
         ready()
@@ -118,13 +119,15 @@ def pages_of(configuration: Configuration) -> Pages:
     return Pages(**template_values(configuration.look), pins=options.pins, has_home=has_home, has_portal=has_portal)
 
 
-async def follow_pin_setting(client: Client, pages: Pages) -> None:
-    """Let the pages ask for a PIN whenever the cluster requires one. Without an answer, they stay as they are."""
+async def follow_status(client: Client, site: Site) -> None:
+    """Tell the pages the cluster's version, and whether it requires PINs. Without an answer, they stay as they are."""
     while True:
         with suppress(WatchwordError):
             status = await client.get_status()
             if status.quorum and status.HasField("pins_required"):
-                pages.share(pins=status.pins_required)
+                site.pages.share(pins=status.pins_required)
+            if status.quorum:
+                site.sign_ins.is_upgraded = status.command_version >= features.RESUMABLE_PAGES
         await asyncio.sleep(PIN_SETTING_S)
 
 

@@ -6,7 +6,6 @@ import re
 import ssl
 from contextlib import closing, contextmanager
 
-import httpx
 import pyotp
 import pytest
 
@@ -14,6 +13,7 @@ from connectors.ldap import LdapError, Scope, connected
 from demo.directory.entries import BASE, PASSWORD, SERVICE_ACCOUNT
 from demo.tour import gateway
 from tests.support.end_to_end.running import SECRET, Cluster, Process, code, wait_for
+from tests.support.web.browsers import SyncBrowser
 from tools.nodes.development_layout import layout_of
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, AddTokenRequest
 
@@ -56,7 +56,7 @@ async def give_token(cluster, user):
 def browser_of(cluster):
     url = f"http://{layout_of(cluster.directory).demo}"
     tls = ssl.create_default_context(cafile=cluster.directory / "ca.pem")
-    with httpx.Client(
+    with SyncBrowser(
         base_url=url, headers={"origin": url}, verify=tls, timeout=60, follow_redirects=True, trust_env=False
     ) as browser:
         yield browser

@@ -8,12 +8,12 @@ import ssl
 from collections.abc import Callable
 from typing import Any
 
-import httpx
 import jwt
 import pytest
 
 from tests.support.end_to_end.running import Cluster, Process, code, enrol, free_ports
 from tests.support.oidc.flow import BACK, SECRET, TABLES, VERIFIER, answer_in, challenge, hidden, oidc_files
+from tests.support.web.browsers import SyncBrowser
 from tests.support.web.entra import StandIn
 from tests.support.web.hand_written import web_configuration
 from tools.main import run
@@ -67,7 +67,7 @@ def test_a_name_that_passes_on_takes_nothing_along(
     add_anna()
     cluster.further[-1].says("listening")
     tls = ssl.create_default_context(cafile=web / "web.pem")
-    with httpx.Client(base_url=f"https://127.0.0.1:{port}", verify=tls, trust_env=False, timeout=30) as browser:
+    with SyncBrowser(base_url=f"https://127.0.0.1:{port}", verify=tls, trust_env=False, timeout=30) as browser:
         assert at_microsoft(code(0))
         assert not at_microsoft(code(1), oid=OTHER_OBJECT)
         assert at_microsoft(code(1), upn="renamed@example.org")

@@ -75,6 +75,65 @@ async def test_strangers_get_two_binds_and_the_owner_signs_in(org, wiki, binds):
     assert is_in(await wiki.send(await wiki.password("asmith", UMLAUTS), code=org.code("asmith")))
 
 
+async def code_first(wiki, name, **typed):
+    """Use up the tries of unknown addresses, and then follow the page's offer."""
+    for _ in range(3):
+        refused = await wiki.password(name, "guess")
+    assert says(refused, "Verify with a code first")
+    return await wiki.send(await wiki.send(refused, user=name, do="code"), do="code", **typed)
+
+
+@pytest.mark.parametrize("pin", ["", PIN])
+async def test_a_code_opens_further_tries_and_is_the_second_factor(org, wiki, binds, pin):
+    await org.add("asmith")
+    if pin:
+        await org.operator.set_pin("asmith", pin)
+        await org.operator.set_settings(Settings(oath_pin=OATH_PIN_REQUIRED))
+    org.node.now_ms += 1_000
+    behind_proxy = wiki.at("127.0.0.1")  # this address never becomes familiar
+    page = await code_first(behind_proxy, "alice@example.test", code=pin + org.code("asmith"))
+    assert says(page, "Now enter your password")
+    assert says(await behind_proxy.send(page, user="alice", password=PASSWORD), pages.WRONG_PASSWORD), LET_IN
+    assert is_in(await behind_proxy.send(page, password=UMLAUTS))
+    assert len(binds) == 4
+
+
+async def test_a_code_leaves_the_last_try_to_the_passkey(org, wiki, binds):
+    await passkey_of(org, "alice")
+    recovery_code, *_ = await org.operator.issue_recovery_codes("alice")
+    page = await code_first(wiki, "alice", other=recovery_code)
+    assert says(await wiki.send(page, password="guess"), pages.WRONG_PASSWORD)
+    assert says(await wiki.send(page, password="guess"), pages.NO_TRIES), LET_IN
+    assert len(binds) == 3
+
+
+async def test_a_code_that_the_rule_refuses_only_opens_tries_and_only_once(org, wiki):
+    await passkey_of(org, "alice")
+    await org.add("alice")
+    await org.apply(rule('applications = ["wiki"]', 'methods = ["passkey"]'))
+    assert says(await code_first(wiki, "alice", code="000000"), pages.CHECK_ENTRY), LET_IN
+    page = await code_first(wiki, "alice", code=(code := org.code("alice")))
+    assert says(await wiki.send(page, password=PASSWORD), "Use a passkey to sign in"), LET_IN
+    assert says(await code_first(wiki, "alice", code=code), pages.CHECK_ENTRY), LET_IN
+
+
+async def test_wrong_codes_before_the_password_reveal_no_name_and_lock_no_other_sign_in(org, wiki):
+    await org.add("alice")
+    for name in ("alice", "nobody"):
+        page = await wiki.send(await wiki.arrive(), user=name, do="code")
+        for guess in (*(f"{number:06}" for number in range(5)), org.code("alice")):
+            assert says(await wiki.send(page, do="code", code=guess), pages.CHECK_ENTRY), LET_IN
+    assert is_in(await wiki.send(await wiki.password("alice", PASSWORD), code=org.code("alice")))
+
+
+async def test_a_code_ends_with_its_token(org, wiki):
+    await org.add("alice")
+    page = await code_first(wiki, "alice", code=org.code("alice"))
+    org.node.now_ms += 1_000
+    await org.operator.delete_token((await org.operator.get_user("alice")).tokens[0].token_id)
+    assert not is_in(await wiki.send(page, password=PASSWORD)), LET_IN
+
+
 async def test_an_unanswered_bind_counts_once(wiki, binds):
     for sent in (1, 2):
         assert says(await wiki.password("alice", "lost"), pages.WRONG), LET_IN  # as for a name that nobody has
@@ -107,7 +166,7 @@ async def test_a_passkey_earns_a_try_for_its_own_user(org, wiki):
     for _ in range(4):
         await wiki.password("alice", "guess")
     assert is_in(await wiki.at(CAFE).send(page, password=PASSWORD))
-    assert says(await wiki.send(page, user="asmith", password=UMLAUTS), pages.WRONG)
+    assert says(await wiki.send(page, user="asmith", password=UMLAUTS), pages.WRONG_PASSWORD)
     await org.operator.disable_user("alice")
     assert (await wiki.send(page, password=PASSWORD)).status_code == 410, LET_IN
 

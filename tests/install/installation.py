@@ -131,8 +131,10 @@ class Site:
         return all(self.dc.attempt(fetch + each.address).returncode == 0 for each in self.machines)
 
 
-def new_site(lab: Lab, other_answers: dict[str, str]) -> Site:
+def new_site(lab: Lab, other_answers: dict[str, str], in_domain: str = "true") -> Site:
+    """`in_domain` runs on the domain controller before the installation."""
     site = Site(lab, domain.start(lab))
+    site.dc.run(in_domain)
     site.install_new_machines(12)
     answers = {QUESTIONS[key]: answer for key, answer in (ANSWERS | other_answers).items()} | {CONFIRM: ""}
     screen = site.follow(site.machines[0], from_manual("install.md", "setup"), answers)

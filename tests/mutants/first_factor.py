@@ -6,7 +6,7 @@ from cluster.state.browsers import finishing, remembering
 from cluster.state.first_factor import allowance, deciding, policies
 from cluster.state.rules import requirements
 from cluster.state.sessions import portal_sign_ins
-from cluster.state.sign_in import attempts, failure_budget, refusals, spraying
+from cluster.state.sign_in import attempts, authentication, failure_budget, refusals, spraying
 from cluster.state.site import upgrades
 from cluster.state.tokens import account_links
 from frontends.oidc.service import OidcPages
@@ -17,6 +17,7 @@ from frontends.sign_in.passkeys import identify
 from frontends.sign_in.passwords import PagePasswords
 from frontends.sign_in.sessions import _Allowance
 from frontends.sign_in.tries import Pace, try_password
+from frontends.web.history import History
 from frontends.web.second_factor import SecondFactor
 from frontends.web.sign_in_flow import SignInFlow as Flow
 from frontends.web.sign_in_page import SignInPage
@@ -29,6 +30,7 @@ _GUARDS = {
     "allowance": "strangers can neither lock a directory account nor keep out its owner",
     "protocols": "a result follows the application and the user as they are now",
     "refusals": "refusals are recorded within limits, and without unknown names",
+    "history": "a finished sign-in can't be repeated from the history",
     "binds": "a refused service account is not tried at each sign-in",
     "site": "no machine gets an option that it doesn't know",
 }
@@ -41,6 +43,9 @@ def _row(name, function, old, new, test, message="it was let in"):
 
 
 _BINDS = "flow", "strangers_get_two_binds_and_the_owner_signs_in"
+_REFUSED_CODE = "flow", "a_code_that_the_rule_refuses_only_opens_tries_and_only_once"
+_LAST_TRY = "flow", "a_code_leaves_the_last_try_to_the_passkey"
+_FINISHED = "history", "a_form_of_a_finished_sign_in_works_only_as_a_second_click"
 _EARNS = "flow", "a_passkey_earns_a_try_for_its_own_user"
 _BOUND = "flow", "only_the_password_of_the_bound_account_counts"
 _NAME = "flow", "a_password_does_not_pass_to_the_next_user_of_the_name"
@@ -99,6 +104,10 @@ MUTANTS = (
     _row("keeps_its_methods", finish, "terms.methods", "set(answered.question.methods)", _OPEN),
     _row("keeps_its_redirect", OidcPages._finish, "client.may_redirect_to(wanted.redirect_uri)", "True", _OPEN),
     _row("claims_of_the_next_user", finishing.is_same_user, "not is_compared", "True", _CLAIMS),
+    _row("any_code_first", authentication._attempt, "if identifies and", "if False and", _REFUSED_CODE),
+    _row("rule_opens_tries", authentication._attempt, "None if identifies else", "", _REFUSED_CODE),
+    _row("code_as_passkey", deciding.reserve_password_try, "Source.FAMILIAR", "Source.PASSKEY", _LAST_TRY),
+    _row("finished_again", History.answer, "if cookie and cookie.ended_s and", "if False and", _FINISHED),
     _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
     _row("reaches_threshold", policies.limit_of, "lockout_threshold - 1", "lockout_threshold", _SEQUENCE),
     _row("trickle", allowance._counting, "tries[-1]", "tries[0]", _SEQUENCE),

@@ -20,6 +20,7 @@ from tests.support.radius.openldap import PEOPLE, OpenLdap
 from tests.support.rules.front_ends import Plugin, asked, radius
 from tests.support.rules.organization import DAY_MS, PHONE, Organization
 from tests.support.web import entra_service
+from tests.support.web.browsers import AsyncBrowser
 from tests.support.web.entra import TENANT, StandIn, form_in
 from tests.support.web.in_process import BASE, OWN, web
 from watchword.v1 import administration_pb2 as administration
@@ -204,7 +205,7 @@ class Paths:
     def _browser(self, service: str, address: str) -> httpx.AsyncClient:
         transport = httpx.ASGITransport(self._apps[service], client=(PROXY, 1))
         headers = OWN | ({"x-forwarded-for": address} if address else {})
-        return httpx.AsyncClient(transport=transport, base_url=BASE, headers=headers)
+        return AsyncBrowser(transport=transport, base_url=BASE, headers=headers)
 
     def _texts(self, user: str) -> Callable[[], str]:
         """Returns a function that gives the code which has been texted to the user since now, if there is one."""

@@ -31,6 +31,7 @@ from tests.support.oidc.flow import SECRET, VERIFIER, challenge
 from tests.support.portal.authenticator import next_code, scan_app
 from tests.support.radius import manual
 from tests.support.web.accessibility import look
+from tests.support.web.browsers import SyncBrowser
 from tests.support.web.browsing import Microsoft, authenticator, press, run, sees, send, served
 from tests.support.web.entra import StandIn
 from tools.site import changes
@@ -139,7 +140,7 @@ def company(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Company]:
         microsoft = Microsoft(StandIn.of(addresses), f"{base}/entra/authorize")
         stack.enter_context(served(microsoft.app(), urlsplit(microsoft.start).port, *tls))
         stack.enter_context(served(Starlette(routes=[Route("/", wiki_page)]), port, *tls))
-        http = stack.enter_context(httpx.Client(verify=ssl.create_default_context(cafile=tls[0]), timeout=30))
+        http = stack.enter_context(SyncBrowser(verify=ssl.create_default_context(cafile=tls[0]), timeout=30))
 
         def knows_the_wiki() -> bool:
             with suppress(httpx.TransportError):

@@ -12,6 +12,7 @@ import pytest
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.sign_in.records import CONTINUATIONS
 from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
+from frontends.web import history
 from frontends.web.sign_in_page import SignInPage
 from tests.rules.revocations import block, delete_another_device, disable
 from tests.support.node.new_member import MEMBER
@@ -38,6 +39,7 @@ class Wiki:
 
     async def send(self, page: httpx.Response, **typed: str) -> httpx.Response:
         action, fields = form_in(page.text)
+        self.browser.cookies.delete(history.FIRST)  # whoever holds a page back won't keep the mark of its end
         return await self.browser.post(action, data=fields | typed)
 
 

@@ -12,6 +12,7 @@ from tests.support.oidc.pushed import CHECKED
 from tests.support.rules.directory import Connector
 from tests.support.rules.examples import rule
 from tests.support.rules.organization import DAY_MS, Organization
+from tests.support.web.browsers import AsyncBrowser
 from tests.support.web.entra import form_in
 from tests.support.web.in_process import BASE, web
 from watchword.v1.people_pb2 import HeldLease, PersonChange
@@ -28,7 +29,7 @@ async def test_a_forwarding_header_does_not_avoid_a_rule_for_the_network(org: Or
 
     async def accepts_a_code(address: str, headers: dict[str, str]) -> bool:
         transport, headers = httpx.ASGITransport(app, client=(address, 1)), headers | {"sec-fetch-site": "same-origin"}
-        async with httpx.AsyncClient(transport=transport, base_url=BASE, headers=headers) as browser:
+        async with AsyncBrowser(transport=transport, base_url=BASE, headers=headers) as browser:
             page = await browser.get("/oidc/authorize", params=flow.Flow(None).question | {"login_hint": "anna"})
             action, fields = form_in(page.text)
             answer = await browser.post(action, data=fields | {"code": org.code("anna")})

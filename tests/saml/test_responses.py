@@ -67,7 +67,7 @@ class Provider:
         first = replace(FirstFactor(b"nonce", True), proof=proof)
         question = replace(self.question, user=user, first=first, permanent_id="0123")
         self.answered = Answered(accepted, question, int(time.time()), method, **more)
-        return self.web.post(service.ANSWER, {})
+        return self.web.post(service.ANSWER, {"do": "finish"})
 
 
 @pytest.fixture

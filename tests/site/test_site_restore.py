@@ -7,7 +7,6 @@ import ssl
 from itertools import count
 from urllib.parse import parse_qs, urlsplit
 
-import httpx
 import jwt
 import pytest
 
@@ -19,6 +18,7 @@ from tests.support.mail.stand_ins import MailServer
 from tests.support.oidc.flow import BACK, VERIFIER, action_of, challenge, hidden
 from tests.support.radius.asking import ACCEPT, CHALLENGE, STATE, Gateway, access_request
 from tests.support.site.machines import SKIPPED, Site
+from tests.support.web.browsers import AsyncBrowser
 from tests.support.web.entra import CLIENT, ISSUER, REDIRECT, TENANT, StandIn, claims_by_certificate, form_in
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
 
@@ -89,7 +89,7 @@ class Outside:
 
     def browser(self, **more):
         own = {"origin": self.base, "sec-fetch-site": "same-origin"}
-        return httpx.AsyncClient(base_url=self.base, verify=self.tls, headers=own, trust_env=False, timeout=30, **more)
+        return AsyncBrowser(base_url=self.base, verify=self.tls, headers=own, trust_env=False, timeout=30, **more)
 
     def code(self):
         return code(next(self.counters))

@@ -40,6 +40,35 @@ def test_gitea(organization, tmp_path):
             assert page.goto(f"{url}/-/admin").status == 200, "the group did not arrive"
 
 
+@pytest.mark.parametrize("mode", ["query", "form_post"])
+def test_back_and_reload_after_a_typo(organization, tmp_path, mode):
+    page, posts = organization.page, []
+    page.on("request", lambda each: posts.append(each.url) if each.method == "POST" else None)
+    with relying_parties.mod_auth_openidc(
+        organization, tmp_path, f"back-{mode[:4]}", f"OIDCResponseMode {mode}"
+    ) as url:
+        page.context.clear_cookies()
+        page.goto(url)
+        page.fill("[name=user]", USER)
+        organization.enter("password", "typo")
+        page.reload()
+        sees(page, WRONG)
+        assert len(posts) == 1, "the password was sent again"
+        examine(page, "wrong-password")
+        press(page, "Verify with a code first")
+        page.locator("[name=code]").wait_for()
+        examine(page, "code-first")
+        organization.enter("code", organization.code())
+        organization.enter("password", PASSWORD)
+        assert FULL_NAME in organization.text_at(url)
+        posts.clear()
+        page.go_back()
+        sees(page, "This sign-in has ended")
+        page.reload()
+        sees(page, "This sign-in has ended")
+        assert posts == []
+
+
 def test_form_post_and_the_exits_of_the_prompt(organization, tmp_path):
     def begin():
         page.context.clear_cookies()

@@ -884,3 +884,61 @@ class IdentifyByPasskeyRequest(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___IdentifyByPasskeyRequest: _TypeAlias = IdentifyByPasskeyRequest  # noqa: Y015
+
+@_typing.final
+class IdentifyByCodeRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    REQUEST_ID_FIELD_NUMBER: _builtins.int
+    USER_ID_FIELD_NUMBER: _builtins.int
+    DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    PASSCODE_FIELD_NUMBER: _builtins.int
+    CLIENT_FIELD_NUMBER: _builtins.int
+    request_id: _builtins.str
+    user_id: _builtins.str
+    """As in ReservePasswordTryRequest. If the directory has no such account, send the typed name alone."""
+    directory_id: _builtins.str
+    passcode: _builtins.str
+    """As in VerifyRequest."""
+    @_builtins.property
+    def client(self) -> Global___ClientInfo: ...
+    def __init__(
+        self,
+        *,
+        request_id: _builtins.str = ...,
+        user_id: _builtins.str = ...,
+        directory_id: _builtins.str = ...,
+        passcode: _builtins.str = ...,
+        client: Global___ClientInfo | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["client", b"client", "directory_id", b"directory_id", "passcode", b"passcode", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___IdentifyByCodeRequest: _TypeAlias = IdentifyByCodeRequest  # noqa: Y015
+
+@_typing.final
+class IdentifyByCodeResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    USER_ID_FIELD_NUMBER: _builtins.int
+    METHOD_FIELD_NUMBER: _builtins.int
+    user_id: _builtins.str
+    """Set only if the passcode was correct."""
+    method: Global___Proof.ValueType
+    """Set only if it also counts as the second factor: the rules accept it, and no new PIN is due."""
+    def __init__(
+        self,
+        *,
+        user_id: _builtins.str = ...,
+        method: Global___Proof.ValueType = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["method", b"method", "user_id", b"user_id"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___IdentifyByCodeResponse: _TypeAlias = IdentifyByCodeResponse  # noqa: Y015

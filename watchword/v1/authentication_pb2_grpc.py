@@ -116,6 +116,11 @@ class AuthenticationStub:
                 request_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
                 response_deserializer=watchword_dot_v1_dot_first__factor__pb2.IdentifyByPasskeyResponse.FromString,
                 _registered_method=True)
+        self.IdentifyByCode = channel.unary_unary(
+                '/watchword.v1.Authentication/IdentifyByCode',
+                request_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByCodeRequest.SerializeToString,
+                response_deserializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByCodeResponse.FromString,
+                _registered_method=True)
         self.RecheckFirstFactor = channel.unary_unary(
                 '/watchword.v1.Authentication/RecheckFirstFactor',
                 request_serializer=watchword_dot_v1_dot_first__factor__pb2.RecheckFirstFactorRequest.SerializeToString,
@@ -256,6 +261,14 @@ class AuthenticationServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def IdentifyByCode(self, request, context):
+        """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
+        with `without_password`. It needs command version 9.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def RecheckFirstFactor(self, request, context):
         """Tells whether a first factor still counts for the user with this name. It verifies no factor itself.
         """
@@ -362,6 +375,11 @@ def add_AuthenticationServicer_to_server(servicer, server):
                     servicer.IdentifyByPasskey,
                     request_deserializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.FromString,
                     response_serializer=watchword_dot_v1_dot_first__factor__pb2.IdentifyByPasskeyResponse.SerializeToString,
+            ),
+            'IdentifyByCode': grpc.unary_unary_rpc_method_handler(
+                    servicer.IdentifyByCode,
+                    request_deserializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByCodeRequest.FromString,
+                    response_serializer=watchword_dot_v1_dot_authentication__pb2.IdentifyByCodeResponse.SerializeToString,
             ),
             'RecheckFirstFactor': grpc.unary_unary_rpc_method_handler(
                     servicer.RecheckFirstFactor,
@@ -806,6 +824,33 @@ class Authentication:
             '/watchword.v1.Authentication/IdentifyByPasskey',
             watchword_dot_v1_dot_authentication__pb2.IdentifyByPasskeyRequest.SerializeToString,
             watchword_dot_v1_dot_first__factor__pb2.IdentifyByPasskeyResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def IdentifyByCode(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/watchword.v1.Authentication/IdentifyByCode',
+            watchword_dot_v1_dot_authentication__pb2.IdentifyByCodeRequest.SerializeToString,
+            watchword_dot_v1_dot_authentication__pb2.IdentifyByCodeResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -89,6 +89,10 @@ class AuthenticationStub:
     """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
     IdentifyByPasskey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
+    IdentifyByCode: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]
+    """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
+    with `without_password`. It needs command version 9.
+    """
     RecheckFirstFactor: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]
     """Tells whether a first factor still counts for the user with this name. It verifies no factor itself."""
     VerifyStream: _grpc.StreamStreamMultiCallable[_authentication_pb2.VerifyBatch, _authentication_pb2.VerifyResults]
@@ -160,6 +164,10 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Records sign-ins that a front end has refused, for the users' histories and the audit trail. It locks no user."""
     IdentifyByPasskey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByPasskeyRequest, _first_factor_pb2.IdentifyByPasskeyResponse]  # type: ignore[assignment]
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
+    IdentifyByCode: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]  # type: ignore[assignment]
+    """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
+    with `without_password`. It needs command version 9.
+    """
     RecheckFirstFactor: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]  # type: ignore[assignment]
     """Tells whether a first factor still counts for the user with this name. It verifies no factor itself."""
     VerifyStream: _aio.StreamStreamMultiCallable[_authentication_pb2.VerifyBatch, _authentication_pb2.VerifyResults]  # type: ignore[assignment]
@@ -324,6 +332,16 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_first_factor_pb2.IdentifyByPasskeyResponse, _abc.Awaitable[_first_factor_pb2.IdentifyByPasskeyResponse]]:
         """Verifies a passkey without a user name, and says whose it is and what it is worth."""
+
+    @_abc_1.abstractmethod
+    def IdentifyByCode(
+        self,
+        request: _authentication_pb2.IdentifyByCodeRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_authentication_pb2.IdentifyByCodeResponse, _abc.Awaitable[_authentication_pb2.IdentifyByCodeResponse]]:
+        """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
+        with `without_password`. It needs command version 9.
+        """
 
     @_abc_1.abstractmethod
     def RecheckFirstFactor(

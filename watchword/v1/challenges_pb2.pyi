@@ -188,6 +188,7 @@ class AssessRequest(_message.Message):
     WITHOUT_PASSKEYS_FIELD_NUMBER: _builtins.int
     ONLY_BY_RULE_FIELD_NUMBER: _builtins.int
     DIRECTORY_ID_FIELD_NUMBER: _builtins.int
+    AFTER_FAILURE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """As in VerifyRequest."""
     user_id: _builtins.str
@@ -209,6 +210,8 @@ class AssessRequest(_message.Message):
     """The permanent ID of the directory account, if the front end has looked it up: objectGUID as 32 hexadecimal digits,
     or entryUUID. The cluster then recognizes a user whose rename is not synchronized yet.
     """
+    after_failure: _builtins.bool
+    """The front end asks why an attempt has just failed, so a refusal is not recorded again. Release 0.4 ignores this."""
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
     @_builtins.property
@@ -231,10 +234,11 @@ class AssessRequest(_message.Message):
         without_passkeys: _builtins.bool = ...,
         only_by_rule: _builtins.bool = ...,
         directory_id: _builtins.str = ...,
+        after_failure: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["client", b"client"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["can_forward", b"can_forward", "client", b"client", "directory_id", b"directory_id", "forward_unknown", b"forward_unknown", "in_directory", b"in_directory", "needs_factor", b"needs_factor", "only_by_rule", b"only_by_rule", "other_names", b"other_names", "request_id", b"request_id", "user_id", b"user_id", "without_passkeys", b"without_passkeys"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["after_failure", b"after_failure", "can_forward", b"can_forward", "client", b"client", "directory_id", b"directory_id", "forward_unknown", b"forward_unknown", "in_directory", b"in_directory", "needs_factor", b"needs_factor", "only_by_rule", b"only_by_rule", "other_names", b"other_names", "request_id", b"request_id", "user_id", b"user_id", "without_passkeys", b"without_passkeys"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -62,7 +62,8 @@ async def assessed(
         command = AssessAccount(**asdict(command), directory_id=directory_id)
     result = gateway.trial(command, access=access)
     check(result)
-    if command.ANSWER.of(result) is not None:
+    found = command.ANSWER.of(result)
+    if found is not None and (not request.after_failure or found[0] in {Outcome.ACCEPT, Outcome.FORWARD}):
         result = await gateway.change(command, request.request_id, context, access=access)
     state, client = gateway.state, current_caller().identity
     who, named = requirements.identity_of(state, command), command.user_id

@@ -23,12 +23,21 @@ from cluster.services.users.identities import IdentityAuthentication
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role
 from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.first_factor.commands import IdentifyByPasskey
+from cluster.state.rules import enforcement
 from cluster.state.rules.records import METHODS
 from cluster.state.sign_in import commands
-from cluster.state.sign_in.commands import PutContinuation, TakeContinuation, Verify, VerifyApart, VerifyPasskey
+from cluster.state.sign_in.commands import (
+    IdentifyByCode,
+    PutContinuation,
+    TakeContinuation,
+    Verify,
+    VerifyApart,
+    VerifyPasskey,
+)
 from cluster.state.sign_in.continuations import continuation_of, find_continuation
 from cluster.state.sign_in.proofs import proof_of
 from cluster.state.sign_in.records import CONTINUATIONS
+from cluster.state.users import resolver
 from cluster.state.users.reads import get_details, has_details
 from factors import ms_chap
 from factors.ms_chap import Exchange
@@ -78,6 +87,22 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         command = IdentifyByPasskey(answer.token_id, answer.challenge, *client_info(request.client))
         result = await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
         return identified(self._gateway.state, result, answer.token_id)
+
+    async def IdentifyByCode(
+        self, request: messages.IdentifyByCodeRequest, context: Context
+    ) -> messages.IdentifyByCodeResponse:
+        directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+        user_id = resolver.resolve(self._gateway.state, fields.user_id(request.user_id), directory_id).user_id
+        command = IdentifyByCode(
+            user_id, fields.passcode("passcode", request.passcode), "", *client_info(request.client)
+        )
+        result = await self._sign_ins.verify(command, origin_of(request.request_id, context, access_of(request.client)))
+        answer = messages.IdentifyByCodeResponse()
+        if result.decision is Decision.ACCEPT or result.reason in enforcement.REFUSALS:
+            answer.user_id = user_id
+        if result.reason is Reason.ACCEPTED:
+            answer.method = messages.Proof.ValueType(proof_of(self._gateway.state, result.token_id))
+        return answer
 
     async def VerifyMsChap(
         self, request: messages.VerifyMsChapRequest, context: Context

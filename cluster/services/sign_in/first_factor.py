@@ -11,7 +11,13 @@ from cluster.services.sign_in import refusals
 from cluster.state.apply import State
 from cluster.state.core.results import Reason, Result
 from cluster.state.first_factor import deciding
-from cluster.state.first_factor.commands import IdentifyByPasskey, PasskeyWorth, ReleasePasswordTry, ReservePasswordTry
+from cluster.state.first_factor.commands import (
+    IdentifyByPasskey,
+    PasskeyWorth,
+    ReleasePasswordTry,
+    ReservePasswordTry,
+    ReserveTryAfterCode,
+)
 from cluster.state.users import standing
 from cluster.state.users.identities import permanent_id
 from cluster.state.users.resolver import bound_account
@@ -31,7 +37,7 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
     async def ReservePasswordTry(
         self, request: messages.ReservePasswordTryRequest, context: Context
     ) -> messages.ReservePasswordTryResponse:
-        command = ReservePasswordTry(
+        command = (ReserveTryAfterCode if request.by_code else ReservePasswordTry)(
             fields.user_id(request.user_id),
             fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
             fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX),

@@ -55,6 +55,8 @@ from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.authentication import passcode_salt
 from cluster.state.sign_in.commands import (
     ChangePin,
+    IdentifyByCode,
+    IdentifyByPin,
     PinGenerated,
     PinSplit,
     RehashPin,
@@ -86,6 +88,7 @@ CODE_CHARACTERS_MAX: Final = 8
 _WITH_PIN: Final = {
     Verify: VerifyPin,
     VerifyApart: VerifyPinApart,
+    IdentifyByCode: IdentifyByPin,
     OpenByCode: OpenByPin,
     OpenConsoleByCode: OpenConsoleByPin,
     ProveCallerByCode: ProveCallerByPin,

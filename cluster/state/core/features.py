@@ -74,4 +74,5 @@ FAMILIAR_NETWORKS: Final = 9  # an IPv6 address is familiar together with its /6
 LINKED_PASSKEYS: Final = 9  # a passkey records the account with whose password it was used; adoptions are recorded
 PAGE_ACCESS: Final = 9  # the envelope of a sign-in on a page has the application's methods
 PHISHABLE_PASSKEYS: Final = 9  # a passkey records whether a proof that can be phished has added it
+RESUMABLE_PAGES: Final = 9  # sign-in pages redirect after each form, and offer to verify a code before the password
 SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know

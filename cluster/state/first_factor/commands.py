@@ -30,6 +30,14 @@ class ReservePasswordTry(Command, frozen=True):
     passkey_user: str = ""
 
 
+class ReserveTryAfterCode(ReservePasswordTry, frozen=True):
+    """As from a familiar address. `passkey_user` is the user whom IdentifyByCode has found."""
+
+    KIND = 972
+    SINCE = 9
+    ACCESS = ReservePasswordTry.ACCESS
+
+
 class ReleasePasswordTry(Command, frozen=True):
     """Gives back the try of the request `reserved`, because its password was correct."""
 

@@ -8,7 +8,13 @@ from cluster.state.core.results import RESULT_OK, Code, Reason, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor import allowance
-from cluster.state.first_factor.commands import IdentifyByPasskey, PasskeyWorth, ReleasePasswordTry, ReservePasswordTry
+from cluster.state.first_factor.commands import (
+    IdentifyByPasskey,
+    PasskeyWorth,
+    ReleasePasswordTry,
+    ReservePasswordTry,
+    ReserveTryAfterCode,
+)
 from cluster.state.first_factor.records import Source
 from cluster.state.rules import enforcement
 from cluster.state.settings.records import SETTINGS, OathPin
@@ -18,7 +24,7 @@ from cluster.state.tokens.records import TOKENS
 from cluster.state.users import identities, resolver, standing
 
 
-@handles(ReservePasswordTry)
+@handles(ReservePasswordTry, ReserveTryAfterCode)
 def reserve_password_try(transaction: Transaction, command: ReservePasswordTry, context: Context) -> Result:
     """An account that is bound to no user gets no try, since its password would prove nothing."""
     user_id = resolver.resolve(transaction, command.user_id, command.directory_id).user_id
@@ -27,7 +33,8 @@ def reserve_password_try(transaction: Transaction, command: ReservePasswordTry, 
         return Result(Code.OK, Reason.UNKNOWN_USER)
     by_address = allowance.source_of(transaction, user_id, command.user_address, context.now_ms)
     holder = allowance.holder_of(transaction, user_id, command.directory_id)
-    is_allowed = allowance.reserve(transaction, holder, Source.PASSKEY if command.passkey_user else by_address, context)
+    by_proof = Source.FAMILIAR if isinstance(command, ReserveTryAfterCode) else Source.PASSKEY
+    is_allowed = allowance.reserve(transaction, holder, by_proof if command.passkey_user else by_address, context)
     return Result(Code.OK, Reason.ACCEPTED if is_allowed else Reason.LIMITED, command.ANSWER.encode(user_id))
 
 

@@ -33,7 +33,15 @@ from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import OpenForPin
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import attempts, bound_codes, failure_budget, faultless, one_time_codes, working_factors
-from cluster.state.sign_in.commands import Verify, VerifyApart, VerifyHidden, VerifyPinApart, WithPin
+from cluster.state.sign_in.commands import (
+    IdentifyByCode,
+    IdentifyByPin,
+    Verify,
+    VerifyApart,
+    VerifyHidden,
+    VerifyPinApart,
+    WithPin,
+)
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
@@ -95,7 +103,7 @@ class _Found(Record, frozen=True):
     note: str = ""
 
 
-@handles(Verify, VerifyApart, VerifyHidden)
+@handles(Verify, VerifyApart, VerifyHidden, IdentifyByCode)
 def verify(transaction: Transaction, command: Verify, context: Context) -> Result:
     """Verify a passcode without a PIN. Raises Refused: INVALID_ARGUMENT, or STALE if PINs are required."""
     if context.rules.pin_required:
@@ -153,12 +161,8 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
         )
     counted = FAILURES_APART if is_apart else FAILURES
     lockout = _lockout_of(transaction, counted, key)
-    if verdict.rule is None:
-        found = _decide(transaction, user, lockout, command, typed, context)
-    else:
-        found = _decide_by_rule(transaction, user, lockout, command, typed, context, verdict.rule)
-        if found.reason in enforcement.REFUSALS:
-            found = replace(found, note=enforcement.note_of(verdict))
+    identifies = isinstance(command, IdentifyByCode | IdentifyByPin)
+    found = _decide_by_rule(transaction, user, lockout, command, typed, context, None if identifies else verdict.rule)
     passcode, repeated = b"", False
     if lockout.passcodes or found.reason is not Reason.ACCEPTED:
         passcode = _fingerprint(transaction, user, command, typed, context)
@@ -177,11 +181,14 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
             transaction.delete(counted, key)
         if typed.pin is not None and is_due(typed.pin, context.now_ms, context.rules.pin_max_age_ms):
             found = replace(found, reason=Reason.PIN_DUE)
+        if identifies and (refused := _refusal(transaction, verdict.rule, key, found.token_id)):
+            found = _Found(refused, found.token_id)
     elif found.reason in _FAILURES and not repeated:
         after = record_failure(lockout, context.now_ms, context.rules.lockout, passcode)
         transaction.write(counted, key, Failures(*after))
         locked_now = is_locked(after, context.now_ms)
-    _record(transaction, key, command, context, found)
+    note = enforcement.note_of(verdict) if found.reason in enforcement.REFUSALS else ""
+    _record(transaction, key, command, context, replace(found, note=note) if note else found)
     more: tuple[Event, ...] = ()
     if locked_now:
         more = (locked_out(transaction, command.user_id, context, after_password=context.access.password),)
@@ -273,20 +280,25 @@ def _decide_by_rule(
     command: Verify | WithPin,
     typed: TypedPasscode,
     context: Context,
-    rule: Rule,
+    rule: Rule | None,
 ) -> _Found:
     """Decide a passcode under an access rule. It is not checked if the rule would refuse even a correct one."""
+    if rule is None:
+        return _decide(transaction, user, lockout, command, typed, context)
     possible = (Proof.CODE, Proof.TEXT_MESSAGE) if typed.lettered is None else (Proof.RECOVERY_CODE, Proof.BYPASS)
     if refused := enforcement.refusal(rule, *possible):
         _spend_equal_time(context)
         return _Found(refused)
     found = _decide(transaction, user, lockout, command, typed, context)
-    if found.reason is Reason.ACCEPTED and not (
-        rule.allows(_METHODS.get(found.token_id, Proof.CODE))
-        and devices.counts(transaction, rule, command.user_id.encode(), found.token_id)
-    ):
+    if found.reason is Reason.ACCEPTED and _refusal(transaction, rule, command.user_id.encode(), found.token_id):
         return _Found(Reason.RULE_METHOD, found.token_id)
     return found
+
+
+def _refusal(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> Reason:
+    """Why the rule refuses a correct passcode of this token, or NONE."""
+    by_device = Reason.NONE if devices.counts(reads, rule, key, token_id) else Reason.RULE_METHOD
+    return enforcement.refusal(rule, _METHODS.get(token_id, Proof.CODE)) or by_device
 
 
 def _decide(

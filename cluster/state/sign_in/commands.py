@@ -74,6 +74,22 @@ class VerifyPinApart(VerifyPin, frozen=True):
     ACCESS = allow(Role.FRONTEND, key=True, effect=Effect.OWN_USE)
 
 
+class IdentifyByCode(VerifyApart, frozen=True):
+    """Verifies a code before the password, whatever the rules say. They refuse only a correct code, and use it up."""
+
+    KIND = 970
+    SINCE = 9
+    ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
+
+
+class IdentifyByPin(VerifyPinApart, frozen=True):
+    """As IdentifyByCode, for a passcode that begins with a PIN."""
+
+    KIND = 971
+    SINCE = 9
+    ACCESS = IdentifyByCode.ACCESS
+
+
 class ChangePin(WithPin, frozen=True):
     """Changes a user's PIN after verifying a passcode as in VerifyPin. `generated` is a PinGenerated."""
 

@@ -21,6 +21,7 @@ from cluster.state.sign_in import authentication
 from cluster.state.sign_in.authentication import TypedPasscode
 from cluster.state.sign_in.commands import (
     ChangePin,
+    IdentifyByPin,
     ImportPin,
     RehashPin,
     SetPin,
@@ -43,7 +44,7 @@ _generated: Final = msgspec.msgpack.Decoder(TypedGenerated)
 _LENGTHS: Final = (LETTERED, 6, 8)
 
 
-@handles(VerifyPin, VerifyPinApart)
+@handles(VerifyPin, VerifyPinApart, IdentifyByPin)
 def verify_pin(transaction: Transaction, command: VerifyPin, context: Context) -> Result:
     if not context.rules.pin_required:
         raise Refused(Code.STALE, "oath_pin")

@@ -21,12 +21,17 @@ from tests.install import domain
 from tests.install.browser import Browser, browser_at
 from tests.install.gateway import ACCEPTED
 from tests.install.installation import new_site
-from tests.install.machines import DOMAIN, Lab, Machine, wait_for
+from tests.install.machines import DOMAIN, NETWORK, Lab, Machine, wait_for
 from tests.install.site import outside
 
 ADMINISTRATOR = "it"
 OUTSIDE = f"https://dc1.{DOMAIN}"
 WIKI = f"{OUTSIDE}/wiki"
+LOCKOUT_THRESHOLD = 5
+IN_DOMAIN = (
+    f"samba-tool domain passwordsettings set --account-lockout-threshold={LOCKOUT_THRESHOLD}"
+    f" && samba-tool group addmembers '{domain.GROUP}' carol"
+)
 # The pauses between two attempts. An authenticator app has a new code every 30 seconds.
 GATEWAY_S, BROWSER_S, CHECK_S = 3, 30, 10
 
@@ -59,11 +64,14 @@ class Seen:
 
 
 class Company:
-    """The user anna connects to the VPN with a token, and bob opens the wiki with an authenticator app."""
+    """The user anna connects to the VPN with a token, and bob opens the wiki with an authenticator app.
+
+    Scenarios can use carol, who has not enrolled yet.
+    """
 
     def __init__(self, lab: Lab) -> None:
         (lab.share / "backups").mkdir()
-        self.site = site = new_site(lab, {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}"})
+        self.site = site = new_site(lab, {"mail.alerts": f"{ADMINISTRATOR}@{DOMAIN}"}, IN_DOMAIN)
         first = site.machines[0]
         site.dc.write("/srv/outside.py", Path(outside.__file__).read_text())
         site.dc.run(f"touch {outside.HEARTBEATS}; systemd-run --unit outside python3 /srv/outside.py")
@@ -71,7 +79,7 @@ class Company:
         site.bob = site.enroll(site.link_for("bob"))
         assert site.signs_in_everywhere()
         first.run("watchword secret set heartbeat", f"{OUTSIDE}/heartbeat\n")
-        site.add_options(alerts={"heartbeat": "secret:heartbeat"})
+        site.add_options(alerts={"heartbeat": "secret:heartbeat"}, console={"networks": [f"{NETWORK}.0/24"]})
         first.run("watchword alerts test")
         assert any("Test alert" in each for each in self.alerts()), "alerts reach the mailbox"
         self.until_healthy()
