@@ -74,7 +74,7 @@ def _always(function, condition):
     return editing(function, condition, "True")
 
 
-_codes_ignore_rules = _always(authentication._attempt, "verdict.rule is None")
+_codes_ignore_rules = _always(authentication._decide_by_rule, "rule is None")
 _DENIAL = "enforcement:a_denial"
 _CALLS = "enforcement:calls_and_texts"
 _LISTED = "enforcement:a_code_that_is_not_listed"

@@ -20,10 +20,13 @@ from tests.support.oidc import flow
 from tests.support.oidc.pushed import CHECKED
 from tests.support.rules.examples import WEEK, WIKI, rule
 from tests.support.rules.organization import Organization
+from tests.support.sign_in.fixtures import without_delays
 from tests.support.web.entra import form_in
 from tests.support.web.in_process import BASE, OWN, web
 from watchword.browser_calls import SignIn
 from watchword.v1 import settings_pb2
+
+__all__ = ["without_delays"]  # a fixture
 
 LET_IN = "it was let in"
 
@@ -108,6 +111,7 @@ async def test_wrong_codes_neither_end_nor_revive_a_sign_in(org: Organization, w
     assert (await wiki.send(form, code=code)).status_code == 410, LET_IN
 
 
+@pytest.mark.usefixtures("without_delays")  # on a busy machine, the hashes of a new PIN can outlast the call
 async def test_a_recovery_code_and_a_change_of_the_pin_complete_a_sign_in(org: Organization, wiki: Wiki) -> None:
     code, *_ = await org.operator.issue_recovery_codes("anna")
     assert is_in(await wiki.send(await wiki.arrive(), other=code))
@@ -115,6 +119,7 @@ async def test_a_recovery_code_and_a_change_of_the_pin_complete_a_sign_in(org: O
     await org.operator.set_settings(settings_pb2.Settings(oath_pin=settings_pb2.OATH_PIN_REQUIRED))
     page = await wiki.send(await wiki.arrive(), code="739184" + org.code("anna"))
     page = await wiki.send(page, new_pin="582946", new_pin_again="582946", code=org.code("anna"))
+    assert "Remember this browser" in page.text
     assert is_in(await wiki.send(page, do="forget"))
 
 
