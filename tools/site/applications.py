@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from cluster.state.site.declarations import KINDS
 from tools.output import ExitCode
 from tools.session import Session, command, group
 from tools.site.files import read_file
@@ -21,14 +22,7 @@ application = group("application", "VPNs, Entra ID and other programs that ask f
 NameArgument = Annotated[str, typer.Argument(metavar="NAME", help="The application's name.", show_default=False)]
 TRIES: Final = 8  # when other operators change the site at the same time
 # Of each kind, the option that says which program it is.
-PEERS: Final = {
-    "radius": "addresses",
-    "oidc": "redirect_uris",
-    "plugin": "networks",
-    "entra": "tenant_id",
-    "ldap": "addresses",
-    "saml": "entity_ids",
-}
+PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
 SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
 LABELS: Final = {
     "servers": "{} servers",
@@ -106,7 +100,8 @@ async def add(
     from frontends.site import reading, services, texts
     from tools.site import changes
 
-    given = {kind: each for kind, each in zip(PEERS, (radius, oidc, plugin, entra, ldap, saml), strict=True) if each}
+    by_kind = {"radius": radius, "oidc": oidc, "plugin": plugin, "entra": entra, "ldap": ldap, "saml": saml}
+    given = {kind: each for kind in KINDS if (each := by_kind[kind])}
     if len(given) != 1 or len(entra or ()) > 1:
         advice = "give one of --radius, --ldap, --saml, --oidc, --plugin, --entra"
         raise InvalidArgument("an application has one kind", advice=advice)
@@ -116,7 +111,7 @@ async def add(
     further |= {"service_accounts": service_account} if service_account else {}
     further |= _saml_options(saml or [], acs_url or []) | ({"groups": group} if group else {})
     ((kind, peers),) = given.items()
-    secret = None if kind in {"entra", "ldap", "saml"} else changes.new_value(name).decode()
+    secret = changes.new_value(name).decode() if KINDS[kind].secret else None
     is_stored = secret is None
 
     async def add_to(client: "Client", text: str, revision: int) -> str:

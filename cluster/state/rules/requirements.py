@@ -36,6 +36,7 @@ from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts, failure_budget, working_factors
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, BYPASSES, RECOVERY_CODES, Attempt
+from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
 from cluster.state.site.records import NEEDS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.users import blocks, resolver
@@ -48,7 +49,6 @@ OTHER_NAMES_MAX: Final = 200
 # These values replace the token id if a rule admits a user without a second factor.
 SKIPPED: Final = "rule-skip"
 ALLOWED: Final = "rule-unenrolled"
-_WITH_PAGES: Final = frozenset({"entra", "oidc", "saml"})
 _WITHOUT_PAGES: Final = frozenset({"ldap", "plugins", "radius"})
 
 
@@ -104,7 +104,7 @@ def assumed_front_end(reads: Reads, application: str) -> FrontEnd:
         application,
         password=True,
         needs_factor=service == "entra",
-        can_enroll=service in _WITH_PAGES,
+        can_enroll=service in WITH_SIGN_IN_PAGE,
         can_forward=service in {"", "radius"} and application not in OWN_APPLICATIONS,
         without_passkeys=service in _WITHOUT_PAGES,
     )
@@ -120,7 +120,7 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
         place.key,
         place.password,
         needs_factor=command.needs_factor or service == "entra",
-        can_enroll=is_managed and service in _WITH_PAGES,
+        can_enroll=is_managed and service in WITH_SIGN_IN_PAGE,
         can_forward=command.can_forward and (service == "radius" or not is_managed),
         in_directory=command.in_directory,
         forward_unknown=command.forward_unknown,

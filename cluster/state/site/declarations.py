@@ -1,4 +1,4 @@
-"""Every service of a site, declared once. A service's name is also that of its table in the site file.
+"""Every service and kind of application, declared once. A service's name is also that of its table in the site file.
 
 The cluster's checks, the site file's schema, the agent's programs, `watchword site check`, the command line's help and
 docs/site-reference.md follow from these. Code is given by name, so that this module imports nothing and each process
@@ -18,15 +18,35 @@ class Service(NamedTuple):
     options: str = "options:Options"  # the type of its program's options, below the package
     probe: str = ""  # the function in `agent.probes` that lists its program's outside connections
     supplied: tuple[str, ...] = ()  # options that the machine or other tables supply, and its own table doesn't have
-    application_kind: str = ""  # if set, it runs when the site has an application of this kind
     path: str | None = None  # of its pages below the URL of `[web]`
     manual: str = ""  # its page in docs/, if that has another name than the service
     since: int = 7  # the command version that introduced it
 
 
-def _web(role: str, path: str | None, application_kind: str = "", manual: str = "") -> Service:
+class Kind(NamedTuple):
+    """A kind of application. There are no defaults, so that a new kind has to answer each question."""
+
+    service: str  # it runs when the site has such an application
+    peers: str  # the option that lists the addresses or URLs with which the service deals
+    secret: bool  # the application shares a secret with the service
+    page: bool  # users sign in on our page, and the peers receive a signed proof
+    first_factor: bool  # it has this option
+    removable: bool  # by a console, which must not destroy a signing key or make room for another tenant
+
+
+KINDS: Final[Mapping[str, Kind]] = {
+    "radius": Kind("radius", "addresses", secret=True, page=False, first_factor=False, removable=True),
+    "oidc": Kind("oidc", "redirect_uris", secret=True, page=True, first_factor=True, removable=True),
+    "saml": Kind("saml", "acs_urls", secret=False, page=True, first_factor=True, removable=False),
+    "plugin": Kind("plugins", "networks", secret=True, page=False, first_factor=False, removable=True),
+    "entra": Kind("entra", "tenant_id", secret=False, page=True, first_factor=False, removable=False),
+    "ldap": Kind("ldap", "addresses", secret=False, page=False, first_factor=False, removable=True),
+}
+
+
+def _web(role: str, path: str | None, manual: str = "") -> Service:
     program = Service((role,), "web", "frontends.web_server", "options:WebOptions", "front_end")
-    return program._replace(path=path, application_kind=application_kind, manual=manual)
+    return program._replace(path=path, manual=manual)
 
 
 _OF_GATEWAYS: Final = ("listen", "state_key", "clients", "ldap")
@@ -39,23 +59,16 @@ DESTINATIONS: Final = ("servers", "server", "host", "url")
 # Of the services with a `path`, the first one that a machine runs also gets the requests for all other paths.
 SERVICES: Final[Mapping[str, Service]] = {
     "radius": Service(
-        ("frontend", "exemptions"),
-        "radius",
-        "frontends.radius",
-        probe="front_end",
-        supplied=_OF_GATEWAYS,
-        application_kind="radius",
+        ("frontend", "exemptions"), "radius", "frontends.radius", probe="front_end", supplied=_OF_GATEWAYS
     ),
-    "ldap": Service(
-        ("frontend",), "ldap", "frontends.ldap_proxy", probe="front_end", supplied=_OF_GATEWAYS, application_kind="ldap"
-    ),
+    "ldap": Service(("frontend",), "ldap", "frontends.ldap_proxy", probe="front_end", supplied=_OF_GATEWAYS),
     "portal": _web("portal", ""),
     "console": _web("console", "/console"),
     "api": _web("api", "/api"),
-    "entra": _web("frontend", "/entra", "entra"),
-    "oidc": _web("frontend", "/oidc", "oidc"),
-    "saml": _web("frontend", "/saml", "saml")._replace(since=8),
-    "plugins": _web("frontend", "/v", "plugin", "plugins/README.md"),
+    "entra": _web("frontend", "/entra"),
+    "oidc": _web("frontend", "/oidc"),
+    "saml": _web("frontend", "/saml")._replace(since=8),
+    "plugins": _web("frontend", "/v", "plugins/README.md"),
     "app": _web("relay", None),
     "directory": Service(("connector",), "connector directory", "connectors.directory", probe="directory"),
     "mail": Service(("mailer",), "connector mail", "connectors.mail", probe="mail", supplied=("organisation", *LOOK)),
@@ -87,7 +100,8 @@ BY_COMMAND: Final = {each.command: each for each in SERVICES.values() if each.co
 CONNECTORS: Final = {name: each for name, each in SERVICES.items() if each.command.startswith("connector ")}
 WITH_LOOK: Final = tuple(name for name, each in SERVICES.items() if each.command == "web" or "logo" in each.supplied)
 ROUTES: Final = {name: each.path for name, each in SERVICES.items() if each.path is not None}
-SERVICE_OF: Final = {each.application_kind: name for name, each in SERVICES.items() if each.application_kind}
+SERVICE_OF: Final = {kind: name for name in SERVICES for kind, each in KINDS.items() if each.service == name}
+WITH_SIGN_IN_PAGE: Final = frozenset(each.service for each in KINDS.values() if each.page)
 
 
 def services_at(command_version: int) -> tuple[str, ...]:

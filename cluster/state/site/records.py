@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import Table
-from cluster.state.site.declarations import SERVICES, services_at
+from cluster.state.site.declarations import KINDS, SERVICES, services_at
 
 PART_BYTES_MAX: Final = 48 * 1024  # a request holds 64 KiB
 CONTENT_BYTES_MAX: Final = 1 << 20  # of the site file, or of a secret
@@ -49,18 +49,11 @@ SERVICE_ROLES: Final[Mapping[str, frozenset[Role]]] = {
 }
 
 # The kinds of applications that the console may edit: the service of each, and the option that lists its peers.
-EDITABLE_KINDS: Final = {
-    "radius": ("radius", "addresses"),
-    "oidc": ("oidc", "redirect_uris"),
-    "saml": ("saml", "acs_urls"),
-    "plugin": ("plugins", "networks"),
-    "entra": ("entra", "tenant_id"),
-    "ldap": ("ldap", "addresses"),
-}
-KINDS_WITH_SECRET: Final = ("radius", "oidc", "plugin")  # only these can be written without Details
-KINDS_WITH_FIXED_PEERS: Final = ("oidc", "saml", "entra")  # their peers receive signed proofs of sign-ins
-KINDS_WITHOUT_REMOVAL: Final = ("saml", "entra")  # a console would destroy the key, or make room for another tenant
-WEB_KINDS: Final = ("oidc", "saml")  # they have a `first_factor`
+EDITABLE_KINDS: Final = {name: (each.service, each.peers) for name, each in KINDS.items()}
+KINDS_WITH_SECRET: Final = tuple(name for name, each in KINDS.items() if each.secret)  # only these need no Details
+KINDS_WITH_FIXED_PEERS: Final = tuple(name for name, each in KINDS.items() if each.page)
+KINDS_WITHOUT_REMOVAL: Final = tuple(name for name, each in KINDS.items() if not each.removable)
+WEB_KINDS: Final = tuple(name for name, each in KINDS.items() if each.first_factor)
 
 Options = dict[str, str | bool | list[str]]  # a table that the cluster writes, in order
 Parts = tuple[bytes, ...]  # the SHA-256 digests of a content's parts, in order
