@@ -1,4 +1,4 @@
-"""A site of release 0.3.0 is upgraded one process at a time, and restored from its backup. Sign-ins keep their results.
+"""A site of the last release is upgraded one process at a time, and restored. Sign-ins keep their results.
 
 Each step of a sign-in goes to another machine, so RADIUS State, sealed pages and tokens pass between the releases.
 """
@@ -26,14 +26,14 @@ from watchword.v1.people_pb2 import Person, PersonChange
 
 pytestmark = [pytest.mark.timeout(1200), pytest.mark.long]
 
-RELEASE = "0.3.0"
+RELEASE = [*COMMAND_VERSIONS][-1]
 HOST = "mfa.example.org"
 SECRET = "the-secret-of-both-applications-in-this-test"
 STATION = 31
 SERVICES = 3  # on each machine
 SITE = """
 [organization]
-name\u00a0= "Example\u00a0Ltd"
+name = "Example Ltd"
 
 [web]
 address = "https://{host}"
@@ -59,12 +59,12 @@ secret = "secret:wiki"
 RULES = """
 [[rules]]
 name = "Suspended"
-users = ["mary\u00a0ann"]
-action\u00a0= "deny"
+users = ["mary ann"]
+action = "deny"
 
 [[rules]]
 name = "Temporary staff"
-groups = ["field\u00a0staff"]
+groups = ["field staff"]
 action = "deny"
 
 [[rules]]
@@ -74,7 +74,6 @@ users = ["kiosk"]
 action = "skip"
 """
 DENIED = ("mary ann", "temp")
-# Release 0.3.0 fails a user's eighth web sign-in within five minutes, so many users take turns.
 CHECKED = [f"checked-{number}" for number in range(8)]
 BUSY = [f"busy-{number}" for number in range(120)]
 READS = ("user list --prefix checked", "rules show", "rules explain temp --application vpn")
@@ -192,8 +191,6 @@ async def add_users(site):
         for name in ("kiosk", *DENIED, *CHECKED, *BUSY):
             await enrol(client, name)
         assert await client.put_people([PersonChange(user_id="temp", person=Person(group="field staff"))]) == [None]
-        for stored in (await client.get_site(), await client.get_rules()):
-            assert "\u00a0" in stored.file.decode(), "the release stores text as it was pasted"
 
 
 def upgrade_node(site, machine):
@@ -259,7 +256,7 @@ async def upgrade(site, users, release, folder):
         await check_results(users, site.machines)
 
     await step(compare_commands, release)
-    assert await asyncio.to_thread(problems, site) == {"problems_unknown"}
+    assert await asyncio.to_thread(problems, site) == {"no_first_factor"}
     await step(upgrade_agent, first)
     await step(upgrade_node, first)
     site.program = release

@@ -66,8 +66,7 @@ class Attempt:
             return f"{person.fallback[:4]}-{person.fallback[4:]}"  # as it is displayed
         if self.method == TEXT:
             return self.company.challenge(person)[1].answer
-        person.counter += 1
-        return code_at(Otp(person.secret, Algorithm.SHA1, 6), person.counter - 1)
+        return code_at(Otp(person.secret, Algorithm.SHA1, 6), self.company.org.node.now_ms // 30_000)
 
     def signed(self, options: str) -> str:
         own = self.person.passkey

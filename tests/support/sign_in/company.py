@@ -48,8 +48,7 @@ class Person:
     user: str
     account: Account | None = None
     pin: str = ""
-    secret: bytes = field(default_factory=lambda: secrets.token_bytes(20))  # of an HOTP token
-    counter: int = 0
+    secret: bytes = field(default_factory=lambda: secrets.token_bytes(20))  # of a TOTP token
     fallback: str = ""  # a recovery code or a bypass
     passkey: Browser | None = None
     app: Phone | None = None
@@ -89,7 +88,7 @@ class Company:
         """A new synchronized user who has this method, or a token that it replaces, and may read the console."""
         org, number = self.org, next(self._numbers)
         account = Account(f"user{number}")
-        self.directory.accounts = [account]  # searches stay fast
+        self.directory.accounts.append(account)
         self.directory.publish()
         person = Person(account.name, account, "" if self._pins == NO_PIN else PIN)
         details = people.Person(mail=account.mail, pin_mode=self._pins == PIN_MODE)
@@ -116,8 +115,7 @@ class Company:
             person.app = Phone(APP_URL)
             await person.app.activate(org.role("relay"), (await org.operator.issue_activation(person.user)).code)
         elif method not in {CALL, TEXT}:
-            person.secret, person.counter = secrets.token_bytes(20), 0
-            await org.operator.add_token(person.user, administration.TOKEN_TYPE_HOTP, secret=person.secret)
+            await org.operator.add_token(person.user, administration.TOKEN_TYPE_TOTP, secret=person.secret)
         if method == RECOVERY_CODE:
             person.fallback = (await org.operator.issue_recovery_codes(person.user))[0]
         elif method == BYPASS:

@@ -59,7 +59,7 @@ class Account:
 
 
 class Directory(LdapServer):
-    """Changes to `accounts` take effect with `publish`. Every account is in the group Staff."""
+    """Changes to `accounts` take effect with `publish`."""
 
     def __init__(self) -> None:
         self.accounts: list[Account] = []
@@ -67,8 +67,7 @@ class Directory(LdapServer):
 
     def publish(self) -> None:
         entries = {each.distinguished_name: each.entry for each in self.accounts}
-        staff = {"objectClass": ["groupOfNames"], "entryUUID": ["staff"], "cn": ["Staff"], "member": [*entries]}
-        super().__init__(_FIXED | entries | {f"cn=Staff,{BASE}": staff}, SERVICE_PASSWORD)
+        super().__init__(_FIXED | entries, SERVICE_PASSWORD)
 
     def _bind(self, body: bytes) -> tuple[Code, bool]:
         _, (_, name), (_, password) = frames.elements(body)

@@ -27,7 +27,7 @@ from tests.support.sign_in.browser import Tab, http_client
 from tests.support.sign_in.servers import SECRET, secret_of
 from tests.support.web.entra_service import MICROSOFT
 from tests.support.web.in_process import OTHER_SITE
-from watchword.methods import APP, BY_PHONE, CALL, FALLBACKS, PASSKEY, TEXT
+from watchword.methods import APP, BY_PHONE, CALL, CODE, FALLBACKS, PASSKEY, TEXT
 
 NAS_IDENTIFIER = 32
 STEPS_MAX = 10
@@ -260,5 +260,20 @@ PATHS = {
 }
 
 
+# The first page's other beginnings, each with its method and its application.
+SHORTCUTS = {
+    f"{name}-{way}": (method, name + suffix, partial(PATHS[name], begin=begin))
+    for name in ("saml", "oidc")
+    for way, method, suffix, begin in (
+        ("passkey-first", PASSKEY, "", with_passkey),
+        ("passwordless", PASSKEY, "-passwordless", with_passkey),
+        ("pin", CODE, "", with_pin),
+    )
+}
+
+
 async def sign_in(path: str, attempt: Attempt) -> Admitted | None:
+    if path in SHORTCUTS:
+        _, application, driver = SHORTCUTS[path]
+        return await driver(application, attempt)
     return await PATHS[path](path, attempt)
