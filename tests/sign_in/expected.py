@@ -34,6 +34,7 @@ BINDS_ACCOUNTS = {"entra"}
 BY_BIND = {"ldap"}
 
 FAILURES_MAX, DENIALS_MAX = 5, 3  # the defaults of `lockout_failures` and `reach_denials`
+OUTCOMES_SINCE = 9  # the command version that records outcomes and links passkeys
 
 
 class Row(NamedTuple):
@@ -67,7 +68,7 @@ def is_supported(row: Row) -> bool:
 
 def names(path: str) -> list[str]:
     """The forms of a name that work."""
-    if path in BINDS_ACCOUNTS or path in SESSIONS:
+    if path in BINDS_ACCOUNTS:
         return ["principal", "capitals"]
     further = ["distinguished"] if path in BY_BIND else [] if path in AFTER_PASSWORD else ["email"]
     return ["principal", "capitals", "logon", "netbios", *further]
@@ -84,7 +85,9 @@ def proofs(row: Row) -> set[str]:
 def outcome(row: Row) -> Outcome:
     match row.wrong:
         case "password":
-            return Outcome(False, Counter(_accepted(row) if _opens_session_first(row) else []), wrong_passwords=1)
+            events = _accepted(row) * _opens_session_first(row)
+            events += ["sign_in_refused WRONG_PASSWORD"] * (row.version >= OUTCOMES_SINCE)
+            return Outcome(False, Counter(events), wrong_passwords=1)
         case "pin":
             return Outcome(False, Counter(_asked_for_pin(row) + _wrong_pin(row)))
         case "factor" if row.method == PASSKEY:  # a signature can't be guessed, so failures lock nobody

@@ -53,7 +53,7 @@ async def play(firm: Company, row: Row) -> Callable[[], Outcome]:
     def outcome() -> Outcome:
         events = Counter[str]()
         for each in recorded[events_before:]:
-            if each.user_id == person.user and not each.kind.startswith("sign_in_"):
+            if each.user_id == person.user:
                 events[f"{each.kind} {each.reason.name}".removesuffix(" NONE")] += 1
                 if each.reason:
                     assert each.application == row.path, (row, each)

@@ -28,6 +28,9 @@ class Account:
     id: str = field(default_factory=lambda: str(uuid4()))
     wrong_passwords: int = 0
 
+    def __repr__(self) -> str:
+        return f"{self.logon}/{self.id[:8]}"
+
     @property
     def name(self) -> str:
         """The user principal name, which synchronization gives the user."""
