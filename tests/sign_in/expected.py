@@ -10,8 +10,10 @@ from cluster.state.core.features import LINKED_PASSKEYS
 from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED
 from watchword.methods import APP, BY_PHONE, CALL, CODE, PASSKEY, TEXT
 
+# The application gets a signed proof, which the cluster decides on and records after the factor.
+SIGNED = {"saml", "oidc", "oidc-second", "entra"}
 # A passkey needs a browser.
-WITH_PASSKEYS = {"saml", "oidc", "oidc-second", "entra", "portal", "console"}
+WITH_PASSKEYS = SIGNED | {"portal", "console"}
 # Staff sign in only with a passkey or a token's code.
 FOR_STAFF = {"console"}
 # There is no prompt for the PIN that must precede an approval request or a text message.
@@ -34,7 +36,7 @@ BINDS_ACCOUNTS = {"entra"}
 BY_BIND = {"ldap"}
 
 FAILURES_MAX, DENIALS_MAX = 5, 3  # the defaults of `lockout_failures` and `reach_denials`
-OUTCOMES_SINCE = 9  # the command version that records outcomes and links passkeys
+OUTCOMES_SINCE = 9  # the command version that records outcomes
 
 
 class Row(NamedTuple):
@@ -120,6 +122,7 @@ def _accepted(row: Row) -> list[str]:
     events += ["challenge_ended ACCEPTED" if row.method in {CALL, APP} else "verify ACCEPTED"]
     events += ["challenge_ended CANCELLED"] * (row.method == TEXT)
     events += ["passkey_linked"] * (row.method == PASSKEY and _links(row) and row.wrong != "password")
+    events += ["sign_in_accepted ACCEPTED"] * (row.path in SIGNED and row.version >= OUTCOMES_SINCE)
     events += ["account_bound"] * (row.path in BINDS_ACCOUNTS)
     return events + ([SESSIONS[row.path]] if row.path in SESSIONS else [])
 

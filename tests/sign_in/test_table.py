@@ -58,9 +58,8 @@ async def play(firm: Company, row: Row) -> Callable[[], Outcome]:
                 if each.reason:
                     assert each.application == row.path, (row, each)
                     assert each.address in ([""] if row.path in expected.WITHOUT_ADDRESS else ADDRESSES), (row, each)
-        events["verify LOCKED"] = min(1, events["verify LOCKED"])  # a page that explains the lockout asks once more
         emails = tuple(firm.emails(person)[emails_before:])
-        return Outcome(admitted is not None, +events, emails, person.account.wrong_passwords)
+        return Outcome(admitted is not None, events, emails, person.account.wrong_passwords)
 
     return outcome
 

@@ -66,7 +66,11 @@ class Attempt:
             return f"{person.fallback[:4]}-{person.fallback[4:]}"  # as it is displayed
         if self.method == TEXT:
             return self.company.challenge(person)[1].answer
-        return code_at(Otp(person.secret, Algorithm.SHA1, 6), self.company.org.node.now_ms // 30_000)
+        node = self.company.org.node
+        if person.typed_at == node.now_ms // 30_000:
+            node.now_ms += 30_000  # the user waits for a new code
+        person.typed_at = node.now_ms // 30_000
+        return code_at(Otp(person.secret, Algorithm.SHA1, 6), person.typed_at)
 
     def signed(self, options: str) -> str:
         own = self.person.passkey

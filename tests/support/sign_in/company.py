@@ -49,6 +49,7 @@ class Person:
     account: Account | None = None
     pin: str = ""
     secret: bytes = field(default_factory=lambda: secrets.token_bytes(20))  # of a TOTP token
+    typed_at: int = 0  # the time step of its last code
     fallback: str = ""  # a recovery code or a bypass
     passkey: Browser | None = None
     app: Phone | None = None
