@@ -26,7 +26,7 @@ from tests.support.web.in_process import BASE, OWN, web
 from watchword.browser_calls import SignIn
 from watchword.v1 import settings_pb2
 
-__all__ = ["without_delays"]  # a fixture
+__all__ = ["without_delays"]  # on a busy machine, the real hashes of a new PIN can outlast the call
 
 LET_IN = "it was let in"
 
@@ -111,7 +111,6 @@ async def test_wrong_codes_neither_end_nor_revive_a_sign_in(org: Organization, w
     assert (await wiki.send(form, code=code)).status_code == 410, LET_IN
 
 
-@pytest.mark.usefixtures("without_delays")  # on a busy machine, the hashes of a new PIN can outlast the call
 async def test_a_recovery_code_and_a_change_of_the_pin_complete_a_sign_in(org: Organization, wiki: Wiki) -> None:
     code, *_ = await org.operator.issue_recovery_codes("anna")
     assert is_in(await wiki.send(await wiki.arrive(), other=code))
