@@ -13,7 +13,7 @@ from cluster.state.sign_in.continuations import CONTENTS_BYTES_MAX, OF_USER_MAX,
 from cluster.state.sign_in.records import CONTINUATIONS
 from frontends.oidc import codes as oidc_codes
 from frontends.radius import shared_answers
-from frontends.web import questions
+from frontends.sign_in import questions
 from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, reloaded
 from tests.support.state.restored import restore
 
