@@ -25,6 +25,7 @@ PAGES = {
     "mail": "/mail",
     "phones": "/phones",
     "directory": "/directory",
+    "unmatched": "/directory/unmatched",
     "settings": "/settings",
 }
 

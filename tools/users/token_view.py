@@ -65,9 +65,7 @@ def token_document(token: "administration.Token") -> dict[str, Any]:
 
 def token_row(token: "administration.Token") -> tuple[str, ...]:
     document = token_document(token)
-    del document["added_by"], document["approved"]
-    if document.pop("linked"):
-        document["type"] = "linked passkey"
+    del document["added_by"], document["approved"], document["linked"]
     document["last_used_ms"] = moment(token.last_used_ms)
     document["created_ms"] = moment(token.created_ms)
     if (app := document.pop("app")) is not None:

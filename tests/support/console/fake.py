@@ -280,6 +280,10 @@ class FakeConsoleCluster(FakeCluster):
         found.routes.add(connector="texts", name="provider", error="the account is empty")
         return found
 
+    async def select_users(self, selection: int) -> list[str]:
+        self._check()
+        return ["anna", "kiosk@example.org"]
+
     async def get_connector(self, name: str) -> people.Connector | None:
         self._check()
         return people.Connector(name=name, memory=self.memory) if self.memory else None
