@@ -145,6 +145,12 @@ async def with_pin(tab: Tab, attempt: Attempt) -> None:
     await tab.press("//button[@value='pin']", user=attempt.name)
 
 
+async def with_code_first(tab: Tab, attempt: Attempt) -> None:
+    """The page offers this after a refusal."""
+    await tab.enter(user=attempt.name, password="a typo")
+    await tab.press("//button[@value='code']")
+
+
 async def _through_pages(tab: Tab, attempt: Attempt) -> None:
     """Give what the pages ask for, until they refuse or ask for nothing more."""
     method = attempt.method
@@ -268,6 +274,7 @@ SHORTCUTS = {
         ("passkey-first", PASSKEY, "", with_passkey),
         ("passwordless", PASSKEY, "-passwordless", with_passkey),
         ("pin", CODE, "", with_pin),
+        ("code-first", CODE, "", with_code_first),
     )
 }
 

@@ -1,0 +1,84 @@
+"""Random histories of accounts, users and sign-ins keep the promises in `history`. So do those that once broke them."""
+
+from contextlib import asynccontextmanager
+from itertools import product
+from random import Random
+
+import pytest
+
+from cluster.state.core.commands import VERSION
+from tests.sign_in.history import History
+from tests.support.long import long_except
+from tests.support.sign_in.company import PIN_REQUIRED, company
+from watchword.methods import CODE, PASSKEY
+
+ALEX = "alex@example.org"
+LAST_LENIENT_VERSION = 8
+CLUSTERS = ("new", "upgraded")
+
+
+@asynccontextmanager
+async def history(folder, cluster):
+    is_upgraded = cluster == "upgraded"
+    async with company(folder, PIN_REQUIRED, LAST_LENIENT_VERSION if is_upgraded else VERSION) as firm:
+        if is_upgraded:
+            await firm.raise_version()
+        await (made := History(firm, is_lenient=is_upgraded)).start()
+        yield made
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize(
+    ("cluster", "seed", "steps"), long_except([("new", 1, 80), *product(CLUSTERS, range(5), [300])], ("new", 1, 80))
+)
+async def test_a_random_history(tmp_path, cluster, seed, steps):
+    random = Random(f"{cluster} {seed}")
+    async with history(tmp_path, cluster) as it:
+        await it.do(it.create_account, "alex")
+        await it.do(it.synchronize)
+        await it.do(it.enroll, ALEX, random.choice([CODE, PASSKEY]), True)
+        for _ in range(steps):
+            await it.step(random)
+        assert it.seen.keys() == {"refused", "password", "no password"}
+
+
+@pytest.mark.parametrize("cluster", long_except(CLUSTERS, "upgraded"))
+async def test_a_leaver_who_was_never_synchronized_stays_out(tmp_path, cluster):
+    async with history(tmp_path, cluster) as it:
+        account = await it.do(it.create_account, "alex")
+        await it.do(it.import_user, ALEX)
+        passkey, token = [await it.do(it.enroll, ALEX, each, True) for each in (PASSKEY, CODE)]
+        await it.do(it.set_account_enabled, account, False)
+        await it.do(it.synchronize)
+        assert not await it.do(it.sign_in, token, "saml-pin")
+        assert not await it.do(it.sign_in, passkey, "oidc-passkey-first")
+
+
+@pytest.mark.parametrize("cluster", long_except(CLUSTERS, "upgraded"))
+async def test_a_contractors_passkey_is_not_that_of_a_new_employee_with_the_same_name(tmp_path, cluster):
+    async with history(tmp_path, cluster) as it:
+        await it.do(it.import_user, ALEX)
+        contractors = await it.do(it.enroll, ALEX, PASSKEY, False)
+        await it.do(it.create_account, "alex")
+        await it.do(it.synchronize)
+        assert not await it.do(it.sign_in, contractors, "saml-passwordless")
+
+
+@pytest.mark.parametrize("cluster", long_except(CLUSTERS))
+async def test_an_adopted_user_gives_the_password_once(tmp_path, cluster):
+    async with history(tmp_path, cluster) as it:
+        await it.do(it.create_account, "alex")
+        await it.do(it.import_user, ALEX)
+        passkey = await it.do(it.enroll, ALEX, PASSKEY, True)
+        await it.do(it.synchronize)
+        for path in ("saml-passwordless", "oidc-passwordless", "portal"):
+            await it.do(it.sign_in, passkey, path)
+        assert it.seen == {"password": 1, "no password": 2}
+
+
+async def test_a_token_and_a_pin_from_staff_earn_no_passkey(tmp_path):
+    async with history(tmp_path, "new") as it:
+        await it.do(it.create_account, "alex")
+        await it.do(it.synchronize)
+        assert not await it.do(it.add_passkey, await it.do(it.enroll, ALEX, CODE, False))
+        assert await it.do(it.add_passkey, await it.do(it.enroll, ALEX, CODE, True))
