@@ -15,17 +15,20 @@ from typing import Final
 from tools.generate_reference.log_meanings import LEVELS, MEANINGS
 
 ROOT: Final = Path(__file__).resolve().parents[2]
+_GATEWAYS: Final = "frontends/sign_in/gateways.py"
+_OF_FRONT_ENDS: Final = ("frontends/password", "frontends/sign_in/refusals.py", "cluster/node/signals.py")
+_SIGN_IN: Final = {f"frontends/sign_in/{each.name}" for each in (ROOT / "frontends/sign_in").glob("*.py")}
 # The folders with the source of each program.
 PACKAGES: Final = {
     "Nodes": ("cluster",),
     "Connectors and agents": ("connectors", "agent", "demo", "tools", "cluster/node/signals.py"),
-    "RADIUS servers": ("frontends/radius", "frontends/password", "cluster/node/signals.py"),
-    "LDAP proxies": ("frontends/ldap_proxy", "frontends/password", "cluster/node/signals.py"),
+    "RADIUS servers": ("frontends/radius", _GATEWAYS, *_OF_FRONT_ENDS),
+    "LDAP proxies": ("frontends/ldap_proxy", *_OF_FRONT_ENDS),
     "Web programs": (
-        "cluster/node/signals.py",
         "frontends/web",
         "frontends/web_server",
-        "frontends/password",
+        *_OF_FRONT_ENDS,
+        *sorted(_SIGN_IN - {_GATEWAYS}),
         *(f"frontends/{each.parent.name}" for each in sorted((ROOT / "frontends").glob("*/service.py"))),
     ),
 }
