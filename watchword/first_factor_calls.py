@@ -1,7 +1,7 @@
 """The client's calls for sign-in pages that ask for the first factor themselves."""
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from watchword.browser_calls import SignIn
 from watchword.calls import Calls, newer_call
@@ -10,6 +10,14 @@ from watchword.v1.authentication_pb2 import IdentifyByCodeRequest, IdentifyByPas
 from watchword.verification import describe_client, name_of, text
 
 REFUSALS_MAX: Final = 64  # in one call
+
+
+class CodeIdentity(NamedTuple):
+    """Whose passcode it was. `method` is empty unless it also counts as the second factor."""
+
+    user_id: str
+    method: str
+    proved_ms: int
 
 
 class FirstFactorCalls(Calls):
@@ -68,8 +76,8 @@ class FirstFactorCalls(Calls):
 
     async def identify_by_code(
         self, sign_in: SignIn, directory_id: str, passcode: str, *, request_id: str | None = None
-    ) -> tuple[str, str]:
-        """Verify a passcode before the password. Returns its user if it is correct, and its method if it counts."""
+    ) -> CodeIdentity | None:
+        """Verify a passcode before the password. Returns None unless it is correct."""
         request = IdentifyByCodeRequest(
             request_id=self._request_id(request_id),
             user_id=text("user_id", sign_in.user_id),
@@ -79,7 +87,8 @@ class FirstFactorCalls(Calls):
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
         with newer_call():
             found = await self._call(lambda stubs: stubs.authentication.IdentifyByCode, request)
-        return found.user_id, name_of(Proof, found.method, "PROOF_")
+        method = name_of(Proof, found.method, "PROOF_")
+        return CodeIdentity(found.user_id, method, found.proved_ms) if found.user_id else None
 
     async def recheck_first_factor(self, user_id: str, permanent_id: str, directory_id: str, *, by_pin: bool) -> bool:
         """Whether a first factor still counts for the user who has this name now."""

@@ -16,6 +16,7 @@ from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPasswor
 from frontends.sign_in.browser import BrowserSignIn
 from frontends.sign_in.tries import Pace, try_password
 from watchword import errors
+from watchword.first_factor_calls import CodeIdentity
 
 
 class Checked(NamedTuple):
@@ -33,7 +34,7 @@ class PagePasswords:
         self.directories = Directories(tables_of(ldap), ldap_accesses(ldap, folder), log)
         self._pace = Pace()
 
-    async def identify(self, sign_in: BrowserSignIn, name: str, passcode: str) -> tuple[str, str]:
+    async def identify(self, sign_in: BrowserSignIn, name: str, passcode: str) -> CodeIdentity | None:
         """Verify a code, to open the tries that are kept for familiar addresses. See `Client.identify_by_code`."""
         account = NO_ACCOUNT
         with suppress(AmbiguousName):
@@ -44,7 +45,7 @@ class PagePasswords:
                 described, account.directory_id, passcode, request_id=request_id
             )
         except errors.InvalidArgument:  # too long, or with control characters
-            return "", ""
+            return None
 
     async def check(
         self, sign_in: BrowserSignIn, name: str, password: str, *, by_code: bool

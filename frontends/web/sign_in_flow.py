@@ -57,8 +57,8 @@ _PROBLEMS: Final = {
 class _Page(msgspec.Struct, frozen=True, array_like=True):
     """The sealed state of the first page. The question has a user once a passkey or a code has identified one.
 
-    `passkey_ms` is the cluster's time of that passkey, if it counts as the second factor. After a code, `code_ms` is a
-    time before it was given, and `code_method` is set if it counts.
+    `passkey_ms` is the cluster's time of that passkey, if it counts as the second factor. After a code, `code_ms` is
+    its time, and `code_method` is set if it counts.
     """
 
     question: Question
@@ -156,11 +156,10 @@ class SignInFlow:
             "code first", page.first.nonce.hex(), str(page.shown_s), name, passcode
         )
         sign_in = self._site.sign_ins.of(page.question, sign_in_address(request), Turn(lambda _: request_id))
-        user, method = await self._passwords.identify(sign_in, name, passcode)
-        if not user:
+        if (found := await self._passwords.identify(sign_in, name, passcode)) is None:
             return await self._show(again, CHECK_ENTRY, asks_code=True)
-        named = replace(page.question, user=user, shown=user)
-        return await self._show(replace(again, question=named, code_ms=page.shown_s * 1000, code_method=method))
+        named = replace(page.question, user=found.user_id, shown=found.user_id)
+        return await self._show(replace(again, question=named, code_ms=found.proved_ms, code_method=found.method))
 
     async def _by_passkey(self, page: _Page, passkey: str, request: Request) -> Response:
         request_id = self._site.forms.request_id("identify", page.first.nonce.hex(), str(page.shown_s), passkey)

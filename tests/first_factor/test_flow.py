@@ -89,7 +89,6 @@ async def test_a_code_opens_further_tries_and_is_the_second_factor(org, wiki, bi
     if pin:
         await org.operator.set_pin("asmith", pin)
         await org.operator.set_settings(Settings(oath_pin=OATH_PIN_REQUIRED))
-    org.node.now_ms += 1_000
     behind_proxy = wiki.at("127.0.0.1")  # this address never becomes familiar
     page = await code_first(behind_proxy, "alice@example.test", code=pin + org.code("asmith"))
     assert says(page, "Now enter your password")
@@ -124,6 +123,15 @@ async def test_wrong_codes_before_the_password_reveal_no_name_and_lock_no_other_
         for guess in (*(f"{number:06}" for number in range(5)), org.code("alice")):
             assert says(await wiki.send(page, do="code", code=guess), pages.CHECK_ENTRY), LET_IN
     assert is_in(await wiki.send(await wiki.password("alice", PASSWORD), code=org.code("alice")))
+
+
+async def test_a_bypass_that_is_issued_while_the_page_is_open_counts(org, wiki):
+    await org.add("alice")
+    page = await wiki.send(await wiki.arrive(), user="alice", do="code")
+    org.node.now_ms += 60_000
+    await org.operator.delete_token((await org.operator.get_user("alice")).tokens[0].token_id)
+    bypass = await org.operator.issue_bypass("alice", reason="lost token")
+    assert is_in(await wiki.send(await wiki.send(page, do="code", other=bypass.passcode), password=PASSWORD))
 
 
 async def test_a_code_ends_with_its_token(org, wiki):

@@ -925,19 +925,23 @@ class IdentifyByCodeResponse(_message.Message):
 
     USER_ID_FIELD_NUMBER: _builtins.int
     METHOD_FIELD_NUMBER: _builtins.int
+    PROVED_MS_FIELD_NUMBER: _builtins.int
     user_id: _builtins.str
     """Set only if the passcode was correct."""
     method: Global___Proof.ValueType
     """Set only if it also counts as the second factor: the rules accept it, and no new PIN is due."""
+    proved_ms: _builtins.int
+    """With `user_id`: the cluster's time of the passcode, for FinishSignIn. A repeated request doesn't renew it."""
     def __init__(
         self,
         *,
         user_id: _builtins.str = ...,
         method: Global___Proof.ValueType = ...,
+        proved_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["method", b"method", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["method", b"method", "proved_ms", b"proved_ms", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -14,7 +14,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import StreamLimits
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
-from cluster.services.sign_in.first_factor import FirstFactorCalls, identified
+from cluster.services.sign_in.first_factor import FirstFactorCalls, identified, identified_by_code
 from cluster.services.sign_in.ms_chap import no_code
 from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, without_pin
 from cluster.services.sign_in.streams import VerifyStreams
@@ -23,7 +23,6 @@ from cluster.services.users.identities import IdentityAuthentication
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role
 from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.first_factor.commands import IdentifyByPasskey
-from cluster.state.rules import enforcement
 from cluster.state.rules.records import METHODS
 from cluster.state.sign_in import commands
 from cluster.state.sign_in.commands import (
@@ -97,12 +96,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
             user_id, fields.passcode("passcode", request.passcode), "", *client_info(request.client)
         )
         result = await self._sign_ins.verify(command, origin_of(request.request_id, context, access_of(request.client)))
-        answer = messages.IdentifyByCodeResponse()
-        if result.decision is Decision.ACCEPT or result.reason in enforcement.REFUSALS:
-            answer.user_id = user_id
-        if result.reason is Reason.ACCEPTED:
-            answer.method = messages.Proof.ValueType(proof_of(self._gateway.state, result.token_id))
-        return answer
+        return identified_by_code(self._gateway.state, result, user_id)
 
     async def VerifyMsChap(
         self, request: messages.VerifyMsChapRequest, context: Context

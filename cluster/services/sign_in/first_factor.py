@@ -9,7 +9,7 @@ from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.sign_in import refusals
 from cluster.state.apply import State
-from cluster.state.core.results import Reason, Result
+from cluster.state.core.results import ACCEPTANCES, Reason, Result
 from cluster.state.first_factor import deciding
 from cluster.state.first_factor.commands import (
     IdentifyByPasskey,
@@ -18,11 +18,15 @@ from cluster.state.first_factor.commands import (
     ReservePasswordTry,
     ReserveTryAfterCode,
 )
+from cluster.state.rules import enforcement
+from cluster.state.sign_in.proofs import proof_of
+from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users import standing
 from cluster.state.users.identities import permanent_id
 from cluster.state.users.resolver import bound_account
 from watchword.v1 import authentication_pb2_grpc
 from watchword.v1 import first_factor_pb2 as messages
+from watchword.v1.authentication_pb2 import IdentifyByCodeResponse, Proof
 
 # ruff: noqa: N802 - methods are named as in the contract
 
@@ -89,3 +93,13 @@ def identified(state: State, result: Result, token_id: str) -> messages.Identify
         token_id=token_id,
         unmatched=standing.needs_mark(state, user_id),
     )
+
+
+def identified_by_code(state: State, result: Result, user_id: str) -> IdentifyByCodeResponse:
+    """The time is that of the recorded attempt, because the result may be the remembered one of a repeated request."""
+    attempts, decided = state.read(ATTEMPTS, user_id.encode()) or (), (result.reason, result.token_id)
+    proved_ms = max((each.at_ms for each in attempts if (each.reason, each.token_id) == decided), default=0)
+    if not proved_ms or result.reason not in ACCEPTANCES | enforcement.REFUSALS:
+        return IdentifyByCodeResponse()
+    method = proof_of(state, result.token_id) if result.reason is Reason.ACCEPTED else 0
+    return IdentifyByCodeResponse(user_id=user_id, method=Proof.ValueType(method), proved_ms=proved_ms)
