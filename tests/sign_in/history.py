@@ -114,8 +114,6 @@ class History:
         for weight, among in ((40, working), (2, self._devices)):
             for device in random.sample(among, min(1, len(among))):
                 shortcuts = [path for path, (method, *_) in SHORTCUTS.items() if method == device.method]
-                # The page dates such a code by its own clock, and the node's runs ahead here.
-                shortcuts = [each for each in shortcuts if "code-first" not in each]
                 paths = sorted(WITH_PASSKEYS) + shortcuts * 2
                 yield weight, self.sign_in, [device], paths, ["password", "factor", *[""] * 10]
 

@@ -15,10 +15,11 @@ _SERVICE_AT = {path.lstrip("/"): service for service, path in ROUTES.items()}
 
 class _Balancer(httpx.AsyncBaseTransport):
     def __init__(self, company: Company) -> None:
-        self._company = company
+        self._company, self._port = company, 0
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         async def forward(port: int) -> httpx.Response:
+            self._port = port
             url = request.url.copy_with(scheme="http", host="127.0.0.1", port=port)
             sent = httpx.Request(
                 request.method, url, headers=request.headers, content=body, extensions=request.extensions
@@ -29,6 +30,8 @@ class _Balancer(httpx.AsyncBaseTransport):
             return answer
 
         body, service = await request.aread(), _SERVICE_AT.get(request.url.path.split("/")[1], "portal")
+        if "view" in request.url.params:  # it follows on the same connection; docs/upgrade.md names the exception
+            return await forward(self._port)
         is_our_form = request.method == "POST" and request.headers.get("sec-fetch-site") == "same-origin"
         return await self._company.send(service, forward, may_repeat=is_our_form)
 
