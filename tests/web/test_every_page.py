@@ -171,7 +171,9 @@ def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         flow = Flow.of(tmp_path)
         flow.authorize(without=("login_hint",))
         complete = "pins = true" + TABLES.replace('id = "wiki"', 'id = "wiki"\nfirst_factor = "directory"')
-        Flow.of(tmp_path, complete).authorize()
+        flow = Flow.of(tmp_path, complete)
+        action, fields = form_in(flow.authorize().text)
+        flow.web.post(action, fields | {"user": "alice", "do": "code"})
     services = {service: TEMPLATES / service / "pages" for service in ("portal", "web", "entra", "oidc")}
     there = {f"{service}/pages/{each.name}" for service, folder in services.items() for each in folder.iterdir()}
     assert seen.templates >= {each for each in there if Path(each).stem not in SHARED} - {"web/pages/sign-in.html"}
