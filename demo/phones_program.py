@@ -26,7 +26,7 @@ from frontends.site.services import PAGES
 from tools.nodes.development_layout import LOOPBACK
 from watchword.client import Client
 from watchword.credentials import Credentials
-from watchword.errors import WatchwordError
+from watchword.errors import NoAnswerInTime, WatchwordError
 from watchword.profile import load_profile
 
 if TYPE_CHECKING:
@@ -103,18 +103,25 @@ async def _run_apps(
     await run_users(operator, partial(_number_shown, operator, place), app, tls, ready, tell)
 
 
+async def _look(screen: Client, question_id: str) -> str:
+    """A node answers a poll just before its deadline, which it misses if the machine is busy for a moment."""
+    while True:
+        with suppress(NoAnswerInTime):
+            return (await screen.await_(question_id, timeout_s=LOOK_S)).number
+
+
 async def _number_shown(operator: Client, place: DevelopmentDirectory, question_id: str) -> str:
     """Return the number that the user sees. Only the front end that began the sign-in receives it.
 
     That is the command line or one of the agent's programs, so this asks with the certificate of each.
     """
-    if number := (await operator.await_(question_id, timeout_s=LOOK_S)).number:
+    if number := await _look(operator, question_id):
         return number
     profile, kept = load_profile(place.profile), load_kept(place.path / agent.DIRECTORY)
     for services, (key, chain) in kept.certificates.items() if kept else ():
         if {"radius", *PAGES} & set(services.split("+")):
             with suppress(WatchwordError):
                 async with Client(profile, credentials=Credentials(profile.ca_file.read_bytes(), chain, key)) as screen:
-                    if number := (await screen.await_(question_id, timeout_s=LOOK_S)).number:
+                    if number := await _look(screen, question_id):
                         return number
     return ""
