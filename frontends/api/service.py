@@ -2,7 +2,7 @@
 
 from pathlib import Path
 from time import monotonic
-from typing import Final, cast
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
@@ -15,7 +15,6 @@ from frontends.api.options import ApiOptions
 from frontends.web.limits import RateLimit
 from frontends.web.site import Service, Site, address_of
 from watchword import api_keys, errors
-from watchword.client import Client
 from watchword.v1.administration_pb2 import GetUserRequest
 
 ROOT: Final = "/api/"
@@ -41,7 +40,7 @@ def failure(status: int, reason: str, message: str, advice: str = "", field: str
 
 class Api:
     def __init__(self, site: Site) -> None:
-        self._client = cast("Client", site.cluster)
+        self._client = site.sign_ins.cluster
         self._log = site.log
         self._document = DOCUMENT.read_bytes()
         self._has_keys = False  # whether all nodes are known to check keys

@@ -1,6 +1,6 @@
 """The routes of `[console]`."""
 
-from typing import Final, cast
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
@@ -37,7 +37,6 @@ from frontends.console.visit import VISIT_S, Visit
 from frontends.sign_in.sessions import Passwords
 from frontends.web.site import Service, Site
 from frontends.web.visits import Visits
-from watchword.client import Client
 
 PARTS: Final = (
     SignIn,
@@ -69,7 +68,7 @@ PARTS: Final = (
 
 def console_service(options: ConsoleOptions, site: Site) -> Service:
     """Build the console's routes. Raises ConfigurationError."""
-    client = cast("Client", site.cluster)  # tests have a substitute
+    client = site.sign_ins.cluster
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
     visits = Visits(site.forms, Console.service, Visit, VISIT_S, "/" if options.own_host_name else "/console")
     console = Console(site, visits, client, passwords)

@@ -79,12 +79,13 @@ class Attempt:
         options = self.client.options
         screen = Screen.PROMPT if options.phones == "ask" else Screen.NOTHING
         is_trusted = options.trust_address and is_real_address(self.user_address)
+        is_passcode_only = options.password == "passcode"  # noqa: S105  # the option's value
         return SignIn(
             shared,
             self.user,
             Application(options.name, self.application, _METHODS, screen, needs_factor=False),
             Address(self.address, self.user_address if is_trusted else ""),
-            Proved.NO_PASSWORD_NEEDED if options.password == "passcode" else Proved.PASSWORD,  # noqa: S105
+            Proved.NO_PASSWORD_NEEDED if is_passcode_only else Proved.PASSWORD,
             Turn(self._id_of_call, self._session(key), self.deadline),
         )
 

@@ -49,14 +49,14 @@ class WebSignIns(SignIns):
         return True
 
     async def user_of_account(self, account: str, name: str) -> tuple[str, bool]:
-        """The user for an Entra ID account, or an empty string, and whether the two are bound already."""
+        """Return the user for an Entra ID account (empty if there is none), and whether the account is bound."""
         with until_upgraded():
             found = await self.cluster.find_account(account, name)
             return found.user_id, found.bound
         return name, False
 
     async def bind_account(self, account: str, user: str) -> bool:
-        """Bind an Entra ID account at its first sign-in. False if another one got the user while the page was open."""
+        """Bind an Entra ID account to a user. Returns False if the user is already bound to another account."""
         try:
             with until_upgraded():
                 await self.cluster.bind_account(account, user)

@@ -1,4 +1,4 @@
-"""The calls that end a sign-in in a browser. A page may have been held back, so the cluster is asked again."""
+"""Completes a browser sign-in. The cluster checks it again, because a form can be submitted after a revocation."""
 
 import asyncio
 from hashlib import blake2b

@@ -35,7 +35,7 @@ class PagePasswords:
         self._pace = Pace()
 
     async def identify(self, sign_in: BrowserSignIn, name: str, passcode: str) -> CodeIdentity | None:
-        """Verify a code, to open the tries that are kept for familiar addresses. See `Client.identify_by_code`."""
+        """Verify a code before the password. A correct code gives the user further password tries."""
         account = NO_ACCOUNT
         with suppress(AmbiguousName):
             account = await self.directories.look_up(name, sign_in.question.shown)

@@ -81,7 +81,7 @@ class Question(msgspec.Struct, frozen=True, array_like=True):
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """The result of a question. An accepted one still needs `finishing.finish`.
+    """The result of a question. Call `finishing.finish` before issuing a token or an assertion.
 
     - `accepted`: if false, the user has clicked "This wasn't me", or has `given_up`. `SignInPage` reports fraud.
     - `at_s`: when the answered page was shown. If the form arrives twice, it is the same, and so is the token.

@@ -1,4 +1,4 @@
-"""Reports the sign-ins that a front end has refused to the cluster, in the background.
+"""Reports refused sign-ins to the cluster in the background.
 
 A few refusals are sent at once. Further ones go together once a second, so a flood doesn't cost a log entry for each.
 A typed name may be a password. It is never logged, and the node drops it unless a user has it.

@@ -7,12 +7,10 @@ from typing import Final
 from uuid import uuid4
 
 from frontends.errors import AmbiguousName, NoDecision
-from frontends.names import Domains
 from frontends.password.access import ldap_accesses
 from frontends.password.directories import Directories
 from frontends.password.options import LdapTables, tables_of
 from frontends.password.results import NO_ACCOUNT, RefusedPassword, RightPassword
-from frontends.sign_in.accounts import Accounts
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.sign_in import Address, Application, Proved, Screen, SignIn, Turn
 from frontends.sign_in.tries import try_password
@@ -28,7 +26,6 @@ class Passwords:
 
     def __init__(self, directory: Directories, shared: WebSignIns, application: str) -> None:
         self._directory = directory
-        self._accounts = Accounts(Domains({}, {}), directory)
         self._shared = shared
         self._application = Application(application, application, ALL, Screen.PAGE, needs_factor=True)
 
@@ -41,7 +38,7 @@ class Passwords:
         """The account with this logon name or email address. Without one, only the name in the cluster works."""
         with suppress(AmbiguousName, NoDecision, TimeoutError):
             async with asyncio.timeout(LOOK_UP_S):
-                return await self._accounts.look_up(typed)
+                return await self._directory.look_up(typed, typed)
         return NO_ACCOUNT
 
     async def has_account(self, user: str) -> bool:

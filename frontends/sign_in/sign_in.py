@@ -67,7 +67,7 @@ class Application(NamedTuple):
 
 
 class Address(NamedTuple):
-    """The address for the audit trail, and the one for access rules, which is empty unless it is the user's own."""
+    """`recorded` appears in the audit trail. Access rules use `trusted`, which is empty unless it is the user's IP."""
 
     recorded: str
     trusted: str

@@ -175,7 +175,9 @@ def _after_assessment(offered: frozenset[str], required: Requirement) -> Step:
     return Tell(Obstacle.LOCKED if required.locked_until_ms else Obstacle.NO_FACTOR, required.locked_until_ms)
 
 
-def after_answer(asked: Ask, entered: Entered) -> Verify | Begin | Poll | ChangePin | Ask | Reject:  # noqa: PLR0911
+def after_answer(  # noqa: PLR0911  # one case for each stage
+    asked: Ask, entered: Entered
+) -> Verify | Begin | Poll | ChangePin | Ask | Reject:
     pin = without_separators(entered.text)
     match asked.stage:
         case Stage.CODE | Stage.RINGING:

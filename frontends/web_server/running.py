@@ -120,7 +120,7 @@ def pages_of(configuration: Configuration) -> Pages:
 
 
 async def follow_status(client: Client, site: Site) -> None:
-    """Tell the pages the cluster's version, and whether it requires PINs. Without an answer, they stay as they are."""
+    """Poll the cluster's version and PIN setting for the pages. If a poll fails, the previous values are kept."""
     while True:
         with suppress(WatchwordError):
             status = await client.get_status()

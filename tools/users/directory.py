@@ -118,7 +118,7 @@ async def sync(
 
     Exit codes: 1 if the synchronization needs approval.
 
-    With --json: as for `watchword directory plan`, without "unmatched"
+    With --json: the same fields as `watchword directory plan`, except "unmatched"
     """
     from connectors.directory.run import synchronise
     from tools.progress import Progress

@@ -105,7 +105,7 @@ def _check_first_factor(reads: Reads, command: FinishSignIn, context: Context) -
 
 
 def _check_claims(reads: Reads, command: FinishSignIn, context: Context) -> str:
-    """An application takes a missing group for "not a member", so an unknown membership ends the sign-in."""
+    """Check the requested claims. An unknown membership is refused, because omitting it would mean "not a member"."""
     if command.unsuitable:
         return UNSUITABLE
     if (wanted := command.claims) is None:

@@ -47,7 +47,7 @@ def report_lockout_policy(transaction: Transaction, command: ReportLockoutPolicy
 
 
 def limit_of(reads: Reads, key: bytes) -> Limit:
-    """The limit of this user's account. The added minute allows for the time that a bind takes."""
+    """Return the account's limit of password tries. The pause has an extra minute, to allow for slow binds."""
     settings = reads.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
     policy = _policy_of(reads, key) if settings.follow_directory_lockout else None

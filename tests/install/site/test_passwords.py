@@ -47,7 +47,7 @@ def test_two_typos_at_a_hotel_cost_less_than_a_minute(company: Company) -> None:
             enter(page, user="bob", password=password)
             expect(page.get_by_role("alert")).to_contain_text("incorrect")
         go_on_with_a_code(page, company.site.bob.code())
-        print(f"signed in after {time.monotonic() - began_s:.0f} s")  # noqa: T201
+        print(f"signed in after {time.monotonic() - began_s:.0f} s")  # noqa: T201  # the scenario's figure
         assert time.monotonic() - began_s < 60
 
 
