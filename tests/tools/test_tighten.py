@@ -2,12 +2,25 @@
 
 import json
 
+import pytest
+
+from cluster.state.core.records import Role
 from cluster.state.settings.declarations import DECLARATIONS, unsafe_settings
 from tests.support.first_factor.directory import connector, passkey_of
-from tests.support.rules.fixtures import org
+from tests.support.rules.organization import organization
+from tests.support.services.direct_node import CLIENT_ROLES
+from tests.support.services.site import RecordingNode
 from tools.site import tighten
+from tools.site.tighten_previews import PREVIEWS
 
-__all__ = ["connector", "org"]  # fixtures
+__all__ = ["connector"]  # a fixture
+
+
+@pytest.fixture
+async def org(tmp_path):
+    more = {"exempting": frozenset({Role.FRONTEND, Role.EXEMPTIONS}), "revoked": frozenset({Role.FRONTEND})}
+    async with organization(tmp_path, RecordingNode(roles=CLIENT_ROLES | more)) as made:
+        yield made
 
 
 def unsafe(org):
@@ -16,7 +29,7 @@ def unsafe(org):
 
 def test_every_unsafe_setting_says_whom_its_change_affects():
     assert [name for name, each in DECLARATIONS.items() if bool(each.risk) != bool(each.affects)] == []
-    assert all(DECLARATIONS[name].risk for name in tighten.PREVIEWS)
+    assert set(PREVIEWS) == {name for name, each in DECLARATIONS.items() if each.risk}
 
 
 async def test_it_names_the_affected_users_and_makes_only_confirmed_changes(org, connector, capsys, monkeypatch):
@@ -42,3 +55,37 @@ async def test_it_names_the_affected_users_and_makes_only_confirmed_changes(org,
     assert unsafe(org) == ["lenient_directory"]
     assert await org.command("tighten", "lenient_directory", "--yes") == 0
     assert unsafe(org) == []
+
+
+SITE = """
+portal = {}
+oidc = {acr_values = ["possession", "phr", "phrh"], acr_methods = {phrh = ["passkey"]}}
+directory = {items = [{kind = "container"}], check_passwords = false}
+directories.other = {}
+[applications]
+vpn = {kind = "radius"}
+wiki = {kind = "oidc"}
+mail = {kind = "oidc", first_factor = "directory"}
+adfs = {kind = "plugin", password_checked = true}
+logon = {kind = "plugin"}
+"""
+
+
+async def test_the_settings_of_earlier_releases_name_their_users_applications_and_clients(org, capsys):
+    await org.manage(SITE)
+    await org.add("only-a-code")
+    await org.add("with-mail", mail="with-mail@example.com")
+    await org.add("with-pin")
+    await org.add("not-enrolled", token=False)
+    await org.operator.set_pin("with-pin", "739184")
+    await org.operator.revoke_client("revoked")
+    assert await org.command("tighten", "--dry-run", "--json") == 0
+    listed = {each["name"]: each["affected"] for each in json.loads(capsys.readouterr().out)["settings"]}
+    names = {setting: [set(each["names"]) for each in affected] for setting, affected in listed.items()}
+    front_ends = {"frontend", "everything", "exempting"}
+    assert names["self_code_alone"] == [{"only-a-code"}]
+    assert names["acr_any_method"] == [{"wiki"}, front_ends]
+    assert "get phr for" in listed["acr_any_method"][0]["text"]
+    assert names["frontends_exempt"] == [{"frontend", "everything"}]
+    assert names["failure_budget_hour"] == [{"portal", "wiki", "mail", "logon"}, front_ends | {"portal", "console"}]
+    assert names["passwords_by_name"] == [{"directory"}, front_ends | {"portal", "console"}]

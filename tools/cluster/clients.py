@@ -193,21 +193,25 @@ async def _add_with_request(
     return ExitCode.OK
 
 
+async def all_clients(client: "Client") -> "list[administration.Client]":
+    """All clients, including revoked ones."""
+    found: list[administration.Client] = []
+    token = ""
+    while True:
+        page = await client.list_clients(page_size=1000, page_token=token)
+        found.extend(page.clients)
+        if not (token := page.next_page_token):
+            return found
+
+
 @command(clients, "list", has_table=True)
 async def list_(session: Session) -> ExitCode:
     """List all clients, including revoked ones.
 
     With --json: {"clients": [CLIENT]}; docs/command-line.md describes CLIENT
     """
-    found: list[administration.Client] = []
-    page = ""
     async with session.client() as client:
-        while True:
-            answer = await client.list_clients(page_size=1000, page_token=page)
-            found.extend(answer.clients)
-            page = answer.next_page_token
-            if not page:
-                break
+        found = await all_clients(client)
     now = now_ms()
     if session.output.as_json:
         session.output.answer({"clients": [client_document(each, now) for each in found]})

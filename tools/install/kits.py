@@ -18,6 +18,7 @@ from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
 from datastore.recipients import new_recovery_key, parse_recovery_key, recipient_text, recovery_text
 from frontends.site import reading, texts
+from tools.cluster.clients import all_clients
 from tools.install import kit_file, kit_offsite
 from tools.install.kit_file import KEK, RECOVERY_KEY, ROOT_KEY, Kit
 from tools.output import Output
@@ -139,14 +140,9 @@ async def verify(client: Client, host: Host, path: Path, output: Output) -> list
         )
     known.verified = True
     await client.record_kit(known)
-    token = ""
-    while True:
-        page = await client.list_clients(page_token=token)
-        for each in page.clients:
-            if each.name.startswith(CLIENT_PREFIX) and each.name != kit.client and not each.revoked_ms:
-                await client.revoke_client(each.name)
-        if not (token := page.next_page_token):
-            break
+    for each in await all_clients(client):
+        if each.name.startswith(CLIENT_PREFIX) and each.name != kit.client and not each.revoked_ms:
+            await client.revoke_client(each.name)
     root_key = host.node / ROOT_KEY
     is_kept = root_key.exists() and root_key.read_bytes() == kit.files.get(ROOT_KEY)
     removed = [each for each, is_removed in ((host.kit, host.kit.exists()), (root_key, is_kept)) if is_removed]

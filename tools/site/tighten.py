@@ -1,11 +1,11 @@
 """`watchword tighten`: gives an upgraded cluster the safe settings of a new one.
 
-Every setting that is declared with a `risk` appears here. To name whom a change affects, add a function to `PREVIEWS`.
+Every setting that is declared with a `risk` appears here. `tighten_previews` finds whom its change affects.
 """
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Sequence
 from textwrap import wrap
-from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
@@ -19,14 +19,6 @@ if TYPE_CHECKING:
 
 NAMES_SHOWN_MAX: Final = 20
 WIDTH: Final = 80
-
-
-class Affected(NamedTuple):
-    """One consequence of a change, with the users or machines that it concerns. It may prevent the change."""
-
-    text: str
-    names: Sequence[str] = ()
-    prevents: bool = False
 
 
 def register(app: typer.Typer) -> None:
@@ -83,6 +75,7 @@ async def _offer(client: "Client", output: Output, name: str, *, dry_run: bool, 
     """Show one change, and make it if it is confirmed."""
     from cluster.state.settings.declarations import DECLARATIONS, SWITCH
     from tools.cluster.settings import as_text, changed
+    from tools.site.tighten_previews import PREVIEWS
 
     def show(*lines: str) -> None:
         if not output.as_json:
@@ -90,11 +83,11 @@ async def _offer(client: "Client", output: Output, name: str, *, dry_run: bool, 
 
     declared = DECLARATIONS[name]
     value = bool(declared.initial) if declared.allowed == SWITCH else declared.initial
-    affected = [each for preview in PREVIEWS.get(name, ()) for each in await preview(client, output)]
+    affected = await PREVIEWS[name](client, output)
     show(name, *_wrapped(f"Risk: {declared.risk}."), *_wrapped(f"After the change: {declared.affects}"))
     for each in affected:
         show(*_wrapped(each.text), *_wrapped(_listed(each.names), "    "))
-    if name in PREVIEWS and not affected:
+    if not affected:
         show("  Nothing is affected at present.")
     is_possible = not dry_run and not any(each.prevents for each in affected)
     if is_changed := is_possible and confirmed(f"Set {name} to {as_text(value)}?", yes):
@@ -112,45 +105,3 @@ def _wrapped(text: str, indent: str = "  ") -> list[str]:
 def _listed(names: Sequence[str]) -> str:
     more = len(names) - NAMES_SHOWN_MAX
     return ", ".join(names[:NAMES_SHOWN_MAX]) + (f", and {more:,} more (--json lists all)" if more > 0 else "")
-
-
-async def _applications(client: "Client", output: Output) -> list[Affected]:
-    from tools.site.rules import with_unknown_addresses
-
-    return [Affected(each.text) for each in await with_unknown_addresses(client, output)]
-
-
-async def _machines(client: "Client", _output: Output) -> list[Affected]:
-    from tools.site.machines import on_console_name
-
-    text = "First add console_url to the table [web], or change the services of these machines:"
-    names = list(on_console_name(await client.list_machines()))
-    return [Affected(text, names, prevents=True)] if names else []
-
-
-async def _users_without_password(client: "Client", _output: Output) -> list[Affected]:
-    from watchword.v1 import identities_pb2 as identities
-
-    texts = {
-        identities.USER_SELECTION_UNMATCHED_PASSWORDLESS: (
-            "These users are neither synchronized nor local, and lose their sign-ins by passkey or PIN where Watchword"
-            " asks for the password. Mark those without a directory account with `watchword user local USER`:"
-        ),
-        identities.USER_SELECTION_UNLINKED_PASSKEY: (
-            "These users must enter their password once with each passkey. For a user who has no password, run"
-            " `watchword token link TOKEN`:"
-        ),
-        identities.USER_SELECTION_SYNCHRONIZED_WITH_PIN: (
-            "With ask_password, the portal asks these users for their password even after the PIN:"
-        ),
-    }
-    return [
-        Affected(text, names) for selection, text in texts.items() if (names := await client.select_users(selection))
-    ]
-
-
-PREVIEWS: Final[Mapping[str, Sequence[Callable[["Client", Output], Awaitable[list[Affected]]]]]] = {
-    "lenient_unknown_address": [_applications],
-    "pages_without_console": [_machines],
-    "lenient_directory": [_users_without_password],
-}

@@ -58,6 +58,8 @@ class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSel
     USER_SELECTION_UNLINKED_PASSKEY: _UserSelection.ValueType  # 3
     """Synchronized users with a passkey that is not linked to their account."""
     USER_SELECTION_SYNCHRONIZED_WITH_PIN: _UserSelection.ValueType  # 4
+    USER_SELECTION_WITHOUT_SECOND_PROOF: _UserSelection.ValueType  # 5
+    """Enrolled users who have no PIN, passkey or email address that the portal accepts as a second proof."""
 
 class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
 
@@ -68,6 +70,8 @@ USER_SELECTION_UNMATCHED_PASSWORDLESS: UserSelection.ValueType  # 2
 USER_SELECTION_UNLINKED_PASSKEY: UserSelection.ValueType  # 3
 """Synchronized users with a passkey that is not linked to their account."""
 USER_SELECTION_SYNCHRONIZED_WITH_PIN: UserSelection.ValueType  # 4
+USER_SELECTION_WITHOUT_SECOND_PROOF: UserSelection.ValueType  # 5
+"""Enrolled users who have no PIN, passkey or email address that the portal accepts as a second proof."""
 Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final

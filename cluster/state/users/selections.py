@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from cluster.state.core.context import Reads
+from cluster.state.sessions import second_proof
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.users import standing
@@ -29,9 +30,14 @@ def _is_synchronized_with_pin(reads: Reads, key: bytes) -> bool:
     return reads.packed(PINS, key) is not None and bool(bound_account(reads, key.decode()))
 
 
+def _lacks_second_proof(reads: Reads, key: bytes) -> bool:
+    return working_factors.has_enrolled(reads, key) and not second_proof.available(reads, key.decode())
+
+
 SELECTIONS: Final[Mapping[str, Callable[[Reads, bytes], bool]]] = {
     "UNMATCHED": _is_unmatched,
     "UNMATCHED_PASSWORDLESS": _is_unmatched_passwordless,
     "UNLINKED_PASSKEY": _has_unlinked_passkey,
     "SYNCHRONIZED_WITH_PIN": _is_synchronized_with_pin,
+    "WITHOUT_SECOND_PROOF": _lacks_second_proof,
 }

@@ -1,0 +1,142 @@
+"""Finds the users, applications, clients and machines that would notice each change of `watchword tighten`."""
+
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from frontends.oidc.acr import is_phishing_resistant
+from frontends.site.reading import Tables, parsed
+from frontends.site.services import directories_in
+from tools.cluster.clients import all_clients
+from tools.output import Output
+from tools.site.machines import on_console_name
+from tools.site.rules import with_unknown_addresses
+from watchword.client import Client
+from watchword.errors import FailedPrecondition
+from watchword.v1 import identities_pb2 as identities
+from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_EXEMPTIONS, ROLE_FRONTEND, ROLE_PORTAL
+
+
+class Affected(NamedTuple):
+    """One consequence of a change, with the users or machines that it concerns. It may prevent the change."""
+
+    text: str
+    names: Sequence[str] = ()
+    prevents: bool = False
+
+
+def _named(text: str, names: Iterable[str], *, prevents: bool = False) -> list[Affected]:
+    found = list(names)
+    return [Affected(text, found, prevents)] if found else []
+
+
+async def _site(client: Client) -> Tables:
+    return parsed((await client.get_site()).file)
+
+
+async def _clients(client: Client, *roles: int, without: int | None = None) -> list[str]:
+    """The clients with one of these roles. The services that an agent runs are not among them."""
+    valid = (each for each in await all_clients(client) if not each.revoked_ms)
+    return [each.name for each in valid if set(roles) & set(each.roles) and without not in each.roles]
+
+
+async def _not_checked(client: Client, *roles: int) -> list[Affected]:
+    text = "These clients have their own configuration files, which this command can't check:"
+    return _named(text, await _clients(client, *roles))
+
+
+async def _users_with_one_proof(client: Client, _output: Output) -> list[Affected]:
+    text = (
+        "These users have no PIN, passkey or email address to use as a second proof. Unless the portal asks for their"
+        " directory password, set a PIN with `watchword pin set USER`:"
+    )
+    try:
+        return _named(text, await client.select_users(identities.USER_SELECTION_WITHOUT_SECOND_PROOF))
+    except FailedPrecondition as error:
+        if error.reason != "CLUSTER_VERSION":
+            raise
+        return [Affected("The users can't be listed until all nodes have been upgraded.")]
+
+
+async def _applications_with_acr(client: Client, _output: Output) -> list[Affected]:
+    site = await _site(client)
+    oidc = site.get("oidc", {})
+    offered = filter(is_phishing_resistant, oidc.get("acr_values", ()))
+    values = [each for each in offered if each not in oidc.get("acr_methods", {})]
+    names = [
+        name
+        for name, each in site.get("applications", {}).items()
+        if values and each["kind"] == "oidc" and each.get("first_factor") != "directory"  # that needs a passkey already
+    ]
+    text = f"These applications no longer get {', '.join(values)} for a code, a call or an approval:"
+    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND)
+
+
+async def _clients_without_exemptions(client: Client, _output: Output) -> list[Affected]:
+    text = "These clients lack the role exemptions. If one uses exempt_networks, replace its certificate first:"
+    return _named(text, await _clients(client, ROLE_FRONTEND, without=ROLE_EXEMPTIONS))
+
+
+async def _applications_without_password(client: Client, _output: Output) -> list[Affected]:
+    site = await _site(client)
+    names = [name for name in ("portal", "console") if name in site] + [
+        name
+        for name, each in site.get("applications", {}).items()
+        if each["kind"] in {"oidc", "saml", "plugin"} and not each.get("password_checked")
+    ]
+    text = "These applications can take a code before a password has been checked:"
+    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
+
+
+async def _directories_apart(client: Client, _output: Output) -> list[Affected]:
+    directories = directories_in(await _site(client))
+    checking = {name for name, each in directories.items() if each.get("check_passwords", True)}
+    names = [name for name, each in directories.items() if checking and name not in checking and each.get("items")]
+    text = (
+        "These directories synchronize users, but don't check their passwords. Their users are refused unless the"
+        " directory that does has the very same accounts:"
+    )
+    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
+
+
+async def _only_later_commands(_client: Client, _output: Output) -> list[Affected]:
+    return [Affected("Existing users and applications don't change.")]
+
+
+async def _applications_with_networks(client: Client, output: Output) -> list[Affected]:
+    return [Affected(each.text) for each in await with_unknown_addresses(client, output)]
+
+
+async def _machines(client: Client, _output: Output) -> list[Affected]:
+    text = "First add console_url to the table [web], or change the services of these machines:"
+    return _named(text, on_console_name(await client.list_machines()), prevents=True)
+
+
+async def _users_without_password(client: Client, _output: Output) -> list[Affected]:
+    texts = {
+        identities.USER_SELECTION_UNMATCHED_PASSWORDLESS: (
+            "These users are neither synchronized nor local, and lose their sign-ins by passkey or PIN where Watchword"
+            " asks for the password. Mark those without a directory account with `watchword user local USER`:"
+        ),
+        identities.USER_SELECTION_UNLINKED_PASSKEY: (
+            "These users must enter their password once with each passkey. For a user who has no password, run"
+            " `watchword token link TOKEN`:"
+        ),
+        identities.USER_SELECTION_SYNCHRONIZED_WITH_PIN: (
+            "With ask_password, the portal asks these users for their password even after the PIN:"
+        ),
+    }
+    return [each for selection, text in texts.items() for each in _named(text, await client.select_users(selection))]
+
+
+PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]]]]] = {
+    "self_code_alone": _users_with_one_proof,
+    "acr_any_method": _applications_with_acr,
+    "frontends_exempt": _clients_without_exemptions,
+    "failure_budget_hour": _applications_without_password,
+    "import_guesses": _only_later_commands,
+    "lenient_unknown_address": _applications_with_networks,
+    "pages_without_console": _machines,
+    "passwords_by_name": _directories_apart,
+    "subject_by_name": _only_later_commands,
+    "lenient_directory": _users_without_password,
+}
