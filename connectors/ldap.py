@@ -12,6 +12,7 @@ from contextlib import asynccontextmanager, closing
 from enum import IntEnum
 from functools import lru_cache
 from pathlib import Path
+from time import monotonic
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -75,6 +76,15 @@ class Session:
         self._writer = writer
         self._timeout_s = timeout_s
         self._codec = sansldap.LDAPClient()
+        self._waited_s = 0.0
+
+    def take_waited_s(self) -> float:
+        """Return the time that successful requests have taken since the last call.
+
+        A refusal says little about the server's health: a domain controller asks another one about a wrong password.
+        """
+        waited_s, self._waited_s = self._waited_s, 0.0
+        return waited_s
 
     async def bind(self, name: str, password: str, *, timeout_s_min: float = 0) -> None:
         """Authenticate. Also raises LdapError if the server accepts the password, but its policy reports an error."""
@@ -120,7 +130,7 @@ class Session:
     async def _exchange(self, expected: type[Response], timeout_s_min: float = 0) -> tuple[list[LdapEntry], Response]:
         """Send the pending request, and return the entries and the final response."""
         entries: list[LdapEntry] = []
-        size = 0
+        size, began_s = 0, monotonic()
         async with asyncio.timeout(max(self._timeout_s, timeout_s_min)):
             if self._writer.is_closing():
                 raise ConnectionResetError  # uvloop's write would raise RuntimeError
@@ -130,6 +140,7 @@ class Session:
                 size += len(data)
                 for message in _decoded(self._codec, data):
                     if isinstance(message, expected):
+                        self._waited_s += 0 if message.result.result_code.value else monotonic() - began_s
                         return entries, message
                     if isinstance(message, sansldap.SearchResultEntry):
                         values = {each.name.lower(): tuple(each.values) for each in message.attributes}

@@ -4,6 +4,7 @@ Every client has the options `ca_file` and `timeout_s`, and every HTTP client al
 """
 
 import asyncio
+import math
 import socket
 import ssl
 import time
@@ -24,6 +25,7 @@ from connectors.errors import ConfigurationError
 
 ADDRESS_S_MIN: Final = 1.0  # the least time for each IP address of a server's name
 REPORTED_S: Final = 3600.0  # how long a failure is reported if another server has taken over
+SLOW: Final = "it answers slowly"
 NO_PROXY: Final = "none"
 # Empty: follow HTTPS_PROXY and NO_PROXY. "none": connect directly. Otherwise the URL of the proxy for all requests.
 Proxy = Annotated[str, Meta(pattern=r"^(none|https?://[A-Za-z0-9._:\[\]-]{1,253}/?)?$")]
@@ -204,17 +206,27 @@ class Failover(Generic[Server]):
 
     `problems` says what is wrong with each server whose last attempt failed. `str(server)` is shown to operators.
     With a `kind`, such as "ldap", these problems also appear in `watchword status`; see `reporting.py`.
+
+    A server whose answers take longer than `slow_s` goes behind those that are not known to be slower; see `timed`.
     """
 
     def __init__(
-        self, servers: Iterable[Server], kind: str = "", *, monotonic: Callable[[], float] = time.monotonic
+        self,
+        servers: Iterable[Server],
+        kind: str = "",
+        *,
+        slow_s: float = math.inf,
+        monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._configured = [*dict.fromkeys(servers)]
         self._order = [*self._configured]
         self.problems: dict[Server, str] = {}
         self.kind = kind
         self._monotonic = monotonic
-        self._failed_s: dict[Server, float] = {}
+        self._failed_s: dict[Server, float] = {}  # also of its latest slow answer
+        self._slow_s = slow_s
+        self._first_slow_s: dict[Server, float] = {}  # when the first of its consecutive slow answers arrived
+        self._took_s: dict[Server, float] = {}  # the latest answer of each slow server
         if kind:
             _reported.add(self)
 
@@ -222,6 +234,7 @@ class Failover(Generic[Server]):
         """Restore the configured order, so that servers that have failed get another chance."""
         self._order = [*self._configured]
         self.problems.clear()
+        self._took_s.clear()
 
     def in_order(self) -> list[Server]:
         return [*self._order]
@@ -238,11 +251,34 @@ class Failover(Generic[Server]):
         While another server works, a failed one is not asked again, so its recovery goes unnoticed.
         """
         all_failed, since_s = len(self.problems) == len(self._order), self._monotonic() - REPORTED_S
-        return {each: why for each, why in self.problems.items() if all_failed or self._failed_s[each] > since_s}
+        return {each: why for each, why in self.avoided().items() if all_failed or self._failed_s[each] > since_s}
+
+    def avoided(self) -> dict[Server, str]:
+        """`problems`, and the slow servers if a faster one is in use. Otherwise this program may be the cause."""
+        has_faster = any(each not in self.problems and each not in self._took_s for each in self._order)
+        return dict.fromkeys(self._took_s if has_faster else (), SLOW) | self.problems
 
     def answered(self, server: Server) -> None:
         self.problems.pop(server, None)
-        self._order.sort(key=lambda each: each in self.problems)
+        self._sort()
+
+    def timed(self, server: Server, began_s: float, waited_s: float) -> None:
+        """Note how long a question that began at `began_s` has waited for this server.
+
+        A server is slow if it is slow again for a question that began after a slow answer. So one pause, its own or
+        this program's, doesn't count, however many questions it delays.
+        """
+        now_s = self._monotonic()
+        if waited_s <= self._slow_s:
+            self._first_slow_s.pop(server, None)
+            if server in self._took_s and server == self._order[0]:  # all were slow, so they had a cause in common
+                self._took_s.clear()
+        elif began_s >= self._first_slow_s.setdefault(server, now_s):
+            self._took_s[server], self._failed_s[server] = waited_s, now_s
+            self._sort()
+
+    def _sort(self) -> None:
+        self._order.sort(key=lambda each: (each in self.problems, self._took_s.get(each, 0)))
 
     async def ask(
         self,

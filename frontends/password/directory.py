@@ -7,8 +7,8 @@ one. So it waits longer for that answer than for any other: a domain controller 
 import asyncio
 import re
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from contextlib import asynccontextmanager, closing
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, closing, contextmanager
 from dataclasses import replace
 from typing import TypeVar
 from unicodedata import normalize
@@ -40,6 +40,7 @@ from watchword.problems import BIND_NAME_REFUSED
 
 # After so many unanswered passwords in a row, and with no other server left, pages send none for a while.
 UNANSWERED_MAX, PAUSE_S = 3, 30.0
+SLOW_SHARE = 1 / 3  # of `timeout_s`, for all requests of a check together
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
 _PREFIXES = {"proxyaddresses": "smtp:"}  # the prefix that Exchange adds to each value
 _UUID, _GUID = "entryUUID", "objectGUID"  # an entry's permanent ID: the standard one, and Active Directory's
@@ -55,7 +56,7 @@ class Directory:
         self._options = options
         self._access = access
         self._log = log
-        self._servers = Failover(options.servers, "ldap")
+        self._servers = Failover(options.servers, "ldap", slow_s=options.timeout_s * SLOW_SHARE)
         self._logged: dict[str, str] = {}
         named = (*options.login_attributes, *options.name_attributes)
         self._attributes = tuple(dict.fromkeys(filter(None, named)))
@@ -171,7 +172,7 @@ class Directory:
                 self._log_changes()
 
     def _log_changes(self) -> None:
-        before, self._logged = self._logged, dict(self._servers.problems)
+        before, self._logged = self._logged, self._servers.avoided()
         if self._log is None:
             return
         for server, problem in self._logged.items() - before.items():
@@ -188,7 +189,7 @@ class Directory:
         if domain not in self._listed or template == "{user}":
             short = user
         name = template.replace("{user}", escaped_in_name(short) if "=" in template else short)
-        with closing(await self._session(server)) as session:
+        with closing(await self._session(server)) as session, self._timing(server, session):
             if before_bind and (because := await before_bind(RightPassword())):
                 return RefusedPassword(because)
 
@@ -331,11 +332,19 @@ class Directory:
             async with self._connections.bound(server) as session:
                 for each in [each for each, why in self._servers.problems.items() if why == BIND_NAME_REFUSED]:
                     self._servers.answered(each)
-                yield session
+                with self._timing(server, session):
+                    yield session
         except AccountRefused:
             for each in (*self._servers.in_order(), server):  # none is asked during the pause, and this one goes last
                 self._servers.failed(each, BIND_NAME_REFUSED)
             raise NoDecision("the directory refuses ldap.bind_name, or its password") from None
+
+    @contextmanager
+    def _timing(self, server: str, session: Session) -> Iterator[None]:
+        began_s = time.monotonic() - (earlier_s := session.take_waited_s())  # the bind of the service account
+        yield
+        if waited_s := earlier_s + session.take_waited_s():
+            self._servers.timed(server, began_s, waited_s)
 
     async def _session(self, server: str) -> Session:
         return Session(*await self._open(server), self._options.timeout_s)

@@ -11,7 +11,7 @@ import pytest
 
 from connectors.errors import ConfigurationError
 from connectors.mail.options import OauthOptions
-from connectors.outgoing import Failover, HttpAccess, NoServerAnswered, http_access, http_client, problem_of
+from connectors.outgoing import SLOW, Failover, HttpAccess, NoServerAnswered, http_access, http_client, problem_of
 from connectors.reporting import current_report
 from tests.support.peers import faulty_peer
 
@@ -129,3 +129,42 @@ def test_a_failure_is_reported_for_an_hour_or_while_no_server_works() -> None:
     assert list(reported()) == ["ldaps://first", "second"]
     servers.answered("second")
     assert reported() == {}
+
+
+class Timed:
+    """Servers that are slow above one second, with a clock that only their answers advance."""
+
+    def __init__(self) -> None:
+        self.now_s = 0.0
+        self.servers = Failover("ab", slow_s=1, monotonic=lambda: self.now_s)
+
+    def ask(self, together: int = 1, **takes_s: float) -> str:
+        server, began_s = self.servers.in_order()[0], self.now_s
+        self.now_s += takes_s[server]
+        for _ in range(together):
+            self.servers.timed(server, began_s, takes_s[server])
+            self.servers.answered(server)
+        return server
+
+
+def test_a_slow_server_is_left_and_reported_for_an_hour() -> None:
+    timed = Timed()
+    assert [timed.ask(a=2, b=0.1) for _ in range(4)] == list("aabb")
+    assert timed.servers.recent_problems() == {"a": SLOW}
+    timed.now_s += 3600
+    assert (timed.ask(b=0.1), timed.servers.recent_problems()) == ("b", {})
+    timed.servers.failed("b", "connection refused")
+    assert timed.ask(a=2) == "a"
+
+
+def test_single_pauses_move_no_server() -> None:
+    timed = Timed()
+    assert [timed.ask(together=50, a=seconds) for seconds in (2, 0.1, 2, 0.1)] == list("aaaa")
+    assert timed.servers.recent_problems() == {}
+
+
+def test_if_all_servers_are_slow_the_fastest_is_used_and_none_is_blamed() -> None:
+    timed = Timed()
+    assert [timed.ask(a=2, b=3) for _ in range(6)] == list("aabbaa")
+    assert timed.servers.recent_problems() == {}
+    assert (timed.ask(a=0.1), timed.servers.recent_problems()) == ("a", {})

@@ -2,10 +2,13 @@
 
 import asyncio
 from contextlib import asynccontextmanager, closing
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 import sansldap
 
+from connectors import ldap as ldap_client
 from connectors.reporting import current_report
 from frontends.errors import BindUnanswered, NoDecision
 from frontends.password import connections, directory
@@ -108,3 +111,37 @@ async def test_a_refused_service_account_is_critical_and_is_tried_ever_more_rare
         for _ in range(2):
             assert await checking.check("alice", PASSWORD) == RefusedPassword("not_in_directory")
         assert severities() == []
+
+
+@pytest.mark.parametrize(
+    ("slow_request", "bind", "account", "is_left"),
+    [
+        (sansldap.SearchRequest, 0, {"bind_name": "cn=service", "base": "dc=example"}, True),
+        (sansldap.BindRequest, 0, {"bind_as": "uid={user}"}, True),
+        (sansldap.BindRequest, 49, {"bind_as": "uid={user}"}, False),
+    ],
+    ids=["searches", "binds", "wrong passwords"],
+)
+async def test_a_slow_server_is_left_for_a_healthy_one(monkeypatch, slow_request, bind, account, is_left):
+    def slow(codec, request):
+        nonlocal now_s
+        now_s += 20 * isinstance(request, slow_request)
+        answering(bind=bind)(codec, request)
+
+    def healthy(codec, request):
+        asked.append(request)
+        answering()(codec, request)
+
+    now_s, asked = 0, []
+    monkeypatch.setattr(ldap_client, "monotonic", lambda: now_s)
+    monkeypatch.setattr(directory, "time", SimpleNamespace(monotonic=lambda: now_s))
+    monkeypatch.setattr(directory, "Failover", partial(directory.Failover, monotonic=lambda: now_s))
+    monkeypatch.setattr(connections, "REUSED_S", 0)
+    async with scripted_server(slow) as first, scripted_server(healthy) as second:
+        options = LdapOptions((first, second), allow_plain=True, timeout_s=30, **account)
+        checking = directory.Directory(options, LdapAccess(password=SERVICE_PASSWORD))
+        for _ in range(3):
+            assert not asked
+            await checking.check("alice", PASSWORD)
+    reported = [each.problem for each in current_report() if each.server == first]
+    assert (bool(asked), reported) == (is_left, ["it answers slowly"] * is_left)

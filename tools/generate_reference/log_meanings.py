@@ -164,7 +164,7 @@ OF_CONNECTORS: Final = {
     "waits_for_approval": "The synchronization would disable or remove many users; see `watchword directory status`.",
 }
 OF_PASSWORD_CHECKS: Final = {
-    "directory_server_failed": "A server of `[ldap]` gave no usable answer, and is now asked last. `problem` says why.",
+    "directory_server_failed": "A server of `[ldap]` failed or is slow, and is now asked last. `problem` says why.",
     "directory_server_recovered": "A server of `[ldap]` that had failed has answered.",
     "refusals_not_recorded": "`count` refused sign-ins are missing from the users' histories and the audit trail.",
 }
