@@ -6,6 +6,7 @@ Sources: [MS-SAMR] 3.1.5.14.6 (account lockout), [MS-ADTS] 3.1.1.4.5.36 (msDS-Re
 from collections.abc import Iterable
 from typing import Final
 
+from cluster.state.first_factor.records import EXCEPTIONS_MAX, WINDOW_MS_MAX
 from connectors.directory import active_directory
 from connectors.directory.connection import Connection
 from connectors.directory.reading import Reader, Selection
@@ -16,8 +17,6 @@ from connectors.ldap_entries import LdapEntry
 from watchword.v1.people_pb2 import LockoutPolicy
 
 THRESHOLD, WINDOW = "lockoutThreshold", "lockOutObservationWindow"
-EXCEPTIONS_MAX: Final = 1_000  # these limits are those of ReportLockoutPolicy
-WINDOW_MS_MAX: Final = 99_999 * 60_000
 _THRESHOLD_MAX: Final = 65_535
 _TICKS_PER_MS: Final = -10_000  # durations are negative, in units of 100 ns
 

@@ -9,13 +9,11 @@ from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor.commands import ReportLockoutPolicy
-from cluster.state.first_factor.records import LOCKOUT_POLICIES, LockoutPolicy
+from cluster.state.first_factor.records import EXCEPTIONS_MAX, LOCKOUT_POLICIES, WINDOW_MS_MAX, LockoutPolicy
 from cluster.state.settings.records import SETTINGS
 from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS
 
 TRIES_MAX: Final = 99
-WINDOW_MS_MAX: Final = 99_999 * MINUTE_MS  # as in Active Directory
-EXCEPTIONS_MAX: Final = 1_000
 
 
 class Limit(NamedTuple):

@@ -6,6 +6,10 @@ from typing import Final
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
 
+# The limits of a LockoutPolicy.
+WINDOW_MS_MAX: Final = 99_999 * 60_000  # as in Active Directory
+EXCEPTIONS_MAX: Final = 1_000
+
 
 class Source(IntEnum):
     """What is known about the sender of a password. It decides which part of the allowance is open."""
