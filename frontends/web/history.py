@@ -5,12 +5,17 @@ which is replaced by a mark when the browser leaves for the application.
 
 Some sign-in windows keep no cookies, and some pages are too large for one. Such a page is sent directly, with a script
 that replaces its entry in the history.
+
+After the end, only the last form works again, for a second click, and only while the browser may still show it. A
+redirect to the application leaves no form in the history. A page that posts the result does, unless its script runs. So
+without scripts, that page loads a style sheet which ends the repeats.
 """
 
 import re
 import secrets
 import zlib
 from collections.abc import Awaitable, Callable
+from hashlib import blake2b
 from typing import Final
 
 import msgspec
@@ -41,10 +46,14 @@ class _AnyPage(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Cookie(msgspec.Struct, frozen=True, array_like=True):
-    """`view` is a compressed View, or empty if the present page was sent directly."""
+    """`view` is a compressed View, or empty if the present page was sent directly.
+
+    `last` is a digest of the page whose form has ended the sign-in, for as long as that form may be repeated.
+    """
 
     view: bytes = b""
     ended_s: int = 0
+    last: bytes = b""
 
 
 class History:
@@ -73,9 +82,14 @@ class History:
         """Respond to any request to `action`."""
         is_post = request.method == "POST"
         is_view = not is_post and "view" in request.query_params
-        tab = request.query_params["view"][:64] if is_view else await self._tab_of(request)
+        tab, page = (request.query_params["view"][:64], b"") if is_view else await self._page_of(request)
         cookie = self._opened(request, PREFIX + tab, tab) or self._opened(request, FIRST, tab)
-        if cookie and cookie.ended_s and (is_view or self._site.now_s() >= cookie.ended_s + REPEAT_S):
+        if is_view and "shown" in request.query_params:
+            style = Response(media_type="text/css")
+            if cookie and cookie.last:
+                put(style, PREFIX + tab, self._sealed(_Cookie(ended_s=cookie.ended_s), tab), ASKED_S)
+            return style
+        if cookie and cookie.ended_s and not self._is_second_click(cookie, page):
             advice = said("To sign in again, start from the application.")
             return self._site.pages.problem(410, said("This sign-in has ended"), advice)
         if is_view:
@@ -88,19 +102,23 @@ class History:
         if not tab or (cookie and cookie.ended_s) or not any(map(_NAME.fullmatch, request.cookies)):
             return self._replace_entry(answer, tab if cookie else "")
         if (view_cookie := self._with_view(answer, tab)) is None:
-            return self._keep(request, self._replace_entry(answer, tab), tab, self._without_view(answer, tab))
+            return self._keep(request, self._replace_entry(answer, tab), tab, self._without_view(answer, tab, page))
         redirect = RedirectResponse(f"{self._action}?view={tab}", 303)
         redirect.raw_headers += [each for each in answer.raw_headers if each[0] == b"set-cookie"]
         return self._keep(request, redirect, tab, view_cookie)
 
-    async def _tab_of(self, request: Request) -> str:
+    def _is_second_click(self, cookie: _Cookie, page: bytes) -> bool:
+        return bool(page) and page == cookie.last and self._site.now_s() < cookie.ended_s + REPEAT_S
+
+    async def _page_of(self, request: Request) -> tuple[str, bytes]:
+        """The sign-in's tab, and a digest of the page that has sent the request."""
         fields = await form_of(request) if request.method == "POST" else request.query_params
         for name, purpose in _PURPOSES.items():
             if name in fields and (
                 page := self._site.forms.open(purpose.format(self._purpose), fields[name], _AnyPage)
             ):
-                return page.question.tab
-        return ""
+                return page.question.tab, blake2b(fields[name].encode(), digest_size=8).digest()
+        return "", b""
 
     def _leaves(self, answer: Response) -> bool:
         """Whether this sends the browser to the application."""
@@ -120,8 +138,9 @@ class History:
         sealed = self._sealed(_Cookie(zlib.compress(msgspec.msgpack.encode(answer.view), 1)), tab)
         return sealed if len(sealed) <= CHARACTERS_MAX else None
 
-    def _without_view(self, answer: Response, tab: str) -> str:
-        return self._sealed(_Cookie(ended_s=int(self._site.now_s()) if self._leaves(answer) else 0), tab)
+    def _without_view(self, answer: Response, tab: str, page: bytes = b"") -> str:
+        ended = _Cookie(ended_s=int(self._site.now_s()), last=page)
+        return self._sealed(ended if self._leaves(answer) else _Cookie(), tab)
 
     def _sealed(self, cookie: _Cookie, tab: str) -> str:
         return self._site.forms.seal(f"{self._purpose} view {tab}", cookie, ASKED_S)

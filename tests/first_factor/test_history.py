@@ -1,5 +1,6 @@
 """Back and Reload on the sign-in page. tests/sso/test_openid_connect.py presses them in Chromium."""
 
+import html
 import re
 import secrets
 
@@ -69,6 +70,18 @@ async def test_a_form_of_a_finished_sign_in_works_only_as_a_second_click(org, wi
     org.node.now_ms += history.REPEAT_S * 1000
     assert says(await wiki.send(first, user="alice", password=PASSWORD), ENDED), LET_IN
     assert is_in(await wiki.password("alice", PASSWORD))
+
+
+async def test_without_scripts_the_last_form_ends_once_the_result_is_shown(org, wiki):
+    first = await wiki.post_request(response_mode="form_post")
+    prompt, code = await wiki.send(first, user="alice", password=PASSWORD), org.code("alice")
+    for _ in range(2):  # the first answer is lost, or a second click replaces it
+        result = await wiki.send(prompt, code=code)
+        assert 'name="code" value=' in result.text
+    assert says(await wiki.send(first, user="alice", password=PASSWORD), ENDED), "an earlier form is no second click"
+    style = re.search(r'<noscript><link rel="stylesheet" href="([^"]*)"', result.text)[1]
+    assert (await wiki.browser.get(html.unescape(style))).headers["content-type"].startswith("text/css")
+    assert says(await wiki.send(prompt, code=code), ENDED), LET_IN
 
 
 async def test_many_tabs_all_work_and_their_cookies_stay_small(org, wiki):

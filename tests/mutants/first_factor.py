@@ -45,6 +45,7 @@ def _row(name, function, old, new, test, message="it was let in"):
 _BINDS = "flow", "strangers_get_two_binds_and_the_owner_signs_in"
 _REFUSED_CODE = "flow", "a_code_that_the_rule_refuses_only_opens_tries_and_only_once"
 _LAST_TRY = "flow", "a_code_leaves_the_last_try_to_the_passkey"
+_SHOWN = "history", "without_scripts_the_last_form_ends_once_the_result_is_shown"
 _FINISHED = "history", "a_form_of_a_finished_sign_in_works_only_as_a_second_click"
 _EARNS = "flow", "a_passkey_earns_a_try_for_its_own_user"
 _BOUND = "flow", "only_the_password_of_the_bound_account_counts"
@@ -108,6 +109,7 @@ MUTANTS = (
     _row("rule_opens_tries", authentication._attempt, "None if identifies else", "", _REFUSED_CODE),
     _row("code_as_passkey", deciding.reserve_password_try, "Source.FAMILIAR", "Source.PASSKEY", _LAST_TRY),
     _row("finished_again", History.answer, "if cookie and cookie.ended_s and", "if False and", _FINISHED),
+    _row("shown_again", History.answer, "if cookie and cookie.last", "if False", _SHOWN),
     _row("shared_call", SecondFactor._reach, "question.first.nonce", "b''", _CALL),
     _row("reaches_threshold", policies.limit_of, "lockout_threshold - 1", "lockout_threshold", _SEQUENCE),
     _row("trickle", allowance._counting, "tries[-1]", "tries[0]", _SEQUENCE),

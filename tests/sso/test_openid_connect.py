@@ -69,6 +69,24 @@ def test_back_and_reload_after_a_typo(organization, tmp_path, mode):
         assert posts == []
 
 
+def test_without_scripts_the_last_form_is_refused_from_the_history(organization, tmp_path):
+    page = organization.page
+    session = page.context.new_cdp_session(page)
+    with relying_parties.mod_auth_openidc(organization, tmp_path, "plain", "OIDCResponseMode form_post") as url:
+        page.context.clear_cookies()
+        session.send("Emulation.setScriptExecutionDisabled", {"value": True})
+        try:
+            page.goto(url)
+            page.fill("[name=user]", USER)
+            organization.enter("password", PASSWORD)
+            organization.enter("code", organization.code())
+            sees(page, "One moment")
+            page.reload()  # sends the form again, as a user can after Back
+            sees(page, "This sign-in has ended")
+        finally:
+            session.send("Emulation.setScriptExecutionDisabled", {"value": False})
+
+
 def test_form_post_and_the_exits_of_the_prompt(organization, tmp_path):
     def begin():
         page.context.clear_cookies()
